@@ -3,8 +3,8 @@
 # nothing is missing, it is quick and does not use apt. `host` is what raftq and its own cluster need,
 # and `dist` adds what packages for other machines need. `user` (the default) adds to `host` the
 # systems that the shipped adapters start, and `dev` what raftq's tests and lints need as well: a
-# browser for the report, tshark, promtool, npm for the page's packages, and podman with runc for
-# containers (no image is downloaded).
+# browser for the report, tshark, promtool, npm for the page's packages, podman with runc for
+# containers (no image is downloaded), and ssh with a server that is not started.
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
@@ -26,7 +26,7 @@ missing() {
         ;;
     dev)
         programs="$programs chromium:chromium chromium-driver:chromedriver tshark:tshark npm:npm"
-        programs="$programs podman:podman runc:runc"
+        programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
         ;;
     esac
     for pair in $programs; do

@@ -23,18 +23,29 @@ use std::process::{Command, Output, Stdio};
 /// The folder in which `ip` keeps the names of namespaces.
 const NAMES: &str = "/run/netns";
 
+/// The namespace of this process.
+const OWN: &str = "/proc/self/ns/net";
+
 /// One named network namespace, removed on drop.
 #[derive(Debug)]
 pub struct Namespace {
     name: String,
+    /// The namespace of this process, which is not removed.
+    is_own: bool,
 }
 
 impl Namespace {
     fn new(name: String) -> Result<Self> {
         // Create the guard first: an interrupted command may already have created the name.
-        let made = Self { name };
+        let made = Self { name, is_own: false };
         ip(None, &format!("netns add {}\n", made.name))?;
         Ok(made)
+    }
+
+    /// The namespace of this process.
+    #[must_use]
+    pub fn own() -> Self {
+        Self { name: "raftq's own namespace".into(), is_own: true }
     }
 
     /// The name that `ip netns` and raftq's `netns:` take.
@@ -46,7 +57,7 @@ impl Namespace {
     /// The file that represents the namespace.
     #[must_use]
     pub fn path(&self) -> PathBuf {
-        Path::new(NAMES).join(&self.name)
+        if self.is_own { OWN.into() } else { Path::new(NAMES).join(&self.name) }
     }
 
     /// Calls `work` on a short-lived thread inside the namespace. Sockets that it returns stay in
@@ -78,7 +89,9 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        remove(&self.name);
+        if !self.is_own {
+            remove(&self.name);
+        }
     }
 }
 
@@ -189,6 +202,10 @@ impl Stack {
 
 /// Moves the calling thread permanently into the namespace that `path` represents.
 pub fn enter(path: &Path) -> Result<()> {
+    // Even entering its own namespace would need root.
+    if path == Path::new(OWN) {
+        return Ok(());
+    }
     let file = File::open(path).context(|| format!("opening {}", path.display()))?;
     setns(file, CloneFlags::CLONE_NEWNET).context(|| format!("entering {}", path.display()))
 }

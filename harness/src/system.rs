@@ -4,11 +4,12 @@
 //! and adapters implement the protocol. If an adapter cannot be certain of a result, it returns
 //! [`Failure::Unknown`]: a write that timed out is never "not done".
 
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// One call of a client. Keys and values are text. A key is absent if it was never written, or was
 /// removed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// Reads the value of a key.
     Read {
@@ -60,8 +61,8 @@ pub enum Request {
     Hash,
     PartialOrd,
     Ord,
-    serde::Serialize,
-    serde::Deserialize,
+    Serialize,
+    Deserialize,
     schemars::JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
@@ -111,7 +112,7 @@ impl Request {
 }
 
 /// The response to a call that took effect, or whose condition was not met.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// To a read: the value, or `None` if the key is absent.
     Value(Option<String>),
@@ -125,7 +126,7 @@ pub enum Answer {
 }
 
 /// A call without a usable response.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Failure {
     /// The call had no effect and never will: it was refused before it was sent, or the system
     /// reported so.
@@ -135,17 +136,7 @@ pub enum Failure {
 }
 
 /// What a system promises for an operation. The checks test these promises.
-#[derive(
-    Debug,
-    Clone,
-    Copy,
-    PartialEq,
-    Eq,
-    Hash,
-    serde::Serialize,
-    serde::Deserialize,
-    schemars::JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
     /// The operation takes effect at one moment between call and response.

@@ -6,6 +6,7 @@ use crate::attach::QueueKind;
 use crate::attach::attached::Attached;
 use crate::attach::attached::following::Following;
 use crate::datapath::copies::Arrived;
+use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
 use crate::datapath::monitor::Watcher;
 use crate::datapath::verdict_loop::LoopResults;
@@ -23,9 +24,6 @@ use crate::time::Nanos;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-
-/// The longest that other hosts may take to respond to an order.
-const ANSWER: Nanos = Nanos::from_secs(10);
 
 /// A cluster on other hosts.
 #[derive(Debug)]
@@ -48,6 +46,10 @@ pub struct Remote {
     pub warnings: Vec<String>,
     /// Why all packets are queued, if they are.
     pub queues_all: Option<String>,
+    /// The state of the hosts.
+    pub live: Live,
+    /// The longest that they may take to respond to an order.
+    pub patience: Nanos,
     /// Orders to the thread.
     pub orders: Post<Order>,
     /// Its reports.
@@ -75,7 +77,8 @@ impl Attached {
         Ok(Self {
             paused: Arc::new(Paused::new(&record.run_id)),
             following: Following::default(),
-            patience: ANSWER,
+            patience: remote.patience,
+            elsewhere: Some(remote.live),
             table: remote.table,
             counters: remote.counters,
             plan,
@@ -129,6 +132,6 @@ impl Attached {
     /// Whether all nodes are on other hosts.
     #[must_use]
     pub fn is_elsewhere(&self) -> bool {
-        self.plan.sites.is_empty()
+        self.elsewhere.is_some()
     }
 }

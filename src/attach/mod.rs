@@ -257,6 +257,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         listens: false,
         arrived: copies.as_ref().map(|copies| Arc::clone(&copies.arrived)),
         copies,
+        elsewhere: None,
         patience: attached::ANSWER,
         thread: Some(thread),
         _asker: asker,

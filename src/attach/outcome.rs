@@ -141,7 +141,7 @@ impl Outcome {
         let names: Vec<String> = run.table.nodes.iter().map(|node| node.name.clone()).collect();
         let wire = detached.watched.as_ref().map(|ended| ended.outcome(&names));
         run.warnings.extend(wire.iter().filter_map(|wire| wire.unwritten.clone()));
-        let (exit_code, why) = weighed(&run, &totals, lost, &rules, &detached.troubles);
+        let (exit_code, why) = weighed(&run, &totals, lost, &rules, detached);
         Self {
             seconds: run.seconds,
             topology: run.topology,
@@ -150,6 +150,7 @@ impl Outcome {
             rules,
             links,
             totals,
+            hosts: elsewhere.hosts.clone(),
             trace: detached.traced,
             capture: detached.captured.clone(),
             wire,
@@ -313,7 +314,7 @@ impl RuleOutcome {
 }
 
 /// What is missing in the packet capture. It does not affect the verdict.
-fn uncaptured(captured: &Captured) -> Vec<String> {
+pub(crate) fn uncaptured(captured: &Captured) -> Vec<String> {
     let Captured { lost, left_out, untold, bytes, unwritten, .. } = captured;
     let mut missing = Vec::new();
     if let Some(why) = unwritten {
@@ -344,14 +345,18 @@ fn weighed(
     totals: &Totals,
     lost: Lost,
     rules: &[RuleOutcome],
-    troubles: &[String],
+    detached: &Detached,
 ) -> (u8, Option<String>) {
     let some = |n: u64, what: &str| (n > 0).then(|| format!("{n} {what}"));
     let broken = || "the verdict loop ended early".to_owned();
-    let environment = troubles.first().or(run.stuck.as_ref()).cloned();
+    let environment = detached.troubles.first().or(run.stuck.as_ref()).cloned();
     let environment = environment.or_else(|| run.broken.then(broken));
     if environment.is_some() {
         return (ENVIRONMENT, environment);
+    }
+    // A lost host explains a rule that never matched.
+    if let Some(why) = detached.ended.elsewhere.hosts.iter().find_map(|host| host.lost.clone()) {
+        return (UNDECIDED, Some(why));
     }
     if let Some(why) = rules.iter().find_map(RuleOutcome::unmatched) {
         return (NEVER_MATCHED, Some(why));

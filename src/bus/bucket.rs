@@ -1,21 +1,22 @@
 //! Values that outlive a connection, and a restart of the server.
 
 use async_nats::Client;
+use async_nats::jetstream::context::CreateStreamErrorKind;
 use async_nats::jetstream::kv::{CreateErrorKind, Operation, Store, UpdateErrorKind};
 use async_nats::jetstream::stream::{Config, DiscardPolicy};
 use async_nats::jetstream::{self, context::Context as JetStream};
-use futures_util::StreamExt;
 use raftq_common::error::{Context, Error, Result};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
 
 /// How many servers of a NATS cluster keep the bucket. If there are fewer, one does.
 const REPLICAS: usize = 3;
 
 /// How long the bucket may take to answer.
-const ANSWER: Duration = Duration::from_secs(1);
+const ANSWER: Duration = Duration::from_secs(3);
 
-/// How long to wait before a lost watch is tried again.
+/// How long to wait before a failed write is tried again.
 const AGAIN: Duration = Duration::from_millis(250);
 
 /// The bucket of a fleet.
@@ -23,6 +24,7 @@ const AGAIN: Duration = Duration::from_millis(250);
 pub struct Bucket {
     store: Store,
     handle: Handle,
+    writing: Option<AbortHandle>,
 }
 
 /// A value, and the revision that wrote it.
@@ -52,7 +54,7 @@ impl Bucket {
         // What was sent to a server that has just ended gets no answer, and has to be sent again.
         context.set_timeout(ANSWER);
         let store = context.get_key_value(prefix).await.map_err(|e| no_bucket(&e))?;
-        Ok(Self { store, handle: handle.clone() })
+        Ok(Self { store, handle: handle.clone(), writing: None })
     }
 
     /// Reads a value.
@@ -63,39 +65,24 @@ impl Bucket {
         Ok(read.map(|entry| Entry { revision: entry.revision, value: entry.value.to_vec() }))
     }
 
-    /// Reads a value, and passes it to `done`, without waiting for that. After an error it is not
-    /// called.
-    pub fn get_then(&self, key: &str, done: impl FnOnce(Entry) + Send + 'static) {
-        let (store, key) = (self.store.clone(), key.to_owned());
-        self.handle.spawn(async move {
-            if let Ok(Some(entry)) = store.entry(&key).await {
-                done(Entry { revision: entry.revision, value: entry.value.to_vec() });
-            }
-        });
-    }
-
     /// Writes a value, and returns its revision.
     pub fn put(&self, key: &str, value: Vec<u8>) -> Result<u64> {
         let written = self.handle.block_on(self.store.put(key, value.into()));
         written.context(|| unwritten(key))
     }
 
-    /// Writes a value, and calls `done` with its revision, without waiting for that. After an error
-    /// `done` is called a little later, so that it may try again at once.
-    pub fn put_then(
-        &self,
-        key: &str,
-        value: Vec<u8>,
-        done: impl FnOnce(Result<u64>) + Send + 'static,
-    ) {
-        let (store, key) = (self.store.clone(), key.to_owned());
-        self.handle.spawn(async move {
-            let written = store.put(&key, value.into()).await;
-            if written.is_err() {
+    /// Writes a value in the background, and repeats that until it succeeds. It replaces a value
+    /// that an earlier call has not written yet.
+    pub fn put_soon(&mut self, key: &'static str, value: Vec<u8>) {
+        let store = self.store.clone();
+        let task = self.handle.spawn(async move {
+            while store.put(key, value.clone().into()).await.is_err() {
                 tokio::time::sleep(AGAIN).await;
             }
-            done(written.context(|| unwritten(&key)));
         });
+        if let Some(former) = self.writing.replace(task.abort_handle()) {
+            former.abort();
+        }
     }
 
     /// Writes a value if there is none.
@@ -116,34 +103,10 @@ impl Bucket {
         }
     }
 
-    /// Removes a value.
-    pub fn remove(&self, key: &str) -> Result<()> {
-        let removed = self.handle.block_on(self.store.purge(key));
+    /// Removes the value of a revision, unless it was replaced.
+    pub fn remove(&self, key: &str, revision: u64) -> Result<()> {
+        let removed = self.handle.block_on(self.store.purge_expect_revision(key, Some(revision)));
         removed.context(|| format!("cannot remove {key:?} from the NATS server"))
-    }
-
-    /// Calls `handle` for the value, and for each later one, until it returns false. Goes on after
-    /// the server was away.
-    pub fn watch(&self, key: &str, mut handle: impl FnMut(Entry) -> bool + Send + 'static) {
-        let (store, key) = (self.store.clone(), key.to_owned());
-        self.handle.spawn(async move {
-            let mut seen = 0;
-            loop {
-                if let Ok(mut watch) = store.watch_with_history(&key).await {
-                    while let Some(Ok(entry)) = watch.next().await {
-                        if entry.revision <= seen || entry.operation != Operation::Put {
-                            continue;
-                        }
-                        seen = entry.revision;
-                        let value = entry.value.to_vec();
-                        if !handle(Entry { revision: entry.revision, value }) {
-                            return;
-                        }
-                    }
-                }
-                tokio::time::sleep(AGAIN).await;
-            }
-        });
     }
 }
 
@@ -160,13 +123,16 @@ async fn create(context: &JetStream, name: &str) -> Result<()> {
             discard: DiscardPolicy::New,
             allow_rollup: true,
             deny_delete: true,
-            allow_direct: true,
+            // Only the leader answers reads: a replica may have an older value.
+            allow_direct: false,
             ..Config::default()
         })
     };
     let created = match create(REPLICAS).await {
         Ok(stream) => Ok(stream),
-        Err(_) => create(1).await,
+        // A cluster that does not answer is electing a leader, and has servers enough.
+        Err(e) if matches!(e.kind(), CreateStreamErrorKind::JetStream(_)) => create(1).await,
+        Err(e) => Err(e),
     };
     created.map(drop).map_err(|e| no_bucket(&e))
 }

@@ -15,7 +15,7 @@
 mod access;
 mod bucket;
 
-pub use access::Access;
+pub use access::{Access, new_key};
 pub use async_nats::ServerAddr;
 pub use bucket::{Bucket, Entry, Written};
 
@@ -25,8 +25,10 @@ use async_nats::{Client, Event, Request};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use nix::sys::signal::{SigSet, SigmaskHow};
+use raftq_common::clock::now_ns;
 use raftq_common::error::{Context, Error, Result};
 use std::future::Future;
+use std::net::IpAddr;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
@@ -35,6 +37,12 @@ use tokio::time::Instant;
 
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(5);
+
+/// How often a silent server is pinged. After two pings without an answer the next server is tried.
+const PING: Duration = Duration::from_millis(700);
+
+/// The pause between two attempts to connect again.
+const RECONNECT: Duration = Duration::from_millis(100);
 
 /// The longest that a message waits for room. There is none if the server has been away for long.
 const ROOM: Duration = Duration::from_millis(100);
@@ -70,7 +78,7 @@ pub struct Reply {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unanswered {
     /// No host listens there.
-    Nobody,
+    Absent,
     /// The time is over.
     Late,
     /// The question could not be sent.
@@ -80,7 +88,7 @@ pub enum Unanswered {
 impl std::fmt::Display for Unanswered {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Nobody => f.write_str("it is not connected to the server"),
+            Self::Absent => f.write_str("it is not connected to the server"),
             Self::Late => f.write_str("it did not answer in time"),
             Self::Unsent(why) => f.write_str(why),
         }
@@ -107,8 +115,12 @@ impl Bus {
         let thread = thread.context(|| "cannot start a thread for the NATS client".into())?;
         let (end, thread) = (Some(end), Some(thread));
         let connecting = async {
-            let options = access.options().await?.name(name).connection_timeout(CONNECT);
+            let options = access.options()?.name(name).connection_timeout(CONNECT);
             let options = options.event_callback(|event| async move { log_event(&event) });
+            // The defaults would take longer to get over a lost server than hosts wait.
+            let options = options.ping_interval(PING).reconnect_delay_callback(|attempts| {
+                if attempts > 1 { RECONNECT } else { Duration::ZERO }
+            });
             let servers = access.servers()?;
             let connected = tokio::time::timeout(CONNECT, options.connect(servers)).await;
             let connected = connected.map_err(|_| Error::new("it does not answer"))?;
@@ -119,27 +131,58 @@ impl Bus {
         Ok(Self { client, prefix: access.prefix.clone(), handle, end, thread })
     }
 
-    /// Whether there is a connection now.
+    /// The address of this host, as the server sees it.
     #[must_use]
-    pub fn is_connected(&self) -> bool {
-        self.client.connection_state() == State::Connected
+    pub fn own_address(&self) -> Option<IpAddr> {
+        self.client.server_info().client_ip.parse().ok()
+    }
+
+    /// Whether the server accepts clients without a login or TLS.
+    #[must_use]
+    pub fn is_open_to_all(&self) -> bool {
+        let server = self.client.server_info();
+        !server.auth_required && !server.tls_required
+    }
+
+    /// Whether the server belongs to a NATS cluster.
+    #[must_use]
+    pub fn is_clustered(&self) -> bool {
+        self.client.server_info().cluster.is_some()
+    }
+
+    /// The size of the largest message that the server takes, in bytes.
+    #[must_use]
+    pub fn message_max(&self) -> usize {
+        self.client.server_info().max_payload
     }
 
     /// Sends a message. It is kept for a while if the server is away, and lost if that takes long.
     pub fn send(&self, to: &str, body: Vec<u8>) {
         let publishing = self.client.publish(self.subject(to), body.into());
         if !matches!(self.handle.block_on(within(ROOM, publishing)), Some(Ok(()))) {
-            log::warn!("a message to {to} was lost, because the server is away");
+            log::info!("a message to {to} was lost, because the server is away");
         }
     }
 
-    /// Sends a message whose answers go to another subject.
-    pub fn tell(&self, to: &str, answers_to: &str, body: Vec<u8>) {
+    /// Sends a message regularly, whenever there is a connection. Answers go to another subject.
+    pub fn send_every(
+        &self,
+        period: Duration,
+        to: &str,
+        answers_to: &str,
+        body: impl Fn() -> Vec<u8> + Send + 'static,
+    ) {
         let (to, answers_to) = (self.subject(to), self.subject(answers_to));
-        let publishing = self.client.publish_with_reply(to, answers_to, body.into());
-        if !matches!(self.handle.block_on(within(ROOM, publishing)), Some(Ok(()))) {
-            log::warn!("a message to all hosts was lost, because the server is away");
-        }
+        let client = self.client.clone();
+        self.handle.spawn(async move {
+            loop {
+                if client.connection_state() == State::Connected {
+                    let body = body().into();
+                    let _ = client.publish_with_reply(to.clone(), answers_to.clone(), body).await;
+                }
+                tokio::time::sleep(period).await;
+            }
+        });
     }
 
     /// Sends a question and waits for its answer.
@@ -147,17 +190,22 @@ impl Bus {
         self.handle.block_on(self.asking(to, body, limit))
     }
 
-    /// Sends several questions at once, and waits for all answers.
+    /// Sends several questions at once, and waits for all answers. Returns each with the time
+    /// when it came, in nanoseconds of the monotonic clock.
     #[must_use]
-    pub fn ask_each(&self, questions: Vec<(String, Vec<u8>)>, limit: Duration) -> Vec<Answered> {
+    pub fn ask_each(
+        &self,
+        questions: Vec<(String, Vec<u8>)>,
+        limit: Duration,
+    ) -> Vec<(Answered, u64)> {
         let all = questions
             .into_iter()
-            .map(|(to, body)| async move { self.asking(&to, body, limit).await });
+            .map(|(to, body)| async move { (self.asking(&to, body, limit).await, now_ns()) });
         self.handle.block_on(join_all(all))
     }
 
     /// Sends one question to all that listen there. `take` gets each answer, and returns whether
-    /// it was the last one that is needed; more are taken for `more` after that.
+    /// it has all that it needs; further ones are taken until none has come for `more`.
     pub fn ask_all(
         &self,
         to: &str,
@@ -177,7 +225,7 @@ impl Bus {
                     break;
                 }
                 if take(&answer.payload) {
-                    until = until.min(Instant::now() + more);
+                    until = Instant::now() + more;
                 }
             }
             Ok(())
@@ -225,9 +273,10 @@ impl Bus {
 
     async fn asking(&self, to: &str, body: Vec<u8>, limit: Duration) -> Answered {
         let request = Request::new().payload(body.into()).timeout(Some(limit));
-        let answer = self.client.send_request(self.subject(to), request).await;
+        let answer = within(limit, self.client.send_request(self.subject(to), request)).await;
+        let answer = answer.ok_or(Unanswered::Late)?;
         answer.map(|message| message.payload.to_vec()).map_err(|e| match e.kind() {
-            RequestErrorKind::NoResponders => Unanswered::Nobody,
+            RequestErrorKind::NoResponders => Unanswered::Absent,
             RequestErrorKind::TimedOut => Unanswered::Late,
             _ => Unanswered::Unsent(e.to_string()),
         })
@@ -282,7 +331,10 @@ fn unsent(e: impl std::fmt::Display) -> Error {
 
 fn log_event(event: &Event) {
     match event {
-        Event::Connected | Event::Draining | Event::Closed => log::info!("NATS: {event}"),
+        // The last one comes for each attempt to connect again.
+        Event::Connected | Event::Draining | Event::Closed | Event::ClientError(_) => {
+            log::info!("NATS: {event}");
+        }
         _ => log::warn!("NATS: {event}"),
     }
 }

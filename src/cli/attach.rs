@@ -5,7 +5,7 @@ mod own;
 pub(super) use own::OwnArgs;
 
 use super::bad_input;
-use super::fleet::{FleetArgs, PATIENCE};
+use super::fleet::FleetArgs;
 use super::listen::ListenArgs;
 use super::report;
 use crate::attach::{Options, QueueKind};
@@ -82,12 +82,6 @@ pub(super) struct AttachArgs {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    fleet: FleetArgs,
-    /// Remove the rules on a host that does not hear of this raftq for so long [default: 3s]
-    #[arg(long, value_name = "TIME", requires = "fleet", value_parser = crate::rules::duration,
-        help_heading = "Several hosts")]
-    fleet_timeout: Option<Nanos>,
-    #[command(flatten)]
     listen: ListenArgs,
     /// Print the result as one JSON document on stdout
     #[arg(long)]
@@ -117,6 +111,8 @@ pub(super) struct AttachArgs {
     /// Implementation of the packet queue
     #[arg(long, value_name = "WHICH", default_value = "raw")]
     queue: QueueArg,
+    #[command(flatten)]
+    fleet: FleetArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
@@ -190,7 +186,7 @@ fn perform(
     let session = open(args, &inputs, &table, found.as_ref())?;
     let signalled = |found: Option<Arc<Found>>| -> Arc<dyn Host> {
         match &fleet {
-            Some(fleet) => Arc::new(fleet.acting().asking(found)),
+            Some(fleet) => fleet.acting(found),
             None => Arc::new(Signalled::new(found)),
         }
     };
@@ -241,7 +237,10 @@ fn perform(
         attach: fleet.as_ref().map(|_| &attach as &_),
         controller: None,
     };
-    let result = go(table, run);
+    let mut result = go(table, run);
+    if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
+        fleet.collect(outcome);
+    }
     Ok(Came { result, session })
 }
 
@@ -287,24 +286,21 @@ impl Came {
 
 /// Connects to the fleet, if one is given.
 fn connect(args: &AttachArgs, table: &Table) -> Result<Option<Fleet>, ExitCode> {
-    let Some(access) = args.fleet.access() else { return Ok(None) };
+    let Some(settings) = args.fleet.settings() else { return Ok(None) };
     let fail = |trouble: Trouble, code| {
         status::put(&format!("raftq: {trouble}\n"));
         ExitCode::from(code)
     };
-    fleet::check(table, &access).map_err(|trouble| fail(trouble, BAD_INPUT))?;
-    // These are files and processes of one host.
-    let unfit = [
-        (args.trace.is_some(), "--trace"),
-        (args.pcap.is_some(), "--pcap"),
-        (matches!(args.queue, QueueArg::Nfq), "--queue nfq"),
-    ];
+    settings.access.check().map_err(|e| bad_input(&format!("raftq: {e}\n")))?;
+    fleet::check(table, &settings.access, None).map_err(|trouble| fail(trouble, BAD_INPUT))?;
+    let unfit =
+        [(args.trace.is_some(), "--trace"), (matches!(args.queue, QueueArg::Nfq), "--queue nfq")];
     if let Some((_, option)) = unfit.into_iter().find(|(is_given, _)| *is_given) {
-        let way_out = "leave it out, or run raftq on the host of interest";
+        let way_out = "leave it out; `--pcap FILE --capture all` records every packet";
         let trouble = Trouble::new(format!("{option} does not work with --fleet"), way_out);
         return Err(fail(trouble, BAD_INPUT));
     }
-    let fleet = Fleet::connect(access, args.fleet_timeout.unwrap_or(PATIENCE));
+    let fleet = Fleet::connect(settings);
     fleet.map(Some).map_err(|trouble| fail(trouble, ENVIRONMENT))
 }
 

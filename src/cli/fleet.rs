@@ -1,21 +1,29 @@
-//! Several hosts: where their server is, and `raftq agent`.
+//! Several hosts: how to reach them, `raftq agent`, and `raftq fleet`.
 
+use super::bad_input;
 use crate::control::status;
 use crate::fleet::agent;
+use crate::fleet::controller::Settings;
+use crate::fleet::setup::{self, Ssh};
 use crate::kernel::trouble::Trouble;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use crate::results::outcome::ENVIRONMENT;
 use crate::time::Nanos;
 use raftq_bus::Access;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// How to reach the hosts of a fleet.
+const HEADING: &str = "Several hosts";
+
+/// The default of `--fleet-prefix`.
+const PREFIX: &str = "raftq";
+
+/// How to reach the server of a fleet.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Several hosts")]
-pub(super) struct FleetArgs {
-    /// Control nodes on several hosts, each with a `raftq agent`, through the NATS server at this
-    /// URL (repeatable, for several servers of one cluster)
-    #[arg(long, value_name = "URL")]
+#[command(next_help_heading = HEADING)]
+pub(super) struct ServerArgs {
+    /// The NATS server that connects the hosts, each with a `raftq agent`; several servers of one
+    /// cluster with commas
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
     fleet: Vec<String>,
     /// First word of all subjects, to separate fleets that use the same server [default: raftq]
     #[arg(long, value_name = "WORD", value_parser = prefix)]
@@ -26,11 +34,11 @@ pub(super) struct FleetArgs {
     /// Log in with the key pair whose seed (SU...) is in this file
     #[arg(long, value_name = "FILE", requires = "fleet")]
     fleet_nkey: Option<PathBuf>,
-    /// Trust servers whose certificate is signed by this one, in addition to the host's own list
+    /// Use TLS, and trust only servers whose certificate is signed by this one
     #[arg(long, value_name = "FILE", requires = "fleet")]
     fleet_ca: Option<PathBuf>,
     /// Present this client certificate
-    #[arg(long, value_name = "FILE", requires = "fleet_key")]
+    #[arg(long, value_name = "FILE", requires_all = ["fleet", "fleet_key"])]
     fleet_cert: Option<PathBuf>,
     /// The key of that certificate
     #[arg(long, value_name = "FILE", requires = "fleet_cert")]
@@ -46,49 +54,163 @@ fn prefix(text: &str) -> Result<String, String> {
     Err("use up to 64 letters, digits, - and _".into())
 }
 
-impl FleetArgs {
-    /// Where the server is, if one is given.
-    pub(super) fn access(&self) -> Option<Access> {
-        if self.fleet.is_empty() {
-            return None;
-        }
-        Some(Access {
-            urls: self.fleet.iter().flat_map(|urls| urls.split(',')).map(str::to_owned).collect(),
-            prefix: self.fleet_prefix.clone().unwrap_or_else(|| "raftq".into()),
+impl ServerArgs {
+    fn access(&self) -> Access {
+        let prefix = self.fleet_prefix.clone().unwrap_or_else(|| PREFIX.into());
+        let urls: Vec<String> = self.fleet.iter().map(|url| url.trim().to_owned()).collect();
+        Access {
             credentials: self.fleet_creds.clone(),
-            nkey: self.fleet_nkey.clone(),
+            nkey: self.fleet_nkey.clone().or_else(|| setup::key_for(&prefix, &urls)),
             ca: self.fleet_ca.clone(),
             certificate: self.fleet_cert.clone().zip(self.fleet_key.clone()),
+            urls,
+            prefix,
+        }
+    }
+}
+
+/// How to control a fleet.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(super) struct FleetArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Remove the rules on a host that does not hear from this raftq for so long [default: 3s]
+    #[arg(long, value_name = "TIME", requires = "fleet", value_parser = patience)]
+    fleet_timeout: Option<Nanos>,
+}
+
+fn patience(text: &str) -> Result<Nanos, String> {
+    let time = crate::rules::duration(text)?;
+    if time < Nanos::from_millis(300) { Err("use at least 300ms".into()) } else { Ok(time) }
+}
+
+impl FleetArgs {
+    /// `None` without `--fleet`.
+    pub(super) fn settings(&self) -> Option<Settings> {
+        (!self.server.fleet.is_empty()).then(|| Settings {
+            access: self.server.access(),
+            patience: self.fleet_timeout.unwrap_or(Nanos::from_secs(3)),
+            spreads_clients: false,
         })
+    }
+}
+
+/// How to run an experiment on a fleet.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct FleetRunArgs {
+    #[command(flatten)]
+    control: FleetArgs,
+    /// Let clients call from the hosts of the nodes, instead of this one
+    #[arg(long, requires = "fleet")]
+    spread_clients: bool,
+}
+
+impl FleetRunArgs {
+    /// `None` without `--fleet`.
+    pub(super) fn settings(&self) -> Option<Settings> {
+        Some(Settings { spreads_clients: self.spread_clients, ..self.control.settings()? })
     }
 }
 
 /// Arguments of `raftq agent`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(mut_arg("fleet", |url| url.required(true)))]
 pub(super) struct AgentArgs {
     #[command(flatten)]
-    fleet: FleetArgs,
-    /// The name of this host in results [default: its host name]
-    #[arg(long, value_name = "NAME")]
-    name: Option<String>,
+    options: agent::Options,
+    #[command(flatten)]
+    server: ServerArgs,
 }
 
 /// Serves controllers until it is ended.
 pub(super) fn serve(args: &AgentArgs) -> ExitCode {
-    let Some(access) = args.fleet.access() else {
-        status::put("raftq agent: --fleet URL is missing: the NATS server of the fleet\n");
-        return ExitCode::from(BAD_INPUT);
-    };
-    match agent::serve(&access, args.name.as_deref()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(trouble) => fail(&trouble),
+    let access = args.server.access();
+    match access.check() {
+        Ok(()) => ended("agent", agent::serve(&access, &args.options)),
+        Err(e) => bad_input(&format!("raftq agent: {e}\n")),
     }
 }
 
-fn fail(trouble: &Trouble) -> ExitCode {
-    status::put(&format!("raftq agent: {trouble}\n"));
-    ExitCode::from(ENVIRONMENT)
+/// The commands of `raftq fleet`.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub(super) enum SetupCommand {
+    /// Copy raftq to hosts and start their agents; without --fleet also a server, on the first one
+    #[command(mut_arg("ssh", |hosts| hosts.required(true)))]
+    Up {
+        #[command(flatten)]
+        hosts: HostArgs,
+        /// The raftq to copy [default: this one]
+        #[arg(long, value_name = "FILE")]
+        program: Option<PathBuf>,
+        #[command(flatten)]
+        server: ServerArgs,
+    },
+    /// End what `up` has started, and remove its files; without --ssh on all of its hosts
+    Down {
+        #[command(flatten)]
+        hosts: HostArgs,
+        /// The fleet to remove
+        #[arg(long, value_name = "WORD", value_parser = prefix, default_value = PREFIX)]
+        fleet_prefix: String,
+    },
 }
 
-/// The default of `--fleet-timeout`.
-pub(super) const PATIENCE: Nanos = Nanos::from_secs(3);
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct HostArgs {
+    /// Hosts on which ssh logs in as root, or as a user with sudo, without a password
+    #[arg(long, value_name = "[USER@]HOST,...", value_delimiter = ',')]
+    ssh: Vec<String>,
+    /// Settings for ssh, instead of ~/.ssh/config
+    #[arg(long, value_name = "FILE", requires = "ssh")]
+    ssh_config: Option<PathBuf>,
+}
+
+impl HostArgs {
+    fn of(&self, prefix: &str) -> Vec<Ssh> {
+        let config = self.ssh_config.as_ref().and_then(|path| std::path::absolute(path).ok());
+        let ssh = |host: &String| Ssh {
+            host: host.trim().into(),
+            config: config.clone(),
+            prefix: prefix.into(),
+        };
+        self.ssh.iter().map(ssh).collect()
+    }
+}
+
+/// Sets a fleet up, or removes it.
+pub(super) fn set_up(command: &SetupCommand) -> ExitCode {
+    let say = |line: &str| status::put(&format!("raftq fleet: {line}\n"));
+    let result = match command {
+        SetupCommand::Down { hosts, fleet_prefix } => {
+            setup::down(&hosts.of(fleet_prefix), fleet_prefix, &say)
+        }
+        SetupCommand::Up { hosts, program, server } => {
+            let access = server.access();
+            if !access.urls.is_empty()
+                && let Err(e) = access.check()
+            {
+                return bad_input(&format!("raftq fleet: {e}\n"));
+            }
+            let program = program.clone().or_else(|| std::env::current_exe().ok());
+            let hosts = hosts.of(&access.prefix);
+            setup::up(&hosts, access, &program.unwrap_or_default(), &say).map(|access| {
+                let options = match (server.fleet.is_empty(), access.prefix.as_str()) {
+                    (false, _) => "with the same --fleet options".to_owned(),
+                    (true, PREFIX) => format!("--fleet nats://{access}"),
+                    (true, prefix) => format!("--fleet nats://{access} --fleet-prefix {prefix}"),
+                };
+                status::print_result(
+                    false,
+                    &format!("The fleet is up. Try: raftq demo {options}\n"),
+                );
+            })
+        }
+    };
+    ended("fleet", result)
+}
+
+fn ended(command: &str, result: Result<(), Trouble>) -> ExitCode {
+    let Err(trouble) = result else { return ExitCode::SUCCESS };
+    status::put(&format!("raftq {command}: {trouble}\n"));
+    ExitCode::from(ENVIRONMENT)
+}

@@ -40,7 +40,7 @@ pub(super) struct LintArgs {
     #[arg(long = "set", value_name = "NAME=NODE,...", value_parser = SetArg::parse)]
     pub(super) sets: Vec<SetArg>,
     /// Check that the rules would not disturb a fleet whose NATS server is at this URL (repeatable)
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(super) fleet: Vec<String>,
     /// Print diagnostics and tables as one JSON document
     #[arg(long)]
@@ -91,7 +91,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
     let access = Access { urls: args.fleet.clone(), ..Access::default() };
     let rules = |compiled: Compiled| {
         if !args.fleet.is_empty()
-            && let Err(trouble) = fleet::check(&compiled.table, &access)
+            && let Err(trouble) = fleet::check(&compiled.table, &access, None)
         {
             let error = Diagnostic::error(trouble.cause).help(trouble.way_out);
             return Err(Report::without_place(vec![error]));

@@ -71,6 +71,9 @@ enum Command {
     Doctor(doctor::DoctorArgs),
     /// Wait on this host for a raftq that controls nodes on several hosts
     Agent(fleet::AgentArgs),
+    /// Start agents on several hosts by ssh, or remove them
+    #[command(subcommand)]
+    Fleet(fleet::SetupCommand),
     /// Remove what killed raftqs left on this host
     Clean(clean::CleanArgs),
     /// Run a node of the embedded Raft key-value cluster
@@ -109,6 +112,7 @@ pub fn main() -> ExitCode {
         Ok(Cli { command: Some(Command::Check(args)), .. }) => check::run(&args),
         Ok(Cli { command: Some(Command::Doctor(args)), .. }) => doctor::run(&args),
         Ok(Cli { command: Some(Command::Agent(args)), .. }) => fleet::serve(&args),
+        Ok(Cli { command: Some(Command::Fleet(command)), .. }) => fleet::set_up(&command),
         Ok(Cli { command: Some(Command::Clean(args)), .. }) => clean::run(&args),
         Ok(Cli { command: Some(Command::Node(args)), .. }) => node::run(&args),
         Ok(Cli { command: Some(Command::Guardian), .. }) => guardian::main(),

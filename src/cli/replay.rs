@@ -1,6 +1,7 @@
 //! `raftq replay RUN`: repeats a run from its folder.
 
 use super::check::BudgetArg;
+use super::fleet::FleetRunArgs;
 use super::report;
 use super::run::{self, Job};
 use crate::control::status;
@@ -40,6 +41,8 @@ pub(super) struct ReplayArgs {
     /// Print only warnings and the result
     #[arg(long, short)]
     quiet: bool,
+    #[command(flatten)]
+    fleet: FleetRunArgs,
 }
 
 /// Repeats the run, and prints the result and the comparison. The exit code is the new run's.
@@ -61,6 +64,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         listen: None,
         budget: args.budget,
         quiet: args.quiet,
+        fleet: args.fleet.settings(),
     };
     let (summary, folder) = match run::perform(&job) {
         Ok(made) => made,

@@ -1,6 +1,7 @@
 //! `raftq run SCENARIO.yaml` and `raftq demo`: run a whole experiment.
 
 use super::check::BudgetArg;
+use super::fleet::FleetRunArgs;
 use super::listen::ListenArgs;
 use super::report;
 use crate::control::status;
@@ -10,6 +11,7 @@ use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::Summary;
 use crate::experiment::verdict_text;
 use crate::experiment::{Experiment, Failure};
+use crate::fleet::controller::Settings;
 use crate::kernel::clock;
 use crate::kernel::door::Listen;
 use crate::kernel::rootless;
@@ -44,7 +46,7 @@ pub(super) struct RunOptions {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=30))]
     nodes: Option<u32>,
     /// Where the nodes run
-    #[arg(long, value_name = "WHERE")]
+    #[arg(long, value_name = "WHERE", conflicts_with = "fleet")]
     topology: Option<TopologyWord>,
     /// Additional argument for every node, such as --bug=stale-reads (repeatable)
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
@@ -64,7 +66,7 @@ pub(super) struct RunOptions {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Log every packet of the fault phase to trace.jsonl
-    #[arg(long)]
+    #[arg(long, conflicts_with = "fleet")]
     trace: bool,
     /// Packets of the fault phase to write to wire.pcapng, for Wireshark
     #[arg(long, value_name = "WHICH", default_value = "disturbed")]
@@ -81,6 +83,8 @@ pub(super) struct RunOptions {
     /// Print only warnings and the result
     #[arg(long, short)]
     pub(super) quiet: bool,
+    #[command(flatten)]
+    fleet: FleetRunArgs,
 }
 
 /// The scenario of `raftq demo`.
@@ -109,6 +113,8 @@ pub(super) struct Job {
     pub(super) budget: BudgetArg,
     /// Whether only warnings and the result are printed.
     pub(super) quiet: bool,
+    /// The hosts that the nodes run on, if not this one.
+    pub(super) fleet: Option<Settings>,
 }
 
 impl RunArgs {
@@ -143,6 +149,7 @@ impl RunOptions {
             listen: self.listen.listen(),
             budget: self.budget,
             quiet: self.quiet,
+            fleet: self.fleet.settings(),
         }
     }
 }
@@ -202,7 +209,10 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
     let adapter = Adapter::load(&scenario.adapter)
         .map_err(|e| refuse(&scenario.refuse_adapter(&e.to_string())))?;
     let experiment = experiment(job, scenario, adapter)?;
-    if rootless::enter().map_err(|trouble| ended(&trouble.to_string(), ENVIRONMENT))? {
+    // Other hosts have agents with the privileges that are needed.
+    if job.fleet.is_none()
+        && rootless::enter().map_err(|trouble| ended(&trouble.to_string(), ENVIRONMENT))?
+    {
         status::put(
             "raftq: without root, so without real-time priority: on a busy machine, packets may be \
              late\n",
@@ -240,7 +250,11 @@ fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experim
         capture: job.capture,
         listen: job.listen,
         budget: job.budget.into(),
+        fleet: job.fleet.clone(),
     };
+    if let Some(fleet) = &job.fleet {
+        fleet.access.check().map_err(|e| ended(&e.to_string(), BAD_INPUT))?;
+    }
     experiment.check().map_err(|report| refuse(&report))?;
     Ok(experiment)
 }

@@ -45,8 +45,15 @@ impl Control<'_> {
     /// The document for a live view, with rules from the `from`-th on.
     pub(super) fn look(&mut self, from: usize) -> Response {
         let table = &self.attached.table;
-        let looked = self.reported.recent.trips.look(&table.nodes, &self.attached.plan);
         let now = crate::kernel::clock::now();
+        let looked = match &self.attached.elsewhere {
+            Some(live) => {
+                let mut live = live.lock();
+                live.watched = Some(now);
+                Looked { trips: live.trips.clone(), trouble: None }
+            }
+            None => self.reported.recent.trips.look(&table.nodes, &self.attached.plan),
+        };
         let tally = self.attached.tally();
         let leader = self.leads();
         let warnings = &self.attached.warnings;

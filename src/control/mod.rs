@@ -122,10 +122,14 @@ pub fn run(table: Table, run: &Run<'_>) -> Result<Outcome, Trouble> {
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
     let mut status = Status::new(run.quiet).mute(run.behind.is_some());
-    let disturb = Disturb::new(&table, run.host.as_ref())?;
+    // A controller binds roles, applies faults and ends the run.
+    let idle =
+        run.controller.map(|_| Table { rules: Vec::new(), faults: Vec::new(), ..table.clone() });
+    let scheduled = idle.as_ref().unwrap_or(&table);
+    let disturb = Disturb::new(scheduled, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
     let loopback = run.listen.map(Door::loopback).transpose()?;
-    let written = end_of(&table, run.lasts);
+    let written = end_of(scheduled, run.lasts);
     let table = Arc::new(parked(table));
     let mut attached = match run.attach {
         Some(attach) => attach(table, &run.options)?,
@@ -310,7 +314,9 @@ impl Control<'_> {
         let t = now.saturating_sub(self.attached.start);
         let busy = busy || self.awaited.is_busy(table, t);
         // Other hosts report a little later that their rules have ended.
-        let busy = busy || (self.attached.is_elsewhere() && self.status.active(table).count() > 0);
+        let is_recent = self.end.at.is_some_and(|until| now < until + SETTLING);
+        let may_report = self.attached.is_elsewhere() && is_recent;
+        let busy = busy || (may_report && self.status.active(table).count() > 0);
         match self.end.at {
             Some(until) => now >= until && (given || !busy || !patient(until)),
             None => !busy && self.awaited.is_over(table, t),
@@ -354,6 +360,9 @@ impl Control<'_> {
     fn announce(&mut self, happened: &Happened) {
         self.reported.recent.note(happened);
         if let Some(record) = self.run.record {
+            if let Some(live) = &self.attached.elsewhere {
+                record.set_clock_error(live.lock().clock_error);
+            }
             record.note(happened);
         }
         if let Some(on_event) = self.run.on_event {

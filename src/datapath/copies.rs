@@ -266,19 +266,17 @@ struct Reader {
 
 impl Reader {
     fn run(mut self) {
-        let start = loop {
-            let start = self.orders.start.load(Ordering::Acquire);
-            if start > 0 || self.orders.over.load(Ordering::Acquire) {
-                break Nanos(start);
-            }
-            poll::pause(ROUND);
-        };
-        if let Some(ear) = &self.ear
-            && start > Nanos::ZERO
+        while self.orders.start.load(Ordering::Acquire) == 0
+            && !self.orders.over.load(Ordering::Acquire)
         {
-            ear.start(start);
+            poll::pause(ROUND);
         }
         loop {
+            // Another host may correct it.
+            let start = Nanos(self.orders.start.load(Ordering::Acquire));
+            if let Some(ear) = self.ear.as_ref().filter(|_| start > Nanos::ZERO) {
+                ear.start(start);
+            }
             let over = self.orders.over.load(Ordering::Acquire);
             if over {
                 // Copies of the last packets are still on their way.

@@ -1,12 +1,40 @@
-//! What verdict loops on other hosts reported when they ended.
+//! What verdict loops on other hosts report.
 
 use crate::kernel::losses::Losses;
+use crate::kernel::round_trips::RoundTrip;
+use crate::results::hosts::HostOutcome;
+use crate::time::Nanos;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The reports of all other hosts, added up.
+/// The present state of other hosts, shared between threads.
 #[derive(Clone, Debug, Default)]
-pub struct Elsewhere {
+pub struct Live(Arc<Mutex<Gauges>>);
+
+/// What other hosts have measured.
+#[derive(Debug, Default)]
+pub struct Gauges {
     /// Packets that the queues there lost.
     pub losses: Losses,
+    /// Round trips between the nodes, sorted by sender and receiver.
+    pub trips: Vec<RoundTrip>,
+    /// When a live view last asked for them. Without one they are not measured.
+    pub watched: Option<Nanos>,
+    /// The largest error of a host's clock.
+    pub clock_error: Nanos,
+}
+
+impl Live {
+    /// Reads or changes it.
+    pub fn lock(&self) -> MutexGuard<'_, Gauges> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What all other hosts reported when they ended, added up.
+#[derive(Clone, Debug, Default)]
+pub struct Elsewhere {
+    /// The result of each host.
+    pub hosts: Vec<HostOutcome>,
     /// Whether a network device went down.
     pub device_gone: bool,
     /// Whether another program had removed rules of raftq.

@@ -372,7 +372,12 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     self.reading = true;
                     self.send_report(Report::Started(now));
                 }
-                Order::CorrectStart(start) => self.engine.start(start),
+                Order::CorrectStart(start) => {
+                    self.engine.start(start);
+                    if let Some(ear) = &self.wiring.ear {
+                        ear.start(start);
+                    }
+                }
                 Order::ForgetDiallers => self.engine.forget_diallers(),
                 Order::Know(known) => self.know(now, known),
                 Order::Adopt(plan) => {

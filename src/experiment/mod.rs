@@ -27,6 +27,7 @@ use crate::experiment::loads::{LoadResults, Loads};
 use crate::experiment::progress::Standing;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{Findings, Judged, Recovery, Summary};
+use crate::fleet::controller::{Fleet, Settings};
 use crate::kernel::door::{Door, Listen};
 use crate::kernel::restore::Flavour;
 use crate::kernel::signals::Signals;
@@ -36,7 +37,7 @@ use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
 use crate::nemesis::reach::Reach;
 use crate::nemesis::{Happened, Hosted};
 use crate::results::folder::{NODES, RunFolder};
-use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED, VIOLATED};
+use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
 use crate::rules::scenario::{CheckWord, Scenario, TopologyWord};
 use crate::rules::{Diagnostic, Report, Table};
@@ -57,7 +58,7 @@ use std::time::Duration;
 /// How long the reads at the end may take.
 const READ_BACK_MAX: Duration = Duration::from_secs(30);
 
-/// The same after Ctrl-C, when the user waits for raftq to end.
+/// The same after Ctrl-C, when the user waits for raftq to end, or after a host was lost.
 const READ_BACK_SHORT: Duration = Duration::from_secs(2);
 
 /// The most actions on nodes that the summary lists; `events.jsonl` has them all.
@@ -104,6 +105,8 @@ pub struct Experiment {
     pub listen: Option<Listen>,
     /// How much work judging may take.
     pub budget: Budget,
+    /// The hosts that the nodes run on, if not this one.
+    pub fleet: Option<Settings>,
 }
 
 /// Why there is no verdict.
@@ -164,8 +167,8 @@ impl Experiment {
     pub fn run(&self) -> Result<Summary, Failure> {
         let course = Course {
             run: self,
-            // Without iptables, nothing is started.
-            flavour: Flavour::found()?,
+            // Without iptables, nothing is started. Other hosts have their own.
+            flavour: if self.fleet.is_some() { None } else { Some(Flavour::found()?) },
             epoch: raftq_harness::clock::now(),
             folder: OnceCell::new(),
             recorder: OnceCell::new(),
@@ -234,7 +237,7 @@ struct Disturbed {
 /// The state of a run.
 struct Course<'a> {
     run: &'a Experiment,
-    flavour: Flavour,
+    flavour: Option<Flavour>,
     epoch: Duration,
     /// Set once it is created.
     folder: OnceCell<RunFolder>,
@@ -259,11 +262,14 @@ impl Course<'_> {
         let recorder = Arc::clone(self.recorder.get_or_init(|| recorder));
         self.enter(STARTING);
         let listening = Listening::start(&signals)?;
-        let cluster = self.start_cluster()?;
+        let fleet = run.fleet.clone().map(Fleet::connect).transpose()?;
+        let cluster = Arc::new(self.start_cluster(fleet.as_ref())?);
+        let program = cluster.program()?;
         let host = Arc::new(ClusterHost::new(&cluster, &recorder));
         let sampler = recording::sample(&run.folder, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
-        let loads = Loads::start(run, &cluster, &sessions, epoch)?;
+        let spread = fleet.as_ref().and_then(Fleet::sessions);
+        let loads = Loads::start(run, &cluster, spread.as_ref().unwrap_or(&sessions), epoch)?;
         let netns = cluster.clients().path();
         let probe = Probe::start(cluster.size(), &sessions, Some(&netns), epoch)?;
         let hurry = Hurry(Arc::clone(&cluster));
@@ -274,23 +280,32 @@ impl Course<'_> {
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
         let from = since(epoch);
-        let Disturbed { mut outcome, done } = self.disturb(&cluster, &host, &loads)?;
+        let Disturbed { mut outcome, done } =
+            self.disturb(&cluster, &host, &loads, fleet.as_ref())?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings = Findings { interrupted: outcome.interrupted, ..Findings::default() };
         findings.done = done;
-        findings.program = run.adapter.program(cluster.places())?;
-        let healed = self.heal(&cluster, outcome.healed.map_or(to, |at| nanos_since(epoch, at)))?;
-        findings.recovery = self.settle(&cluster, &probe, healed, &loads, findings.interrupted)?;
+        findings.program = program;
+        let lost = || fleet.as_ref().and_then(Fleet::lost);
+        let healed = self.heal(&cluster, outcome.healed.map_or(to, |at| nanos_since(epoch, at)));
+        if lost().is_none() {
+            findings.recovery =
+                self.settle(&cluster, &probe, healed?, &loads, findings.interrupted)?;
+        }
         self.enter("reading everything back");
-        let limit = if findings.interrupted { READ_BACK_SHORT } else { READ_BACK_MAX };
+        let limit = if findings.recovery.is_none() { READ_BACK_SHORT } else { READ_BACK_MAX };
         let ended = loads.end(&cluster, &sessions, epoch, limit)?;
         findings.host = cluster.host().course().counted_from(epoch);
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| findings.host.within(from, to).starved_ns;
         findings.availability = probe.finish((warming, from), within, starved);
         findings.died = died(&cluster);
-        drop((sampler, host, hurry, sessions, cluster));
+        findings.lost = lost();
+        drop((sampler, host, hurry, sessions, spread, cluster));
+        if let Some(fleet) = fleet {
+            fleet.collect(&mut outcome);
+        }
         let timeline = recorder.timeline();
         self.phase.set("judging");
         self.say("everything is stopped; judging");
@@ -315,7 +330,8 @@ impl Course<'_> {
         }
     }
 
-    fn start_cluster(&self) -> Result<Arc<Cluster>, Failure> {
+    /// Starts the nodes.
+    fn start_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Failure> {
         let (run, scenario) = (self.run, &self.run.scenario);
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.folder);
         self.say(&format!("starting {} nodes of {}", scenario.nodes, run.adapter.name()));
@@ -328,7 +344,10 @@ impl Course<'_> {
             },
             folder: run.folder.clone(),
         };
-        Ok(Arc::new(Cluster::start(&adapter, &options)?))
+        Ok(match fleet {
+            Some(fleet) => fleet.start(&adapter, &options)?,
+            None => Cluster::start(&adapter, &options)?,
+        })
     }
 
     fn warm_up(&self, cluster: &Cluster, loads: &Loads, probe: &Probe) -> Result<(), Failure> {
@@ -353,6 +372,7 @@ impl Course<'_> {
         cluster: &Cluster,
         host: &Arc<ClusterHost>,
         loads: &Loads,
+        fleet: Option<&Fleet>,
     ) -> Result<Disturbed, Failure> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
         let yaml = cluster.cluster_yaml();
@@ -386,6 +406,10 @@ impl Course<'_> {
             })
         };
         self.status.borrow_mut().clear();
+        let attach = |table: Arc<Table>, options: &Options<'_>| match fleet {
+            Some(fleet) => fleet.attach(table, options),
+            None => crate::attach::attach(table, options),
+        };
         let trace = self.run.trace.then(|| self.run.folder.join("trace.jsonl"));
         let trace = trace.as_deref();
         let pcap = self.run.folder.join(PCAP);
@@ -396,7 +420,7 @@ impl Course<'_> {
             options: Options {
                 queue: QueueKind::Raw,
                 urgent: true,
-                flavour: Some(self.flavour),
+                flavour: self.flavour,
                 trace,
                 pcap,
                 wire,
@@ -425,7 +449,7 @@ impl Course<'_> {
             on_event: Some(&on_event),
             beside: Some(&beside),
             behind: None,
-            attach: None,
+            attach: fleet.map(|_| &attach as &_),
             controller: None,
         };
         let outcome = control::run(compiled.table, &run)?;
@@ -564,19 +588,4 @@ fn seconds(time: Nanos) -> String {
 
 fn name_of(path: &Path) -> String {
     path.file_name().map_or(String::new(), |name| name.to_string_lossy().into_owned())
-}
-
-/// The exit code of the whole run. If the user ended the run, a rule may have had no time to match,
-/// so a rule that never matched does not count.
-#[must_use]
-pub(crate) fn exit_code(network: &Outcome, violated: bool, undecided: bool) -> u8 {
-    match network.exit_code {
-        _ if violated => VIOLATED,
-        ENVIRONMENT => ENVIRONMENT,
-        _ if network.interrupted => UNDECIDED,
-        NEVER_MATCHED => NEVER_MATCHED,
-        UNDECIDED => UNDECIDED,
-        _ if undecided => UNDECIDED,
-        _ => HOLDS,
-    }
 }

@@ -24,6 +24,7 @@ const FORMER_LIMIT: u64 = 150_000_000;
 pub fn text(summary: &Summary, color: bool) -> String {
     let mut text = String::new();
     disturbed(&mut text, summary);
+    text += &crate::results::hosts::text(&summary.network.hosts);
     felt(&mut text, summary);
     if let Some(wire) = &summary.network.wire {
         let _ = write!(text, "\nSeen on the wire:\n{}", wire.text());

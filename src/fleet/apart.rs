@@ -7,8 +7,12 @@ use crate::wire::Protocol;
 use raftq_bus::{Access, ServerAddr};
 use std::net::{SocketAddr, ToSocketAddrs};
 
+/// The usual port for clients of NATS.
+const NATS_PORT: u16 = 4222;
+
 /// Whether a fleet can be controlled through this server while its rules act on these nodes.
-pub fn check(table: &Table, access: &Access) -> Result<(), Trouble> {
+/// `is_clustered` is what the server reports, if raftq is connected to it.
+pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Result<(), Trouble> {
     let servers = access.servers().map_err(|e| Trouble::new(e.to_string(), ""))?;
     let refuse = |server: &ServerAddr, why: &str| {
         Trouble::new(
@@ -28,9 +32,23 @@ pub fn check(table: &Table, access: &Access) -> Result<(), Trouble> {
             if node.endpoints.iter().any(|end| places.contains(&end.socket_addr())) {
                 return Err(refuse(server, &format!("is the address of node {}", node.name)));
             }
+            // An agent on a node's host dials from the node's address.
+            let is_peer_port = table
+                .nodes
+                .iter()
+                .flat_map(|node| &node.endpoints)
+                .any(|end| end.socket_addr().port() == server.port());
+            let is_there = ips(node).any(|ip| places.iter().any(|at| at.ip() == ip));
+            if is_there && is_peer_port {
+                return Err(refuse(
+                    server,
+                    &format!("is a peer port on the host of {}", node.name),
+                ));
+            }
             // Such a node serves clients at another port.
             let is_nats = table.protocol == Some(Protocol::Nats);
-            if is_nats && ips(node).any(|ip| places.iter().any(|at| at.ip() == ip)) {
+            let is_member = is_clustered.unwrap_or(server.port() == NATS_PORT);
+            if is_nats && is_member && is_there {
                 return Err(refuse(server, &format!("belongs to node {}", node.name)));
             }
         }
@@ -49,7 +67,7 @@ mod tests {
             let text = format!("cluster: {{ protocol: {protocol}, nodes: {nodes} }}\nrules: []\n");
             let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
             let access = Access { urls: vec![url.into()], ..Access::default() };
-            check(&table, &access).map_err(|trouble| trouble.to_string())
+            check(&table, &access, None).map_err(|trouble| trouble.to_string())
         };
         assert_eq!(checked("nats", "nats://10.0.0.9:4222"), Ok(()));
         assert_eq!(checked("etcd", "nats://10.0.0.1:4222"), Ok(()), "another program there");

@@ -20,9 +20,22 @@ pub(super) struct Counted {
 const FIRST: usize = 2;
 const LAST: usize = 3;
 const ACTIVATIONS: usize = 4;
+const HELD: usize = 1;
 const HELD_MOST: usize = 2;
 
 impl Counted {
+    /// Forgets the counts of rules, because another table has other ones.
+    pub(super) fn forget_rules(&mut self) {
+        self.rules.clear();
+    }
+
+    /// Forgets held packets, because their host is lost, and releases them.
+    pub(super) fn forget_held(&mut self) {
+        if let Some(held) = self.totals.get_mut(HELD) {
+            *held = 0;
+        }
+    }
+
     pub(super) fn of(counters: &Counters, arrived: Option<&Arrived>) -> Self {
         let link = |(i, counts): (usize, &crate::engine::counters::LinkCounts)| {
             let link = LinkId::at(i);

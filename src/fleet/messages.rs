@@ -1,27 +1,34 @@
-//! What hosts send each other, as JSON.
+//! What hosts send each other: JSON, compressed if it is long.
 //!
 //! ```text
 //! PREFIX.find          to all agents: which of these nodes are on your host?
 //! PREFIX.agent.ID      to one agent
 //! PREFIX.run.RUN       to all agents of a run
 //! PREFIX.control.RUN   to its controller
+//! PREFIX.wire.RUN.ID   the Raft messages that an agent has read (`wire.rs`)
 //! ```
 
 use super::counted::Counted;
 use crate::engine::{Edge, Silenced, Turned};
+use crate::kernel::losses::Losses;
 use crate::kernel::restore::Flavour;
+use crate::kernel::round_trips::RoundTrip;
 use crate::kernel::topology::Nearness;
 use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
+use crate::results::capture::Captured;
 use crate::rules::Table;
 use crate::rules::table::{Node, NodeBits, ProcessAction};
 use crate::time::Nanos;
 use flate2::Compression;
-use flate2::read::ZlibDecoder;
-use flate2::write::ZlibEncoder;
+use flate2::read::{ZlibDecoder, ZlibEncoder};
+use raftq_harness::adapter::{Joining, NodePlace, Portable};
+use raftq_harness::system::{self, Answer, Failure, Promise};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::io::{self, Read, Write};
+use std::io::Read;
+use std::net::IpAddr;
+use std::time::Duration;
 
 /// The subject on which all agents are asked.
 pub(super) const FIND: &str = "find";
@@ -32,8 +39,22 @@ pub(super) const TABLE: &str = "table";
 /// The key of the controller.
 pub(super) const CONTROLLER: &str = "controller";
 
-/// The largest table that is read, unpacked.
-const TABLE_MAX: u64 = 256 << 20;
+/// Longer messages are compressed, bytes.
+const PLAIN_MAX: usize = 16 << 10;
+
+/// The first byte of a compressed message (RFC 1950). No JSON text begins with it.
+const ZLIB: u8 = 0x78;
+
+/// The largest message that is read, unpacked.
+const UNPACKED_MAX: u64 = 256 << 20;
+
+/// A table, and which one of its run it is, from 0.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Versioned {
+    pub(super) run: String,
+    pub(super) version: u64,
+    pub(super) table: Table,
+}
 
 /// To all agents: which of these nodes are on your host?
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,52 +69,93 @@ pub(super) struct Present {
     /// The name of its host.
     pub(super) host: String,
     pub(super) version: String,
+    /// The address by which other hosts reach it.
+    pub(super) address: Option<IpAddr>,
     /// How certain it is that each node is there, or why it is not.
     pub(super) nodes: Vec<Result<Nearness, String>>,
 }
 
-/// To one agent, which answers.
+/// To one agent. It answers with a value or a [`Trouble`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) run: String,
+    pub(super) asked: Asked,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Asked {
+    /// Take part in this run, until the controller is silent for so long. Returns its folder there.
+    Join(Nanos),
+    /// Remove everything of this run.
+    Leave,
     /// What time is it there?
     Time,
-    /// Attach to some nodes of your host.
+    /// Attach to some nodes of your host. Returns [`AttachedThere`].
     Attach(Box<Attach>),
     /// Start the rules' clock at this time of your own clock. Later, the same corrects it.
     Start(Nanos),
-    /// Do something to the process of a node, or undo it.
-    Act(Act),
-    /// A fault does not need the silence of a node there, because another host has triggered it.
-    EndSilence(u16, NodeId),
+    /// Send your news again, from this number on.
+    Repeat(u64),
+    /// Do something to the process of a node that raftq did not start, or undo it.
+    Act { action: ProcessAction, node: usize, undo: bool },
+    /// Send the captured packets from this byte on. Returns a [`Part`].
+    Capture(u64),
+    /// Get ready to run one of these nodes, and clients of all.
+    Prepare { adapter: Box<Portable>, places: Vec<NodePlace>, node: usize },
+    /// Do something for that experiment.
+    Experiment(Step),
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Act {
-    pub(super) action: ProcessAction,
-    pub(super) node: usize,
-    pub(super) undo: bool,
+/// What an experiment needs of a host.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Step {
+    Path(Joining),
+    Program,
+    Start(Joining),
+    Kill,
+    Stop,
+    Pause,
+    Resume,
+    Wipe,
+    /// Send the node's log from this byte on. Returns a [`Part`], and how the node has exited.
+    Log(u64),
+    /// Make a client's call, over the connection with this number. Returns [`Called`].
+    Call {
+        session: u64,
+        node: usize,
+        request: system::Request,
+        limit: Duration,
+    },
+    /// Close that connection.
+    Close(u64),
+}
+
+/// The result of a client's call.
+pub(super) type Called = (Result<Answer, Failure>, Option<Promise>);
+
+/// A part of a file.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Part {
+    /// The size of the whole file.
+    pub(super) size: u64,
+    pub(super) base64: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Attach {
-    pub(super) run: String,
-    /// The revision of its table.
-    pub(super) revision: u64,
     pub(super) local: Vec<NodeId>,
     pub(super) urgent: bool,
     pub(super) inline: bool,
     pub(super) flavour: Option<Flavour>,
-    /// After this long without the controller, raftq detaches.
-    pub(super) patience: Nanos,
+    pub(super) capture: Option<Capture>,
 }
 
-/// The answer to [`Asked::Attach`].
+/// Which packets are captured.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Attaching {
-    Done(Box<AttachedThere>),
-    /// Another run is still attached.
-    Busy(String),
-    Failed(Failure),
+pub(super) struct Capture {
+    pub(super) all: bool,
+    pub(super) max: u64,
+    pub(super) title: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -103,65 +165,52 @@ pub(super) struct AttachedThere {
     pub(super) is_urgent: bool,
     pub(super) flavour: Flavour,
     pub(super) queues_all: Option<String>,
-    pub(super) warnings: Vec<String>,
-}
-
-/// A [`Trouble`] on its way.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Failure {
-    cause: String,
-    way_out: String,
-}
-
-impl From<Trouble> for Failure {
-    fn from(Trouble { cause, way_out }: Trouble) -> Self {
-        Self { cause, way_out }
-    }
-}
-
-impl Failure {
-    /// The same, with the name of the host that it happened on.
-    pub(super) fn on(self, host: &str) -> Trouble {
-        Trouble::new(format!("{host}: {}", self.cause), self.way_out)
-    }
+    /// The time of day there, less the monotonic clock.
+    pub(super) since_1970: Nanos,
 }
 
 /// To all agents of a run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ToAll {
-    /// The controller is there. It was sent at this time of its clock.
-    Ping(Nanos),
-    /// The table of this revision is stored. The bucket itself reports it faster, except after a
-    /// server was lost.
-    Stored(u64),
-    /// Drop all packets to and from these nodes, for a fault; also held ones, if the last field is
-    /// true. `except` has done so already.
+    /// The controller is there. `sent` is on its clock.
+    Ping { sent: Nanos, wants_trips: bool },
+    /// An order and its number, from 0.
+    Order(u64, Ordered),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Ordered {
+    /// Put the next table into force.
+    Adopt(Box<Table>),
+    /// Drop all packets to and from these nodes, for a fault. `except` has done so already.
     Silence { fault: u16, nodes: NodeBits, drops_held: bool, except: Option<String> },
-    /// A fault no longer needs the silence of a node.
-    EndSilence(u16, NodeId),
+    /// A fault no longer needs the silence of a node, on all hosts or `only` on one.
+    EndSilence { fault: u16, node: NodeId, only: Option<String> },
     /// `by` has observed this change.
     Hear { turned: Turned, by: String },
     /// Detach.
     End,
 }
 
-/// To the controller.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Said {
-    pub(super) agent: String,
-    /// The revision of the table that `counted` is about.
-    pub(super) revision: u64,
-    /// Each with the revision of the table that was in force.
-    pub(super) news: Vec<(u64, News)>,
-    pub(super) counted: Option<Counted>,
-}
-
-/// What comes to the controller.
+/// To the controller, after the id of the agent.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ToController {
     Said(Box<Said>),
-    /// From the agent with this id.
-    Pong(String, Pong),
+    Pong(Pong),
+}
+
+/// News and counters of a host.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Said {
+    /// The number of this message, from 0.
+    pub(super) number: u64,
+    /// Each with the version of the table that was in force.
+    pub(super) news: Vec<(u64, News)>,
+    /// The version of the table that `counted` is about.
+    pub(super) version: u64,
+    pub(super) counted: Counted,
+    pub(super) losses: Losses,
+    pub(super) trips: Vec<RoundTrip>,
 }
 
 /// The answer to [`ToAll::Ping`].
@@ -171,8 +220,12 @@ pub(super) struct Pong {
     pub(super) sent: Nanos,
     /// When it came, on the agent's clock.
     pub(super) came: Nanos,
-    /// When it was answered.
-    pub(super) answered: Nanos,
+    /// The start of the rules' clock there; 0 before it is set.
+    pub(super) started: Nanos,
+    /// How many orders have come.
+    pub(super) orders: u64,
+    /// How many times [`Said`] was sent.
+    pub(super) said: u64,
 }
 
 /// What has happened on a host. Times count from the start of the rules' clock.
@@ -182,20 +235,21 @@ pub(super) enum News {
     Turned(Turned),
     Silenced(Silenced),
     SilenceOver(u16, NodeId, Nanos),
-    /// The table of `revision` is in force, with these of its rules active.
+    /// The next table is in force, with these of its rules active.
     Adopted {
         at: Nanos,
         active: Vec<u16>,
     },
     Warning(String),
+    /// So many were left out, because they came too fast.
+    Dropped(u64),
     Ended(Box<EndedThere>),
 }
 
 /// What is left to report when an agent has detached.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct EndedThere {
-    pub(super) queue_dropped: u64,
-    pub(super) user_dropped: u64,
+    pub(super) captured: Option<Captured>,
     pub(super) refused: u64,
     pub(super) garbled: u64,
     pub(super) injected: u64,
@@ -209,27 +263,43 @@ pub(super) struct EndedThere {
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    serde_json::to_vec(value).expect("numbers, texts and lists can be written")
+    compress(serde_json::to_vec(value).expect("numbers, texts and lists can be written"))
 }
 
 /// Reads a message. One that is not understood was sent by another version of raftq.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(bytes).map_err(|e| format!("a message was not understood ({e})"))
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Trouble> {
+    serde_json::from_slice(&expand(bytes)?).map_err(not_understood)
 }
 
-/// A table as it is stored: with few bytes, because a server limits them.
-pub(super) fn pack(table: &Table) -> io::Result<Vec<u8>> {
-    let mut packed = ZlibEncoder::new(Vec::new(), Compression::fast());
-    serde_json::to_writer(&mut packed, table)?;
-    packed.flush()?;
-    packed.finish()
+/// Compresses JSON if it is long.
+pub(super) fn compress(text: Vec<u8>) -> Vec<u8> {
+    if text.len() <= PLAIN_MAX {
+        return text;
+    }
+    let mut packed = Vec::new();
+    let read = ZlibEncoder::new(text.as_slice(), Compression::fast()).read_to_end(&mut packed);
+    read.expect("memory can be read");
+    packed
 }
 
-pub(super) fn unpack(bytes: &[u8]) -> Result<Table, String> {
+/// The counterpart of [`compress`].
+pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Trouble> {
+    if bytes.first() != Some(&ZLIB) {
+        return Ok(bytes.to_vec());
+    }
     let mut text = Vec::new();
-    let read = ZlibDecoder::new(bytes).take(TABLE_MAX).read_to_end(&mut text);
-    read.map_err(|e| format!("the rules cannot be unpacked ({e})"))?;
-    decode(&text)
+    ZlibDecoder::new(bytes).take(UNPACKED_MAX).read_to_end(&mut text).map_err(not_understood)?;
+    Ok(text)
+}
+
+fn not_understood(why: impl std::fmt::Display) -> Trouble {
+    let way_out = "install the same version of raftq on all hosts";
+    Trouble::new(format!("a message was not understood ({why})"), way_out)
+}
+
+/// An error for which there is no advice.
+pub(super) fn trouble(why: impl std::fmt::Display) -> Trouble {
+    Trouble::new(why.to_string(), "")
 }
 
 #[cfg(test)]
@@ -249,8 +319,7 @@ mod tests {
             let sets = Vec::new();
             let Ok(inputs) = Inputs::read(&path, None, &sets) else { continue };
             let Ok(compiled) = inputs.compile() else { continue };
-            let packed = pack(&compiled.table).expect("it can be packed");
-            assert_eq!(unpack(&packed), Ok(compiled.table), "{}", path.display());
+            assert_eq!(decode(&encode(&compiled.table)), Ok(compiled.table), "{}", path.display());
             tables += 1;
         }
         assert!(tables > 5, "only {tables} examples were read");
@@ -263,6 +332,6 @@ mod tests {
         let inputs =
             Inputs { rules, cluster: None, sets: Vec::new(), knows_leader: false, seed: Some(7) };
         let compiled = inputs.compile().unwrap_or_else(|report| panic!("{}", report.render(false)));
-        assert_eq!(unpack(&pack(&compiled.table).expect("packed")), Ok(compiled.table));
+        assert_eq!(decode(&encode(&compiled.table)), Ok(compiled.table));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  controller                      NATS server                  an agent on each host
-//!  control/ --orders--> hosts.rs --> table in a bucket, orders --> led.rs --> control/ --> verdict
+//!  control/ --orders--> hosts/   --> table in a bucket, orders --> led.rs --> control/ --> verdict
 //!           <-reports--           <-- reports, counters, clocks <--        <--          <-- loop
 //! ```
 //!
@@ -11,12 +11,14 @@
 //!
 //! ```text
 //! messages.rs    what hosts send each other
+//! sent.rs        what may have to be sent again
 //! offset.rs      how far the clocks of two hosts are apart
 //! wire.rs        the Raft messages that all hosts have read
 //! counted.rs     counters of several hosts, added up
 //! apart.rs       whether rules would disturb the fleet's own traffic
 //! agent/         `raftq agent`: attaches to the nodes of its host
 //! controller/    finds the agents and takes the place of the verdict loop
+//! setup/         `raftq fleet up` and `down`
 //! ```
 
 pub mod agent;
@@ -25,6 +27,19 @@ pub mod controller;
 mod counted;
 mod messages;
 mod offset;
+mod sent;
+pub mod setup;
 mod wire;
 
 pub use apart::check;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Ignores lock poisoning: after a panic, rules and processes still have to be removed.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn host_name() -> String {
+    nix::unistd::gethostname().map_or("host".into(), |name| name.to_string_lossy().into_owned())
+}

@@ -1,6 +1,6 @@
 //! How far the clocks of two hosts are apart. Pure.
 //!
-//! As in NTP (RFC 5905, 8): a question and its answer have four times, two on each clock. If both
+//! As in NTP (RFC 5905, 8): the other clock is read between a question and its answer. If both
 //! took equally long, the offset is exact; the error is half of what both took together at most.
 //! The best of the latest measurements counts. It becomes less certain with its age, because clocks
 //! run at different rates.
@@ -10,18 +10,18 @@ use std::collections::VecDeque;
 
 /// How much two clocks may drift apart, per second. Computers' clocks are within 50 us of the right
 /// time after a second, and NTP corrects them by 500 us at most.
-const DRIFT_PPM: u64 = 100;
+const DRIFT_PPM: u64 = 500;
 
 /// How many measurements are kept.
 const KEPT: usize = 64;
 
-/// The four times of a question and its answer.
+/// The times of a question and its answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Exchange {
     /// When it was asked, and when the answer came, on this clock.
     pub(super) here: (Nanos, Nanos),
-    /// When the question came, and when it was answered, on the other clock.
-    pub(super) there: (Nanos, Nanos),
+    /// When the question came, on the other clock.
+    pub(super) there: Nanos,
 }
 
 /// What has to be added to this clock to get the other one.
@@ -44,8 +44,8 @@ impl Offsets {
     pub(super) fn add(&mut self, exchange: &Exchange) {
         let Exchange { here, there } = exchange;
         let apart = |other: Nanos, own: Nanos| i128::from(other.0) - i128::from(own.0);
-        let ns = i128::midpoint(apart(there.0, here.0), apart(there.1, here.1));
-        let took = here.1.saturating_sub(here.0).saturating_sub(there.1.saturating_sub(there.0));
+        let ns = i128::midpoint(apart(*there, here.0), apart(*there, here.1));
+        let took = here.1.saturating_sub(here.0);
         if self.all.len() == KEPT {
             self.all.pop_front();
         }
@@ -79,11 +79,7 @@ mod tests {
 
     fn exchange(sent: u64, way: u64, back: u64, ahead: i64) -> Exchange {
         let there = |here: u64| Nanos(here.saturating_add_signed(ahead));
-        let (came, answered) = (sent + way, sent + way + 3 * MS);
-        Exchange {
-            here: (Nanos(sent), Nanos(answered + back)),
-            there: (there(came), there(answered)),
-        }
+        Exchange { here: (Nanos(sent), Nanos(sent + way + back)), there: there(sent + way) }
     }
 
     #[test]
@@ -106,8 +102,8 @@ mod tests {
         offsets.add(&exchange(0, MS / 10, MS / 10, 50));
         offsets.add(&exchange(1_000 * MS, MS, MS, 900));
         let error = |at: u64| offsets.at(Nanos(at * 1_000 * MS)).expect("measured").error;
-        // 0.1 ms, and 0.1 ms more for each second since then.
-        assert!(error(2) < Nanos(MS / 2), "{:?}", error(2));
+        // 0.1 ms, and 0.5 ms more for each second since then.
+        assert!(error(1) <= Nanos(6 * MS / 10), "{:?}", error(1));
         assert!(error(60) > Nanos(5 * MS), "{:?}", error(60));
         assert_eq!(offsets.at(Nanos(0)).expect("measured").there(Nanos(7)), Nanos(57));
     }

@@ -3,21 +3,14 @@
 //! Each host sends its lines in parts (`datapath/monitor/sink.rs`), with the time up to which they
 //! are complete. So the order is known up to the earliest of these times.
 
-use crate::datapath::monitor::Heard;
+use super::messages::{compress, expand};
 use crate::observe::Event;
 use crate::observe::file::{Header, Reader};
 use crate::rules::Table;
 use crate::time::Nanos;
 use crate::wire::Coverage;
 use crossbeam_channel::{Sender, TrySendError};
-use flate2::Compression;
-use flate2::read::ZlibDecoder;
-use flate2::write::ZlibEncoder;
 use std::collections::VecDeque;
-use std::io::{Read, Write};
-
-/// The largest part that is read, unpacked.
-const PART_MAX: u64 = 16 << 20;
 
 /// Numbers of connections are below this on each host.
 const FLOWS: u32 = 48;
@@ -28,19 +21,12 @@ const HEAD: usize = 16;
 /// Packs a part: the time up to which the lines are complete, how many lines were sent before, and
 /// the lines.
 pub(super) fn pack(until: Nanos, before: u64, lines: &[u8]) -> Vec<u8> {
-    let mut part = [until.0.to_le_bytes(), before.to_le_bytes()].concat();
-    let mut packed = ZlibEncoder::new(Vec::new(), Compression::fast());
-    if packed.write_all(lines).is_ok()
-        && let Ok(packed) = packed.finish()
-    {
-        part.extend(packed);
-    }
-    part
+    [&until.0.to_le_bytes()[..], &before.to_le_bytes(), &compress(lines.to_vec())].concat()
 }
 
 /// What one host has read.
 #[derive(Debug, Default)]
-struct Told {
+struct Source {
     waiting: VecDeque<Event>,
     until: Nanos,
     lines: u64,
@@ -48,23 +34,28 @@ struct Told {
 
 /// The messages of all hosts.
 pub(super) struct Merged {
-    hosts: Vec<Told>,
+    hosts: Vec<Source>,
     header: Header,
     coverage: Coverage,
-    to: Sender<Heard>,
+    to: Sender<Event>,
     /// Messages for which there was no room.
     missed: u64,
+    error: Nanos,
+    /// The time of the last event.
+    last: Nanos,
 }
 
 impl Merged {
-    pub(super) fn new(table: &Table, hosts: usize, to: Sender<Heard>) -> Option<Self> {
+    pub(super) fn new(table: &Table, hosts: usize, to: Sender<Event>) -> Option<Self> {
         let nodes = table.nodes.iter().map(|node| node.name.clone()).collect();
         Some(Self {
-            hosts: (0..hosts).map(|_| Told::default()).collect(),
+            hosts: (0..hosts).map(|_| Source::default()).collect(),
             header: Header::new(table.protocol?.word(), nodes),
             coverage: Coverage::default(),
             to,
             missed: 0,
+            error: Nanos::ZERO,
+            last: Nanos::ZERO,
         })
     }
 
@@ -76,28 +67,27 @@ impl Merged {
             u64::from_le_bytes(bytes)
         };
         let (until, before) = (Nanos(number(0)), number(8));
-        let mut lines = String::new();
-        let unpacked = ZlibDecoder::new(packed).take(PART_MAX).read_to_string(&mut lines);
-        unpacked.map_err(|e| format!("messages of a host cannot be unpacked ({e})"))?;
+        let lines = expand(packed).map_err(|e| e.to_string())?;
+        let lines = String::from_utf8_lossy(&lines);
         let mut reader = Reader::new(&self.header.line()).map_err(|e| e.to_string())?;
-        let told = &mut self.hosts[host];
-        if before > told.lines {
-            let messages = before - told.lines;
-            told.waiting.push_back(Event::Missed { at: told.until, messages });
+        let source = &mut self.hosts[host];
+        if before > source.lines {
+            let messages = before - source.lines;
+            source.waiting.push_back(Event::Missed { at: source.until, messages });
         }
-        told.lines = before;
+        source.lines = before;
         for line in lines.lines() {
-            told.lines += 1;
+            source.lines += 1;
             match reader.event(line).map_err(|e| e.to_string())? {
                 Some(Event::Coverage(coverage)) => self.coverage.add(&coverage),
                 Some(Event::Seen(mut seen)) => {
                     seen.flow |= (host as u64 + 1) << FLOWS;
-                    told.waiting.push_back(Event::Seen(seen));
+                    source.waiting.push_back(Event::Seen(seen));
                 }
-                event => told.waiting.extend(event),
+                event => source.waiting.extend(event),
             }
         }
-        told.until = told.until.max(until);
+        source.until = source.until.max(until);
         self.pass_on();
         Ok(())
     }
@@ -110,36 +100,43 @@ impl Merged {
 
     /// Sets the largest error of times between hosts.
     pub(super) fn trust(&mut self, error: Nanos) {
-        self.send(Heard::Error(error));
+        if error > self.error {
+            self.error = error;
+            // Unlike a message, this must not be left out.
+            let _ = self.to.send(Event::ClockError(error));
+        }
     }
 
     /// Passes on what is left, and how much could be read.
     pub(super) fn finish(mut self) {
         (0..self.hosts.len()).for_each(|host| self.lose(host));
-        let coverage = self.coverage;
-        self.send(Heard::Event(Event::Coverage(coverage)));
+        if self.missed > 0 {
+            let _ = self.to.send(Event::Missed { at: self.last, messages: self.missed });
+        }
+        let _ = self.to.send(Event::Coverage(self.coverage));
     }
 
     fn pass_on(&mut self) {
         let until = self.hosts.iter().map(|host| host.until).min().unwrap_or(Nanos::MAX);
         loop {
             let first =
-                |host: &Told| host.waiting.front().map(|event| event.at().unwrap_or_default());
+                |host: &Source| host.waiting.front().map(|event| event.at().unwrap_or_default());
             let next =
                 self.hosts.iter().enumerate().filter_map(|(i, host)| Some((first(host)?, i)));
             let Some((at, i)) = next.min().filter(|(at, _)| *at <= until) else { return };
             let Some(event) = self.hosts[i].waiting.pop_front() else { return };
             if self.missed > 0 {
                 let messages = std::mem::take(&mut self.missed);
-                self.send(Heard::Event(Event::Missed { at, messages }));
+                self.send(Event::Missed { at, messages });
             }
-            self.send(Heard::Event(event));
+            self.last = at;
+            self.send(event);
         }
     }
 
     /// Never waits: the thread has other work.
-    fn send(&mut self, heard: Heard) {
-        if let Err(TrySendError::Full(Heard::Event(event))) = self.to.try_send(heard) {
+    fn send(&mut self, event: Event) {
+        if let Err(TrySendError::Full(event)) = self.to.try_send(event) {
             self.missed += match event {
                 Event::Missed { messages, .. } => messages,
                 _ => 1,
@@ -170,9 +167,9 @@ mod tests {
         let mut merged = Merged::new(&table, 2, to).expect("it has a protocol");
         let times = || {
             let at = |heard| match heard {
-                Heard::Event(Event::Missed { messages, .. }) => format!("{messages} missed"),
-                Heard::Event(event) => event.at().map_or("end".into(), |at| at.0.to_string()),
-                Heard::Error(error) => format!("±{}", error.0),
+                Event::Missed { messages, .. } => format!("{messages} missed"),
+                Event::ClockError(error) => format!("±{}", error.0),
+                event => event.at().map_or("end".into(), |at| at.0.to_string()),
             };
             heard.try_iter().map(at).collect::<Vec<_>>().join(" ")
         };
@@ -195,7 +192,7 @@ mod tests {
         let table = crate::rules::compile("rules", text, &[]).expect("it is right").table;
         let mut merged = Merged::new(&table, 1, unbounded().0).expect("it has a protocol");
         assert!(merged.take(0, b"short").is_err());
-        assert!(merged.take(0, &[7; 40]).expect_err("no zlib").contains("unpacked"));
+        assert!(merged.take(0, &[0x78; 40]).expect_err("no zlib").contains("not understood"));
         assert!(merged.take(0, &pack(Nanos(1), 0, b"{}\n")).is_err());
     }
 }

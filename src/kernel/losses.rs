@@ -4,13 +4,14 @@
 //! `/proc/net/netfilter/nfnetlink_queue` are the only source. The file is opened inside the queue's
 //! namespace and stays bound to it.
 
+use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io;
 use std::ops::Add;
 use std::os::unix::fs::FileExt;
 
 /// Losses of one queue since it was bound.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Losses {
     /// Packets that wait for a verdict now.
     pub waiting: u64,

@@ -17,6 +17,7 @@ use raftq_core::packet::{Endpoint, NodeId};
 use raftq_core::rules::table::Node;
 use raftq_core::time::Nanos;
 use rustc_hash::{FxHashMap, FxHashSet};
+use serde::{Deserialize, Serialize};
 use std::io;
 
 /// The least time between searches for the processes that hold connections.
@@ -26,7 +27,7 @@ const SEARCH_EVERY: Nanos = Nanos::from_secs(2);
 const KNOWN_MAX: usize = 4_096;
 
 /// What was measured from one node to another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundTrip {
     /// The node that sent and measured.
     pub from: NodeId,

@@ -1,9 +1,10 @@
 //! An error that a person can act on: what went wrong, and a way out.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// What went wrong on the host's side, and what to do about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
     /// The cause, as a sentence without its full stop.
     pub cause: String,

@@ -321,7 +321,9 @@ impl<'a> Builder<'a> {
                 (name, None, seed.trim().to_owned(), Vec::new())
             }
         };
+        let hosts = self.known.iter().flat_map(|known| &known.network().hosts);
         RunInfo {
+            hosts: hosts.map(ToString::to_string).collect(),
             scenario,
             adapter,
             seed,

@@ -62,6 +62,7 @@ fn facts(story: &Story) -> Vec<(&'static str, String)> {
         ("started", started.clone().unwrap_or_default()),
         ("seed", seed.clone()),
         ("nodes' arguments", args.join(" ")),
+        ("hosts", story.run.hosts.join("; ")),
         ("raftq", raftq.clone()),
     ]
 }

@@ -87,6 +87,9 @@ pub struct RunInfo {
     pub seed: String,
     /// Arguments that every node got in addition to the adapter's.
     pub args: Vec<String>,
+    /// A line about each host, if the nodes were on several. Only the head of the page shows it.
+    #[serde(skip)]
+    pub hosts: Vec<String>,
     /// The version of raftq that made the run.
     pub raftq: String,
     /// When the run started, in RFC 3339 format, UTC.

@@ -154,7 +154,7 @@ impl Reading<'_> {
                 self.said.silent(usize::from(node.0), self.clocks.of_rules(at.0));
             }
             Event::Missed { messages, .. } => self.missed += messages,
-            Event::Coverage(_) => {}
+            Event::ClockError(_) | Event::Coverage(_) => {}
         }
         self.observer.see(event);
     }

@@ -4,6 +4,7 @@
 //! folder                       names of files; creating and removing the folder
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
+//! hosts                        the hosts of a fleet
 //! summary words timeline       the same as text; words for verdicts; clocks and phases
 //! recorder facts happened      events.jsonl
 //! sampler                      logs.jsonl, and the roles of nodes
@@ -16,6 +17,7 @@ pub mod capture;
 pub mod facts;
 pub mod folder;
 pub(crate) mod happened;
+pub mod hosts;
 pub mod junit;
 pub mod outcome;
 pub(crate) mod recipe;

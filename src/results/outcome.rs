@@ -1,6 +1,7 @@
 //! The result of a run: one document, printed as tables or as JSON, and its exit code.
 
 use super::capture::{Captured, Traced};
+use super::hosts::HostOutcome;
 use super::wire_outcome::WireOutcome;
 use crate::time::Nanos;
 use schemars::JsonSchema;
@@ -28,6 +29,9 @@ pub struct Outcome {
     pub links: Vec<LinkOutcome>,
     /// Totals over the cluster.
     pub totals: Totals,
+    /// The hosts of the nodes, with `--fleet`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<HostOutcome>,
     /// The result of the trace, if there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<Traced>,

@@ -39,6 +39,8 @@ pub struct Recorder {
     epoch: Nanos,
     /// When the rules' clock started; `u64::MAX` until it did.
     rules_start: AtomicU64,
+    /// The largest error of times from other hosts, ns; 0 without such hosts.
+    clock_error: AtomicU64,
     started: String,
     /// Names of the nodes at the start of the rules' clock.
     nodes: Mutex<Vec<String>>,
@@ -53,6 +55,8 @@ pub struct Recorder {
 struct Line<'a> {
     t_ns: u64,
     run_ns: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_ns: Option<u64>,
     rule: &'a str,
     what: &'a str,
     #[serde(skip_serializing_if = "is_empty")]
@@ -75,6 +79,7 @@ impl Recorder {
             path,
             epoch,
             rules_start: AtomicU64::new(u64::MAX),
+            clock_error: AtomicU64::new(0),
             started: started.clone(),
             nodes: Mutex::default(),
             phases: Mutex::default(),
@@ -99,6 +104,11 @@ impl Recorder {
         (*held(&self.nodes)).clone_from(&nodes);
         let fact = Fact::Clock { nodes };
         self.put(at, RUN, "the rules' clock starts", &[], Some(&fact));
+    }
+
+    /// Sets by how much the times of the next events may be wrong, because other hosts took them.
+    pub fn set_clock_error(&self, error: Nanos) {
+        self.clock_error.store(error.0, Ordering::Relaxed);
     }
 
     /// Records that a phase of the run begins.
@@ -149,7 +159,8 @@ impl Recorder {
         let start = self.rules_start.load(Ordering::Relaxed);
         let t_ns = at.saturating_sub(Nanos(start)).0;
         let run_ns = at.saturating_sub(self.epoch).0;
-        let line = Line { t_ns, run_ns, rule, what, nodes, fact };
+        let error_ns = Some(self.clock_error.load(Ordering::Relaxed)).filter(|ns| *ns > 0);
+        let line = Line { t_ns, run_ns, error_ns, rule, what, nodes, fact };
         let text = serde_json::to_string(&line).unwrap_or_default() + "\n";
         let before = self.written.fetch_add(text.len() as u64, Ordering::Relaxed);
         if before > BYTES_MAX {
@@ -157,7 +168,7 @@ impl Recorder {
         }
         let text = if before + text.len() as u64 > BYTES_MAX {
             let what = "later events are left out: the file has reached its size limit";
-            let line = Line { t_ns, run_ns, rule: RUN, what, nodes: &[], fact: None };
+            let line = Line { t_ns, run_ns, error_ns, rule: RUN, what, nodes: &[], fact: None };
             serde_json::to_string(&line).unwrap_or_default() + "\n"
         } else {
             text

@@ -43,6 +43,7 @@ pub fn summary(outcome: &Outcome, width: u16) -> String {
             t.resets, t.stalled
         );
     }
+    out += &super::hosts::text(&outcome.hosts);
     if let Some(wire) = &outcome.wire {
         let _ = write!(out, "\nSeen on the wire:\n{}", wire.text());
     }

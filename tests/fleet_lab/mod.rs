@@ -5,33 +5,33 @@
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 use crate::live_lab::{LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
-use nix::sys::signal::{Signal, kill};
+use crate::run_lab::Run;
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::{Bridged, Namespace};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
 /// The address of the bridge, where the server listens.
-const SERVER: &str = "10.77.0.254";
+pub const SERVER: &str = "10.77.0.254";
 
 /// The first process of a host: it waits until the host is dropped.
-const INIT: &str = "mount -t tmpfs -o mode=755 tmpfs /run && hostname \"$0\" && echo up && \
-                    while :; do sleep 1000; done";
+const INIT: &str = "for own in /run /dev/shm /var/lib; do mount -t tmpfs -o mode=755 tmpfs $own || \
+                    exit; done; hostname \"$0\" && echo up && while :; do sleep 1000; done";
 
 /// A NATS server of the fleet.
-pub struct Server {
-    pub process: Process,
-    launch: Launch,
-}
+pub struct Server(RefCell<Process>);
 
-/// A host with an agent.
+/// A host, with or without an agent.
 pub struct Host {
-    agent: Process,
+    agent: Option<Process>,
     init: Process,
     folder: PathBuf,
 }
@@ -41,34 +41,67 @@ pub struct Fleet {
     pub hosts: Vec<Host>,
     pub servers: Vec<Server>,
     pub net: Net,
-    folder: Scratch,
+    folder: TempDir,
 }
 
 impl Fleet {
-    /// Starts a server and so many hosts.
+    /// Starts a server and so many hosts with agents.
     pub fn new(hosts: usize) -> Self {
-        Self::with_servers(hosts, 1)
+        Self::bare(hosts).with_servers(1, "").with_agents(&[])
     }
 
-    /// The same with several servers, which form a NATS cluster.
-    pub fn with_servers(hosts: usize, servers: usize) -> Self {
-        let (net, folder) = (Net::new(Shape::Namespaces, hosts), scratch());
-        let servers = (0..servers).map(|i| Server::start(net.outside(), folder.path(), i, servers));
-        let servers: Vec<Server> = servers.collect();
-        let mut fleet = Self { hosts: Vec::new(), servers, net, folder };
-        for i in 0..hosts {
-            let host = Host::new(fleet.net.node(i), fleet.folder.path(), i, &fleet.url());
-            fleet.hosts.push(host);
+    /// Hosts on which nothing runs.
+    pub fn bare(hosts: usize) -> Self {
+        let net = Net::new(Shape::Namespaces, hosts);
+        let folder = tempfile::tempdir().expect("a folder");
+        let hosts = (0..hosts).map(|i| Host::new(net.node(i), folder.path(), i)).collect();
+        Self { hosts, servers: Vec::new(), net, folder }
+    }
+
+    /// Starts servers with these additional settings. Several form a NATS cluster.
+    pub fn with_servers(mut self, count: usize, settings: &str) -> Self {
+        self.servers = (0..count).map(|i| Server::start(&self, i, count, settings)).collect();
+        if count > 1 {
+            let is_led = |server: &Server| server.log().contains("metadata leader");
+            let led = || self.servers.iter().all(is_led).then_some(());
+            wait_for("a leader of the servers", LIMIT, STEP, led).expect("they elect one");
         }
-        for host in &fleet.hosts {
-            host.await_line("serves the fleet", 0);
+        self
+    }
+
+    /// Starts an agent on each host, with these additional options.
+    pub fn with_agents(mut self, options: &[&str]) -> Self {
+        let url = self.url();
+        for host in &mut self.hosts {
+            let command = [&[RAFTQ, "agent", "--fleet", &url], options].concat();
+            host.agent = Some(host.start("agent", &command));
         }
-        fleet
+        self.hosts.iter().for_each(|host| host.await_line("serves the fleet", 0));
+        self
     }
 
     pub fn url(&self) -> String {
         let urls = (0..self.servers.len()).map(|i| format!("nats://{SERVER}:{}", 4222 + i));
         urls.collect::<Vec<_>>().join(",")
+    }
+
+    /// The path of a file that all hosts see.
+    pub fn file(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
+    }
+
+    /// Writes such a file, and returns its path.
+    pub fn write(&self, name: &str, text: &str) -> String {
+        fs::write(self.file(name), text).expect("a file");
+        self.file(name)
+    }
+
+    /// Starts `raftq run` on this fleet.
+    pub fn run(&self, scenario: &str, args: &[&str]) -> Run {
+        let (url, scenario) = (self.url(), self.write("scenario.yaml", scenario));
+        let folder = Scratch::new("rqunit").expect("a folder");
+        let args = [&["--fleet", &url], args].concat();
+        Run::start_in(Some(self.net.outside().path()), folder, Path::new(&scenario), &args)
     }
 
     /// The `cluster` section, with nodes at this port.
@@ -94,57 +127,66 @@ impl Fleet {
 }
 
 impl Server {
-    fn start(space: &Namespace, folder: &Path, i: usize, all: usize) -> Self {
-        let file = |name: &str| folder.join(format!("nats{i}.{name}"));
-        let program = concat!(env!("CARGO_MANIFEST_DIR"), "/.tools/nats-2.15/nats-server-2.15");
-        let port = (4222 + i).to_string();
-        let mut args: Vec<OsString> =
-            ["--jetstream", "-a", SERVER, "-p", &port].map(Into::into).into();
-        args.extend(["--store_dir".into(), file("store").into()]);
+    fn start(fleet: &Fleet, i: usize, all: usize, settings: &str) -> Self {
+        let file = |name: &str| fleet.file(&format!("nats{i}.{name}"));
+        let (port, store) = (4222 + i, file("store"));
+        let mut config = format!(
+            "server_name: s{i}\nlisten: {SERVER}:{port}\njetstream {{ store_dir: {store:?} }}\n{settings}\n"
+        );
         if all > 1 {
-            let routes = (0..all).map(|other| format!("nats://{SERVER}:{}", 6222 + other));
-            let routes = routes.collect::<Vec<_>>().join(",");
-            let own = format!("nats://{SERVER}:{}", 6222 + i);
-            let name = format!("server{i}");
-            let cluster =
-                ["--cluster_name", "fleet", "--cluster", &own, "--routes", &routes, "-n", &name];
-            args.extend(cluster.map(Into::into));
+            let routes: Vec<_> =
+                (0..all).map(|i| format!("nats://{SERVER}:{}", 6222 + i)).collect();
+            let own = format!("{SERVER}:{}", 6222 + i);
+            let _ =
+                writeln!(config, "cluster {{ name: fleet, listen: {own}, routes: {routes:?} }}");
         }
         let launch = Launch {
             name: "nats-server".into(),
-            program: program.into(),
-            args,
+            program: concat!(env!("CARGO_MANIFEST_DIR"), "/.tools/nats-2.15/nats-server-2.15")
+                .into(),
+            args: vec!["--config".into(), fleet.write(&format!("nats{i}.conf"), &config).into()],
             env: Vec::new(),
-            netns: Some(space.path()),
-            stdout: file("log"),
-            stderr: file("log"),
+            netns: Some(fleet.net.outside().path()),
+            stdout: file("log").into(),
+            stderr: file("log").into(),
             ended_by: Signal::SIGKILL,
         };
-        let process = Process::spawn(launch.clone()).expect("nats-server starts (`make setup`)");
-        let server = Self { process, launch };
+        let server =
+            Self(Process::spawn(launch).expect("nats-server starts (`make setup`)").into());
         server.await_ready(1);
         server
     }
 
+    pub fn log(&self) -> String {
+        self.0.borrow().stdout()
+    }
+
+    /// Stops it, so that messages wait in its sockets.
+    pub fn pause(&self) {
+        self.0.borrow().pause().expect("it runs");
+    }
+
+    pub fn kill(&self) {
+        self.0.borrow_mut().kill().expect("it runs");
+    }
+
     /// Starts it again after it was killed.
-    pub fn restart(&mut self) {
-        let times = self.process.stdout().matches("Server is ready").count();
-        self.process = Process::spawn(self.launch.clone()).expect("nats-server starts");
+    pub fn restart(&self) {
+        let times = self.log().matches("Server is ready").count();
+        let launch = self.0.borrow().launch().clone();
+        self.0.replace(Process::spawn(launch).expect("nats-server starts"));
         self.await_ready(times + 1);
     }
 
     fn await_ready(&self, times: usize) {
-        let is_ready = || {
-            let log = self.process.stdout();
-            (log.matches("Server is ready").count() >= times).then_some(())
-        };
+        let is_ready = || (self.log().matches("Server is ready").count() >= times).then_some(());
         wait_for("a NATS server", LIMIT, STEP, is_ready)
-            .unwrap_or_else(|e| panic!("{e}\n{}", self.process.stdout()));
+            .unwrap_or_else(|e| panic!("{e}\n{}", self.log()));
     }
 }
 
 impl Host {
-    fn new(space: &Namespace, folder: &Path, i: usize, url: &str) -> Self {
+    fn new(space: &Namespace, folder: &Path, i: usize) -> Self {
         let name = format!("h{}", i + 1);
         let folder = folder.join(&name);
         fs::create_dir(&folder).expect("a folder");
@@ -152,49 +194,42 @@ impl Host {
         // As if the hosts had been booted at different times.
         let ahead = format!("--monotonic={}", 1_000 * (i + 1));
         let args = apart.into_iter().chain(["--time", &ahead, "sh", "-c", INIT, &name]);
-        let launch = |name: &str, program: &str, args: Vec<OsString>, netns| Launch {
-            name: name.into(),
-            program: program.into(),
-            args,
-            env: Vec::new(),
-            netns,
-            stdout: folder.join(format!("{name}.out")),
-            stderr: folder.join(format!("{name}.err")),
-            ended_by: Signal::SIGKILL,
-        };
-        let args = args.map(Into::into).collect();
-        let init = Process::spawn(launch("init", "/usr/bin/unshare", args, Some(space.path())));
+        let unshare = launch(&folder, "init", "unshare", args.map(Into::into).collect());
+        let init = Process::spawn(Launch { netns: Some(space.path()), ..unshare });
         let init = init.expect("a host starts");
         let up = || init.stdout().contains("up").then_some(());
         wait_for("a host", LIMIT, STEP, up).unwrap_or_else(|e| panic!("{e}\n{}", init.stderr()));
-        let agent = enter(child(&init), &[RAFTQ, "agent", "--fleet", url]);
-        let agent = Process::spawn(launch("agent", "/usr/bin/nsenter", agent, None));
-        Self { agent: agent.expect("an agent starts"), init, folder }
+        Self { agent: None, init, folder }
     }
 
     /// Starts a program on this host.
     pub fn start(&self, name: &str, command: &[&str]) -> Process {
-        let launch = Launch {
-            name: name.into(),
-            program: "/usr/bin/nsenter".into(),
-            args: enter(child(&self.init), command),
-            env: Vec::new(),
-            netns: None,
-            stdout: self.folder.join(format!("{name}.out")),
-            stderr: self.folder.join(format!("{name}.err")),
-            ended_by: Signal::SIGKILL,
-        };
+        let launch = launch(&self.folder, name, "nsenter", enter(child(&self.init), command));
         Process::spawn(launch).expect("it starts")
     }
 
-    /// A folder of this host's own.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// The names in a folder of this host.
+    pub fn list(&self, folder: &str) -> Vec<String> {
+        let all = fs::read_dir(format!("/proc/{}/root{folder}", child(&self.init)));
+        let all = all.into_iter().flatten().flatten();
+        all.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+    }
+
+    /// The sorted names of its programs, without those that make the host.
+    pub fn programs(&self) -> Vec<String> {
+        let name = |pid| {
+            let path = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+            Some(path.file_name()?.to_string_lossy().into_owned())
+        };
+        let mut all: Vec<String> = self.processes().into_iter().filter_map(name).collect();
+        all.retain(|name| !name.ends_with("sh") && name != "sleep");
+        all.sort();
+        all
     }
 
     /// What its agent has printed.
     pub fn log(&self) -> String {
-        self.agent.stderr()
+        self.agent.as_ref().map(Process::stderr).unwrap_or_default()
     }
 
     /// Waits until its agent has printed these words more than `times`.
@@ -205,7 +240,7 @@ impl Host {
 
     /// The agent's process.
     pub fn agent(&self) -> Pid {
-        child(&self.agent)
+        child(self.agent.as_ref().expect("it has an agent"))
     }
 
     /// All processes of this host, as they are numbered outside.
@@ -215,13 +250,6 @@ impl Host {
         let all = fs::read_dir("/proc").expect("/proc").flatten();
         let pids = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         pids.map(Pid::from_raw).filter(|pid| space.is_some() && own(*pid) == space).collect()
-    }
-
-    /// Sends a signal to all of them.
-    pub fn signal_all(&self, signal: Signal) {
-        for pid in self.processes() {
-            kill(pid, signal).expect("a process of this host");
-        }
     }
 }
 
@@ -242,6 +270,16 @@ pub fn child(of: &Process) -> Pid {
     Pid::from_raw(wait_for("a forked process", LIMIT, STEP, read).expect("it forks"))
 }
 
-fn scratch() -> Scratch {
-    Scratch::new("rqfleet").expect("a folder")
+fn launch(folder: &Path, name: &str, program: &str, args: Vec<OsString>) -> Launch {
+    Launch {
+        name: name.into(),
+        program: program.into(),
+        args,
+        // In /tmp, raftq would take the folders of other hosts' processes for those of dead ones.
+        env: vec![("TMPDIR".into(), "/run".into())],
+        netns: None,
+        stdout: folder.join(format!("{name}.out")),
+        stderr: folder.join(format!("{name}.err")),
+        ended_by: Signal::SIGKILL,
+    }
 }

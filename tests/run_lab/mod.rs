@@ -87,6 +87,17 @@ impl Run {
     /// Starts the scenario in a file.
     #[must_use]
     pub fn start(folder: Scratch, scenario: &Path, args: &[&str]) -> Self {
+        Self::start_in(None, folder, scenario, args)
+    }
+
+    /// The same in a network namespace.
+    #[must_use]
+    pub fn start_in(
+        netns: Option<PathBuf>,
+        folder: Scratch,
+        scenario: &Path,
+        args: &[&str],
+    ) -> Self {
         let (out, mark) = (folder.path().join("run"), unique("rqtest"));
         let mut all: Vec<OsString> = vec!["run".into(), scenario.into()];
         all.extend(["--out".into(), out.clone().into()]);
@@ -97,7 +108,7 @@ impl Run {
             program: RAFTQ.into(),
             args: all,
             env: vec![("RAFTQ_ADAPTERS".into(), adapters), (MARK.into(), mark.clone())],
-            netns: None,
+            netns,
             stdout: folder.path().join("out"),
             stderr: folder.path().join("err"),
             ended_by: Signal::SIGKILL,

@@ -8,6 +8,7 @@ use super::{Adapter, NodePlace, about, wrong};
 use crate::Result;
 use crate::system::{Answer, Failure};
 use minijinja::{Value, context};
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The node that receives a call, and the node that it is about. Nodes are counted from 0.
@@ -22,7 +23,7 @@ pub struct Subject<'s> {
 }
 
 /// How a node finds its cluster when it is started.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joining {
     /// The nodes that belong to the cluster, this one included, counted from 0.
     pub members: Vec<usize>,

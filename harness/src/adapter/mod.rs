@@ -54,7 +54,7 @@ use crate::error::Context as _;
 use crate::system::{Failure, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -75,7 +75,7 @@ pub use secret::Secrets;
 pub use unmatched::Unmatched;
 
 /// The location of one node of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodePlace {
     /// The node's name; n1 is the first node.
     pub name: String,
@@ -114,9 +114,28 @@ pub struct Adapter {
     logs: Option<PathBuf>,
 }
 
+/// An adapter as it is sent to another host. That host finds programs, secrets and certificates
+/// itself.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Portable {
+    name: String,
+    text: String,
+    origin: PathBuf,
+    variants: Vec<String>,
+    extra: Vec<String>,
+}
+
+impl Portable {
+    /// Loads the adapter on this host.
+    pub fn load(&self) -> Result<Adapter> {
+        let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
+        Ok(Adapter::read(&self.text, &self.origin, &self.name, &variants)?.with_extra(&self.extra))
+    }
+}
+
 #[derive(Debug)]
 struct Inner {
-    name: String,
+    source: Portable,
     file: AdapterFile,
     templates: Templates,
     tls: TlsConfig,
@@ -151,7 +170,13 @@ impl Adapter {
         let tls = tls.map_err(|(key, why)| Error::new(checked.wrong(&["tls", key], &why)))?;
         templates.know(&secrets, &folder);
         let inner = Inner {
-            name: name.to_owned(),
+            source: Portable {
+                name: name.to_owned(),
+                text: text.to_owned(),
+                origin: std::path::absolute(origin).unwrap_or_default(),
+                variants: variants.iter().map(ToString::to_string).collect(),
+                extra: Vec::new(),
+            },
             file: checked.file,
             templates,
             tls,
@@ -166,9 +191,9 @@ impl Adapter {
     /// answers starts at zero.
     #[must_use]
     pub fn again(&self) -> Self {
-        let Inner { name, file, templates, tls, secrets, .. } = &*self.inner;
+        let Inner { source, file, templates, tls, secrets, .. } = &*self.inner;
         let inner = Inner {
-            name: name.clone(),
+            source: source.clone(),
             file: file.clone(),
             templates: templates.clone(),
             tls: tls.clone(),
@@ -177,6 +202,12 @@ impl Adapter {
             unmatched: unmatched::Counted::default(),
         };
         Self { inner: Arc::new(inner), extra: Vec::new(), logs: None }
+    }
+
+    /// The adapter, to be sent to another host.
+    #[must_use]
+    pub fn portable(&self) -> Portable {
+        Portable { extra: self.extra.clone(), ..self.inner.source.clone() }
     }
 
     /// Adds arguments to the command line of every node.
@@ -196,7 +227,7 @@ impl Adapter {
     /// The adapter's name, with the chosen variants.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.inner.name
+        &self.inner.source.name
     }
 
     /// The ports of a node by name, used if each node has its own address.

@@ -6,22 +6,23 @@
 //!
 //! ```text
 //! place     the address and ports of each node
-//! node      one node with its processes, data, log and state
+//! machine   the processes and data of a node, on this host or another
+//! node      one node with its log and state
 //! deaths    nodes that ended unexpectedly (watchman: detects them)
 //! roles     queries all nodes continuously to find the leader
 //! members   adds, removes and replaces members; leadership and snapshots
 //! ```
 
 mod deaths;
+mod machine;
 mod members;
 mod node;
 mod place;
 mod roles;
 mod watchman;
 
-use crate::adapter::{Adapter, NodePlace};
+use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
-use crate::error::Context as _;
 use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
@@ -31,6 +32,7 @@ use node::Node;
 use place::Net;
 use std::fmt::Write;
 use std::fs;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,6 +40,7 @@ use std::time::Duration;
 use watchman::Watchman;
 
 pub use deaths::{Change, ChangedTo, Death, Start};
+pub use machine::{Here, Machine};
 pub use node::NodeState;
 pub use place::Topology;
 pub use roles::{Roles, View};
@@ -63,6 +66,9 @@ pub struct Options {
     pub folder: PathBuf,
 }
 
+/// Returns the machine for one of these nodes.
+pub type MachineOf<'a> = &'a dyn Fn(&[NodePlace], usize) -> Result<Box<dyn Machine>>;
+
 /// A running cluster. Nodes are counted from 0, and their names from n1.
 #[derive(Debug)]
 pub struct Cluster {
@@ -83,22 +89,48 @@ impl Cluster {
     /// Starts every node and waits until all of them follow one leader. The error contains the name
     /// of the node and the last lines of its log.
     pub fn start(adapter: &Adapter, options: &Options) -> Result<Self> {
+        let net = Net::new(options.topology, options.nodes)?;
+        let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
+            Ok(Box::new(Here::new(adapter, places, i)))
+        };
+        Self::start_in(net, &here, adapter, options)
+    }
+
+    /// The same on other hosts. `hosts` has the address and the data folder of each node.
+    pub fn start_on(
+        hosts: Vec<(IpAddr, PathBuf)>,
+        machine: MachineOf<'_>,
+        adapter: &Adapter,
+        options: &Options,
+    ) -> Result<Self> {
+        Self::start_in(Net::elsewhere(hosts), machine, adapter, options)
+    }
+
+    fn start_in(
+        net: Net,
+        machine: MachineOf<'_>,
+        adapter: &Adapter,
+        options: &Options,
+    ) -> Result<Self> {
         let host = Watch::start()?;
         let data = Scratch::new("rqdata")?;
-        let net = Net::new(options.topology, options.nodes)?;
         let places = net.places(adapter.ports(), options.nodes, data.path());
         let logs = options.folder.join("nodes");
         fs::create_dir_all(&logs)
             .map_err(|e| Error::new(format!("making {}: {e}", logs.display())))?;
         Net::check_distinct(&places)?;
         let deaths = Deaths::new()?;
-        let node = |(i, place): (usize, &NodePlace)| {
+        let is_elsewhere = places.iter().any(|place| place.netns.is_none());
+        let machines = (0..places.len()).map(|i| machine(&places, i));
+        let machines = machines.collect::<Result<Vec<_>>>()?;
+        let node = |((i, place), machine): ((usize, &NodePlace), Box<dyn Machine>)| {
             let log = logs.join(format!("{}.log", place.name));
             let (deaths, secrets) = (Arc::clone(&deaths), Arc::clone(adapter.secrets()));
-            Mutex::new(Node::new(i, &place.name, place.data.clone(), log, deaths, secrets))
+            Mutex::new(Node::new(i, &place.name, log, machine, deaths, secrets))
         };
-        let nodes = Arc::new(places.iter().enumerate().map(node).collect::<Vec<_>>());
-        let watchman = Watchman::start(&deaths, &nodes)?;
+        let all = places.iter().enumerate().zip(machines);
+        let nodes = Arc::new(all.map(node).collect::<Vec<_>>());
+        let watchman = Watchman::start(&deaths, &nodes, is_elsewhere)?;
         let roles = Roles::start(adapter, &places, &net.clients().path())?;
         let adapter = adapter.clone();
         let given_up = AtomicBool::new(false);
@@ -144,6 +176,11 @@ impl Cluster {
     #[must_use]
     pub fn adapter(&self) -> &Adapter {
         &self.adapter
+    }
+
+    /// The program of the first node, with its version.
+    pub fn program(&self) -> Result<Program> {
+        self.node(0).program()
     }
 
     /// The namespace in which clients run.
@@ -223,10 +260,9 @@ impl Cluster {
             let name = self.name(i);
             return Err(Error::new(format!("{name} was removed; it comes back by `add`")));
         }
-        let launch = self.adapter.launch(&self.places, i, &self.joining(i));
-        let launch = launch.context(|| self.name(i).to_owned())?;
+        let joining = self.joining(i);
         self.net.check_ports(&self.places[i])?;
-        self.node(i).start(launch, self.places[i].netns.clone())
+        self.node(i).start(&joining)
     }
 
     /// Stops a node, starts it again, and waits until all running nodes follow one leader.

@@ -1,22 +1,18 @@
 //! One node: its processes, data, log and state.
 
 use super::deaths::{Change, ChangedTo, Death, Deaths, Start};
-use crate::adapter::{CleanLog, NodeLaunch, Secrets};
+use super::machine::Machine;
+use crate::adapter::{CleanLog, Joining, Program, Secrets};
 use crate::clock::now;
 use crate::error::Context;
-use crate::family::{Ending, Family};
-use crate::process::{Launch, end_of};
+use crate::process::end_of;
 use crate::text::on_terminal;
 use crate::{Error, Result};
-use nix::sys::signal::Signal;
-use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::fs::OpenOptions;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How long a node may take to end after SIGTERM.
-const STOP_MAX: Duration = Duration::from_secs(10);
 
 /// The state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,9 +33,8 @@ pub enum NodeState {
 pub(super) struct Node {
     index: usize,
     name: String,
-    data: PathBuf,
     log: PathBuf,
-    family: Option<Family>,
+    machine: Box<dyn Machine>,
     state: NodeState,
     starts: u32,
     /// The time of its last start.
@@ -63,17 +58,16 @@ impl Node {
     pub(super) fn new(
         index: usize,
         name: &str,
-        data: PathBuf,
         log: PathBuf,
+        machine: Box<dyn Machine>,
         deaths: Arc<Deaths>,
         secrets: Arc<Secrets>,
     ) -> Self {
         Self {
             index,
             name: name.to_owned(),
-            data,
             log,
-            family: None,
+            machine,
             state: NodeState::Down,
             starts: 0,
             started: Duration::ZERO,
@@ -87,19 +81,18 @@ impl Node {
         }
     }
 
-    pub(super) fn start(&mut self, launch: NodeLaunch, netns: Option<PathBuf>) -> Result<()> {
+    pub(super) fn program(&self) -> Result<Program> {
+        self.machine.program()
+    }
+
+    pub(super) fn start(&mut self, joining: &Joining) -> Result<()> {
+        let program = self.machine.path(joining).context(|| self.name.clone())?;
         match self.state() {
             NodeState::Down | NodeState::Died(_) => {}
             other => return Err(self.cannot("be started", &other)),
         }
-        fs::create_dir_all(&self.data).context(|| format!("{}: its data folder", self.name))?;
-        for (path, text) in &launch.files {
-            let folder = path.parent().unwrap_or(&self.data);
-            let written = fs::create_dir_all(folder).and_then(|()| fs::write(path, text));
-            written.context(|| format!("{}: {}", self.name, path.display()))?;
-        }
         self.starts += 1;
-        self.note(&format!("start {} of {}", self.starts, launch.program.display()))?;
+        self.note(&format!("start {} of {}", self.starts, program.display()))?;
         self.started = now();
         let wiped = std::mem::take(&mut self.wiped);
         self.deaths.starting(&Start { node: self.index, at: self.started, wiped });
@@ -114,20 +107,9 @@ impl Node {
             self.output = output.context(|| format!("{}: its log", self.name))?;
         }
         let output = self.output.as_ref().map_or_else(|| self.log.clone(), CleanLog::path);
-        let family = Family::spawn(Launch {
-            name: self.name.clone(),
-            program: launch.program,
-            args: launch.args,
-            env: launch.env,
-            netns,
-            stdout: output.clone(),
-            stderr: output,
-            ended_by: Signal::SIGKILL,
-        })?;
-        let watched = self.deaths.watch(self.index, family.pidfd());
-        self.family = Some(family);
+        self.machine.start(joining, output)?;
         self.state = NodeState::Running;
-        watched
+        self.machine.pidfd().map_or(Ok(()), |pidfd| self.deaths.watch(self.index, pidfd))
     }
 
     pub(super) fn kill(&mut self) -> Result<()> {
@@ -135,9 +117,7 @@ impl Node {
             NodeState::Running | NodeState::Paused => {}
             other => return Err(self.cannot("be killed", &other)),
         }
-        if let Some(mut family) = self.family.take() {
-            family.kill()?;
-        }
+        self.machine.kill()?;
         self.state = NodeState::Down;
         self.changed(ChangedTo::Down, now(), "killed");
         self.note("killed")
@@ -150,10 +130,8 @@ impl Node {
             NodeState::Running | NodeState::Paused => {}
             other => return Err(self.cannot("be stopped", &other)),
         }
-        let ending = self.family.take().map(|mut family| family.stop(STOP_MAX)).transpose()?;
+        let killed = self.machine.stop()?;
         self.state = NodeState::Down;
-        let killed = (ending == Some(Ending::Killed))
-            .then(|| format!("it was still running {STOP_MAX:?} after SIGTERM, and was killed"));
         let how = killed.as_deref().unwrap_or("stopped");
         self.changed(ChangedTo::Down, now(), how);
         self.note(how)?;
@@ -161,9 +139,9 @@ impl Node {
     }
 
     pub(super) fn pause(&mut self) -> Result<()> {
-        match (self.state(), &self.family) {
-            (NodeState::Running, Some(family)) => family.pause()?,
-            (other, _) => return Err(self.cannot("be paused", &other)),
+        match self.state() {
+            NodeState::Running => self.machine.pause()?,
+            other => return Err(self.cannot("be paused", &other)),
         }
         self.state = NodeState::Paused;
         self.changed(ChangedTo::Paused, now(), "paused");
@@ -171,9 +149,9 @@ impl Node {
     }
 
     pub(super) fn resume(&mut self) -> Result<()> {
-        match (self.state(), &self.family) {
-            (NodeState::Paused, Some(family)) => family.resume()?,
-            (other, _) => return Err(self.cannot("be resumed", &other)),
+        match self.state() {
+            NodeState::Paused => self.machine.resume()?,
+            other => return Err(self.cannot("be resumed", &other)),
         }
         self.state = NodeState::Running;
         self.changed(ChangedTo::Resumed, now(), "resumed");
@@ -185,15 +163,9 @@ impl Node {
             NodeState::Down => {}
             other => return Err(self.cannot("be wiped", &other)),
         }
-        match fs::remove_dir_all(&self.data) {
-            Err(e) if e.kind() != ErrorKind::NotFound => {
-                Err(e).context(|| format!("{}: removing its data", self.name))
-            }
-            _ => {
-                self.wiped = true;
-                self.note("its data was removed")
-            }
-        }
+        self.machine.wipe()?;
+        self.wiped = true;
+        self.note("its data was removed")
     }
 
     /// Marks the node as removed from the cluster, and stops it if it still runs. In some systems a
@@ -210,9 +182,8 @@ impl Node {
     /// Returns the current state. An unexpected death is detected and reported here, once.
     pub(super) fn state(&mut self) -> NodeState {
         if matches!(self.state, NodeState::Running | NodeState::Paused)
-            && let Some(status) = self.family.as_mut().and_then(Family::ended)
+            && let Some(how) = self.machine.ended()
         {
-            let how = status.to_string();
             // Errors are ignored: the events below contain this too.
             let _ = self.note(&format!("exited by itself: {how}"));
             self.changed(ChangedTo::Down, now(), &format!("exited by itself: {how}"));

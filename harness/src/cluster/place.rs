@@ -6,7 +6,7 @@ use crate::{Error, Result};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The distance between the port numbers of two nodes that share an address.
 const PORT_STEP: u16 = 100;
@@ -33,9 +33,18 @@ pub(super) struct Net {
 enum Made {
     Bridged(Bridged),
     Stack(Stack),
+    /// Nodes on other hosts, with their addresses and data folders. Clients run in this process's
+    /// own namespace.
+    Elsewhere(Namespace, Vec<(IpAddr, PathBuf)>),
 }
 
 impl Net {
+    /// The network of nodes on other hosts.
+    pub(super) fn elsewhere(places: Vec<(IpAddr, PathBuf)>) -> Self {
+        let made = Made::Elsewhere(Namespace::own(), places);
+        Self { topology: Topology::Namespaces, made }
+    }
+
     pub(super) fn new(topology: Topology, nodes: usize) -> Result<Self> {
         let made = match topology {
             Topology::Namespaces => {
@@ -63,8 +72,12 @@ impl Net {
             };
             let ports = ports.iter().map(|(name, port)| (name.clone(), port + step)).collect();
             let name = format!("n{number}");
-            let data = data.join(&name);
-            NodePlace { name, address, ports, data, netns: Some(self.node(i).path()), url: None }
+            let (address, data) = match &self.made {
+                Made::Elsewhere(_, places) => places[i].clone(),
+                _ => (address, data.join(&name)),
+            };
+            let netns = self.node(i).map(Namespace::path);
+            NodePlace { name, address, ports, data, netns, url: None }
         };
         (0..nodes).map(place).collect()
     }
@@ -90,8 +103,9 @@ impl Net {
     /// Checks that the ports of a node are free. Otherwise the node would fail some seconds later,
     /// with an error of its own.
     pub(super) fn check_ports(&self, place: &NodePlace) -> Result<()> {
-        let spaces = self.node_space(&place.name);
-        let taken = spaces.inside(|| {
+        // On another host, the node itself finds out.
+        let Some(space) = self.node_space(&place.name) else { return Ok(()) };
+        let taken = space.inside(|| {
             place.ports.iter().find_map(|(name, port)| {
                 match TcpListener::bind((place.address, *port)) {
                     Err(e) if e.kind() == ErrorKind::AddrInUse => Some((name.clone(), *port)),
@@ -112,6 +126,7 @@ impl Net {
         match &self.made {
             Made::Bridged(net) => net.hub(),
             Made::Stack(stack) => stack.namespace(),
+            Made::Elsewhere(own, _) => own,
         }
     }
 
@@ -119,25 +134,28 @@ impl Net {
         match &self.made {
             Made::Bridged(net) => net.nodes().iter().chain([net.hub()]).collect(),
             Made::Stack(stack) => vec![stack.namespace()],
+            Made::Elsewhere(own, _) => vec![own],
         }
     }
 
     /// The namespace of all nodes, if they share one.
     pub(super) fn shared(&self) -> Option<&Namespace> {
         match &self.made {
-            Made::Bridged(_) => None,
+            Made::Bridged(_) | Made::Elsewhere(..) => None,
             Made::Stack(stack) => Some(stack.namespace()),
         }
     }
 
-    fn node(&self, i: usize) -> &Namespace {
+    /// The namespace of a node, if it is on this host.
+    fn node(&self, i: usize) -> Option<&Namespace> {
         match &self.made {
-            Made::Bridged(net) => &net.nodes()[i],
-            Made::Stack(stack) => stack.namespace(),
+            Made::Bridged(net) => Some(&net.nodes()[i]),
+            Made::Stack(stack) => Some(stack.namespace()),
+            Made::Elsewhere(..) => None,
         }
     }
 
-    fn node_space(&self, name: &str) -> &Namespace {
+    fn node_space(&self, name: &str) -> Option<&Namespace> {
         let number: usize = name.trim_start_matches('n').parse().unwrap_or(1);
         self.node(number - 1)
     }

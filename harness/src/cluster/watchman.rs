@@ -16,6 +16,9 @@ use std::thread::JoinHandle;
 /// The event data that ends the thread. Other values are the index of a node, counted from 0.
 const STOP: u64 = u64::MAX;
 
+/// How often nodes on other hosts are asked.
+const EVERY_MS: u16 = 250;
+
 /// The thread that waits for processes to end. Dropping this ends it.
 #[derive(Debug)]
 pub(super) struct Watchman {
@@ -24,13 +27,18 @@ pub(super) struct Watchman {
 }
 
 impl Watchman {
-    pub(super) fn start(deaths: &Arc<Deaths>, nodes: &Arc<Vec<Mutex<Node>>>) -> Result<Self> {
+    /// With `asks`, nodes have no pidfd, and are asked regularly.
+    pub(super) fn start(
+        deaths: &Arc<Deaths>,
+        nodes: &Arc<Vec<Mutex<Node>>>,
+        asks: bool,
+    ) -> Result<Self> {
         let failed = || "a thread that waits for processes to end".to_owned();
         let stop = EventFd::from_flags(EfdFlags::EFD_CLOEXEC).context(failed)?;
         deaths.epoll.add(&stop, EpollEvent::new(EpollFlags::EPOLLIN, STOP)).context(failed)?;
         let (deaths, nodes) = (Arc::clone(deaths), Arc::clone(nodes));
         let thread = std::thread::Builder::new().name("deaths".into());
-        let thread = thread.spawn(move || watch(&deaths.epoll, &nodes)).context(failed)?;
+        let thread = thread.spawn(move || watch(&deaths.epoll, &nodes, asks)).context(failed)?;
         Ok(Self { stop, thread: Some(thread) })
     }
 }
@@ -44,11 +52,15 @@ impl Drop for Watchman {
     }
 }
 
-fn watch(epoll: &Epoll, nodes: &[Mutex<Node>]) {
+fn watch(epoll: &Epoll, nodes: &[Mutex<Node>], asks: bool) {
     let mut events = [EpollEvent::empty(); 8];
     loop {
         // If a signal interrupts the wait, the loop waits again.
-        let ready = epoll.wait(&mut events, EpollTimeout::NONE).unwrap_or(0);
+        let limit = if asks { EVERY_MS.into() } else { EpollTimeout::NONE };
+        let ready = epoll.wait(&mut events, limit).unwrap_or(0);
+        for node in nodes.iter().filter(|_| asks) {
+            node.lock().unwrap_or_else(PoisonError::into_inner).state();
+        }
         for event in &events[..ready] {
             if event.data() == STOP {
                 return;

@@ -13,6 +13,7 @@ use crate::attach::QueueKind;
 use crate::datapath::asker;
 use crate::datapath::capture::{Names, TraceWriter};
 use crate::datapath::copies::{Arrived, Copies};
+use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
 use crate::datapath::monitor::tally::Tally;
 use crate::datapath::monitor::{Births, Watcher};
@@ -104,6 +105,8 @@ pub struct Attached {
     /// What copies have shown.
     pub(crate) arrived: Option<Arc<Arrived>>,
     pub(crate) copies: Option<Copies>,
+    /// The state of other hosts, if the nodes are there.
+    pub(crate) elsewhere: Option<Live>,
     /// The longest that the verdict loop may take to respond to an order.
     pub(crate) patience: Nanos,
     pub(crate) thread: Option<JoinHandle<io::Result<LoopResults>>>,
@@ -148,6 +151,9 @@ impl Attached {
     /// Corrects the start of the rules' clock, which another host has set.
     pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Trouble> {
         self.start = start;
+        if let Some(copies) = &self.copies {
+            copies.start_clock(start);
+        }
         self.order(Order::CorrectStart(start))
     }
 
@@ -250,7 +256,8 @@ impl Attached {
     #[must_use]
     pub fn losses(&self) -> Losses {
         let read = self.losses.iter().filter_map(|reader| reader.read().ok());
-        read.fold(self.lost_before, Add::add)
+        let elsewhere = self.elsewhere.as_ref().map(|live| live.lock().losses);
+        read.chain(elsewhere).fold(self.lost_before, Add::add)
     }
 
     /// The ways by which peer packets have come to bypass raftq's rules since the last call, each

@@ -65,7 +65,7 @@ impl Attached {
         let undone = self.undo();
         let Undone { ended, losses, traced, captured, watched, .. } = undone;
         let Undone { troubles, rules_removed, released, device_gone, .. } = undone;
-        let ended = ended.unwrap_or_else(|| LoopResults {
+        let mut ended = ended.unwrap_or_else(|| LoopResults {
             engine: Engine::new(
                 Prepared::new(Arc::clone(&self.table), None, |_| false),
                 Limits { queues: 0, held: 0, flows: 1 },
@@ -74,6 +74,12 @@ impl Attached {
             injected: Injected::default(),
             elsewhere: Elsewhere::default(),
         });
+        // Other hosts send their last warnings while they detach.
+        for report in self.early.drain(..) {
+            if let Report::Warned(what) | Report::Unseen(what) = report {
+                ended.elsewhere.warnings.push(what);
+            }
+        }
         Detached {
             ended,
             losses,
@@ -149,8 +155,7 @@ impl Attached {
         };
         drop(hurry);
         let elsewhere = ended.as_ref().map(|ended| ended.elsewhere.clone()).unwrap_or_default();
-        let (losses, device_gone) =
-            (losses + elsewhere.losses, device_gone || elsewhere.device_gone);
+        let device_gone = device_gone || elsewhere.device_gone;
         rules_removed |= elsewhere.rules_removed;
         troubles.extend(elsewhere.troubles);
         let mut note = |trouble: String| troubles.push(trouble);

@@ -2,6 +2,7 @@
 //! raftq runs on a second thread, and ends when `Wish::End` arrives in its mailbox.
 
 use super::{AttachArgs, Target, perform};
+use crate::cli::fleet::FleetArgs;
 use crate::control;
 use crate::control::Run;
 use crate::control::status;
@@ -27,6 +28,8 @@ pub(in crate::cli) struct OwnArgs {
     rules: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    fleet: FleetArgs,
 }
 
 /// Ends raftq when it is dropped.
@@ -56,8 +59,8 @@ impl OwnArgs {
         signals: &Signals,
         view: impl FnOnce(&str) -> Result<(), ExitCode>,
     ) -> ExitCode {
-        let Self { rules, target } = self.clone();
-        let args = AttachArgs { rules, target, ..AttachArgs::default() };
+        let Self { rules, target, fleet } = self.clone();
+        let args = AttachArgs { rules, target, fleet, ..AttachArgs::default() };
         let Ok((wishes, inbox)) = mailbox::post(16) else {
             status::put("raftq watch: cannot create an eventfd\n");
             return ExitCode::from(ENVIRONMENT);

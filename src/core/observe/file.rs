@@ -66,6 +66,7 @@ pub fn line(event: &Event) -> String {
         &Event::Ended { at, node } => Line::Ended { at: at.0, node: node.0 },
         &Event::Wiped { at, node } => Line::Wiped { at: at.0, node: node.0 },
         &Event::Missed { at, messages } => Line::Missed { at: at.0, messages },
+        &Event::ClockError(error) => Line::ClockError { ns: error.0 },
         &Event::Coverage(coverage) => Line::Coverage(coverage),
     })
 }
@@ -114,6 +115,7 @@ impl Reader {
             Line::Ended { at, node } => Event::Ended { at: Nanos(at), node: self.node(node)? },
             Line::Wiped { at, node } => Event::Wiped { at: Nanos(at), node: self.node(node)? },
             Line::Missed { at, messages } => Event::Missed { at: Nanos(at), messages },
+            Line::ClockError { ns } => Event::ClockError(Nanos(ns)),
             Line::Coverage(coverage) => Event::Coverage(coverage),
         })
     }
@@ -147,6 +149,7 @@ enum Line {
     Ended { at: u64, node: u16 },
     Wiped { at: u64, node: u16 },
     Missed { at: u64, messages: u64 },
+    ClockError { ns: u64 },
     Coverage(Coverage),
 }
 
@@ -387,6 +390,7 @@ mod tests {
             Event::Ended { at: Nanos(2), node: NodeId(1) },
             Event::Wiped { at: Nanos(3), node: NodeId(1) },
             Event::Missed { at: Nanos(4), messages: 9 },
+            Event::ClockError(Nanos(5)),
             Event::Coverage(Coverage { flows: 6, read: 100, ..Coverage::default() }),
         ];
         let mut text = header().line();

@@ -107,12 +107,6 @@ impl Observer {
         self
     }
 
-    /// Sets the largest error of times between events that come from several hosts. No order is
-    /// concluded from times that are closer.
-    pub fn trust(&mut self, error: Nanos) {
-        self.lives.error = error;
-    }
-
     /// Receives an event. Events must come in the order in which they were seen. Those of nodes may
     /// come late, but in order for each node.
     pub fn see(&mut self, event: &Event) {
@@ -141,6 +135,8 @@ impl Observer {
                 }
                 self.moment(at, What::Missed(messages));
             }
+            // It never shrinks, because new events are compared with old ones.
+            Event::ClockError(error) => self.lives.error = self.lives.error.max(error),
             Event::Coverage(coverage) => self.coverage = Some(coverage),
         }
         for alarm in alarms..self.alarms.list.len() {

@@ -34,7 +34,7 @@ impl Seen {
 }
 
 impl Event {
-    /// When it happened; `None` for the final numbers.
+    /// When it happened; `None` if it is about the whole run.
     #[must_use]
     pub fn at(&self) -> Option<Nanos> {
         match self {
@@ -43,7 +43,7 @@ impl Event {
             | Self::Ended { at, .. }
             | Self::Wiped { at, .. }
             | Self::Missed { at, .. } => Some(*at),
-            Self::Coverage(_) => None,
+            Self::ClockError(_) | Self::Coverage(_) => None,
         }
     }
 }
@@ -84,6 +84,9 @@ pub enum Event {
         /// How many messages.
         messages: u64,
     },
+    /// Events come from several hosts, and from here on the time between two of them may be wrong
+    /// by this much. No order is concluded from times that are closer.
+    ClockError(Nanos),
     /// The final numbers of the wire reader.
     Coverage(Coverage),
 }

@@ -236,20 +236,15 @@ impl std::fmt::Debug for Copy<'_> {
     }
 }
 
-/// What a watcher gets if the messages were read on other hosts.
-#[derive(Debug)]
-pub enum Heard {
-    /// An event, in the order of time.
-    Event(Event),
-    /// The largest error of these times.
-    Error(Nanos),
-}
-
 /// A watcher of messages that were read on other hosts. `None` if the table names no protocol.
-pub fn follow(table: &Table, file: Option<&Path>) -> io::Result<Option<(Sender<Heard>, Watcher)>> {
+pub fn follow(
+    table: &Table,
+    file: Option<&Path>,
+    start: Nanos,
+) -> io::Result<Option<(Sender<Event>, Watcher)>> {
     let copy = file.map(Copy::File);
     let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
-    drop(ear);
+    ear.start(start);
     let (sender, heard) = bounded(RING);
     Ok(Some((sender, watcher.start(move || watch.follow(&heard))?)))
 }
@@ -367,11 +362,12 @@ struct Watch {
 
 impl Watch {
     /// Checks what was read on other hosts, until nothing more can come.
-    fn follow(mut self, heard: &Receiver<Heard>) -> WatcherResults {
+    fn follow(mut self, heard: &Receiver<Event>) -> WatcherResults {
         loop {
-            match heard.recv_timeout(FOLLOWED) {
-                Ok(Heard::Event(event)) => self.see(&event),
-                Ok(Heard::Error(error)) => self.observer.trust(error),
+            let event = heard.recv_timeout(FOLLOWED);
+            self.receive_births();
+            match event {
+                Ok(event) => self.see(&event),
                 // A sender that is stuck keeps its end open.
                 Err(RecvTimeoutError::Timeout) if !self.finished.load(Ordering::Acquire) => {}
                 Err(_) => break,
@@ -461,7 +457,10 @@ impl Watch {
 
     fn see(&mut self, event: &Event) {
         self.writer.see(event);
-        self.observer.see(event);
+        // Otherwise the other host checks them, which also knows of restarts.
+        if !matches!(self.sink, Some(Sink::Host(_))) {
+            self.observer.see(event);
+        }
         for alarm in &self.observer.alarms()[self.reported..] {
             let _ = self.sender.send((alarm.invariant, alarm.said.clone()));
         }

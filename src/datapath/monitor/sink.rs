@@ -15,10 +15,25 @@ const EVERY: Nanos = Nanos::from_millis(250);
 /// The largest part. A message to another host may have a megabyte, but lines are packed.
 const PART: usize = 1 << 20;
 
+/// The most messages per second that are sent to another host. Further ones are counted.
+const MESSAGES_MAX: u64 = 20_000;
+
 /// Where events are written, one line each. After a failed write nothing more is written.
 pub(super) enum Sink {
     File { path: PathBuf, file: BufWriter<File>, failed: Option<io::Error> },
-    Host { send: SendPart, part: Vec<u8>, last: Nanos, sent: Nanos },
+    Host(Parts),
+}
+
+/// Lines for another host.
+pub(super) struct Parts {
+    send: SendPart,
+    part: Vec<u8>,
+    /// The time up to which the lines are complete.
+    last: Nanos,
+    sent: Nanos,
+    /// A second of the rules' clock, and the messages in it.
+    second: (u64, u64),
+    left_out: u64,
 }
 
 impl Sink {
@@ -29,8 +44,15 @@ impl Sink {
     }
 
     pub(super) fn to_host(send: &SendPart) -> Self {
-        let (last, sent) = (Nanos::ZERO, Nanos::ZERO);
-        Self::Host { send: Arc::clone(send), part: Vec::new(), last, sent }
+        let send = Arc::clone(send);
+        Self::Host(Parts {
+            send,
+            part: Vec::new(),
+            last: Nanos::ZERO,
+            sent: Nanos::ZERO,
+            second: (0, 0),
+            left_out: 0,
+        })
     }
 
     pub(super) fn put(&mut self, event: &Event) {
@@ -40,26 +62,17 @@ impl Sink {
                     *failed = writeln!(file, "{}", file::line(event)).err();
                 }
             }
-            Self::Host { send, part, last, .. } => {
-                part.extend_from_slice(file::line(event).as_bytes());
-                part.push(b'\n');
-                *last = (*last).max(event.at().unwrap_or_default());
-                if part.len() >= PART {
-                    send(*last, part);
-                    part.clear();
-                }
-            }
+            Self::Host(parts) => parts.put(event),
         }
     }
 
     /// Sends what was written so far to another host. All events up to `t` are in it.
     pub(super) fn pass_on(&mut self, now: Nanos, t: Nanos) {
-        if let Self::Host { send, part, last, sent } = self
-            && now >= *sent + EVERY
+        if let Self::Host(parts) = self
+            && now >= parts.sent + EVERY
         {
-            (*last, *sent) = ((*last).max(t), now);
-            send(*last, part);
-            part.clear();
+            parts.sent = now;
+            parts.flush(t);
         }
     }
 
@@ -70,10 +83,72 @@ impl Sink {
                 let why = failed.or(file.flush().err())?;
                 Some(format!("{} is incomplete: {why}", path.display()))
             }
-            Self::Host { send, part, .. } => {
-                send(Nanos::MAX, &part);
+            Self::Host(mut parts) => {
+                parts.flush(Nanos::MAX);
                 None
             }
         }
+    }
+}
+
+impl Parts {
+    fn put(&mut self, event: &Event) {
+        self.last = self.last.max(event.at().unwrap_or_default());
+        if let Event::Seen(_) = event {
+            let second = self.last.0 / 1_000_000_000;
+            self.second = (second, if second == self.second.0 { self.second.1 + 1 } else { 1 });
+            if self.second.1 > MESSAGES_MAX {
+                self.left_out += 1;
+                return;
+            }
+        }
+        self.write_gap();
+        self.write(event);
+        if self.part.len() >= PART {
+            self.flush(self.last);
+        }
+    }
+
+    fn write_gap(&mut self) {
+        let messages = std::mem::take(&mut self.left_out);
+        if messages > 0 {
+            self.write(&Event::Missed { at: self.last, messages });
+        }
+    }
+
+    fn write(&mut self, event: &Event) {
+        self.part.extend_from_slice(file::line(event).as_bytes());
+        self.part.push(b'\n');
+    }
+
+    fn flush(&mut self, until: Nanos) {
+        self.write_gap();
+        (self.send)(until.max(self.last), &self.part);
+        self.part.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_beyond_the_limit_are_counted_instead_of_sent() {
+        let header = Header::new("etcd", Vec::new()).line();
+        let read = |lines: &str| file::read(&format!("{header}\n{lines}")).expect("lines").1;
+        let seen = |at: u64| {
+            read(&format!(r#"{{"event":"seen","at":{at},"flow":1,"way":0,"kind":"other"}}"#))
+                .remove(0)
+        };
+        let (to, parts) = crossbeam_channel::unbounded();
+        let send: SendPart = Arc::new(move |_, part| to.send(part.to_vec()).expect("it is read"));
+        let mut sink = Sink::to_host(&send);
+        let (first, later) = (seen(5), seen(1_000_000_000));
+        (0..MESSAGES_MAX + 7).for_each(|_| sink.put(&first));
+        sink.put(&later);
+        assert_eq!(sink.finish(), None);
+        let events = read(&String::from_utf8(parts.try_iter().flatten().collect()).expect("text"));
+        assert_eq!(events.len() as u64, MESSAGES_MAX + 2);
+        assert!(events.ends_with(&[Event::Missed { at: Nanos::from_secs(1), messages: 7 }, later]));
     }
 }

@@ -1,9 +1,9 @@
 //! Derives the verdict of an experiment from its findings, and stores it in `summary.json`
 //! (`results/verdict_stored.rs`). `verdict_text.rs` formats it for people.
 
-use crate::experiment::{Experiment, exit_code};
+use crate::experiment::Experiment;
 use crate::nemesis::Happened;
-use crate::results::outcome::{ENVIRONMENT, Outcome, VIOLATED};
+use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED, VIOLATED};
 use crate::results::timeline::Timeline;
 use crate::results::words::{CheckVerdict, RunVerdict};
 use crate::rules::scenario::CheckWord;
@@ -43,6 +43,8 @@ pub struct Findings {
     pub died: Vec<String>,
     /// The system under test.
     pub program: Program,
+    /// Why a host of the fleet was lost, and its node with it.
+    pub lost: Option<String>,
     /// Limits that were reached.
     pub undecided: Vec<String>,
     /// Whether the user ended the run early.
@@ -116,13 +118,35 @@ impl Summary {
     }
 }
 
+/// The exit code of the whole run. If the user ended the run, a rule may have had no time to match,
+/// so a rule that never matched does not count.
+fn exit_code(network: &Outcome, violated: bool, undecided: bool) -> u8 {
+    match network.exit_code {
+        _ if violated => VIOLATED,
+        ENVIRONMENT => ENVIRONMENT,
+        _ if network.interrupted => UNDECIDED,
+        NEVER_MATCHED => NEVER_MATCHED,
+        UNDECIDED => UNDECIDED,
+        _ if undecided => UNDECIDED,
+        _ => HOLDS,
+    }
+}
+
 /// All findings, one for each check.
 fn weigh(run: &Experiment, found: &Findings, faults: (u64, u64)) -> Vec<Finding> {
     let mut findings: Vec<Finding> =
         found.loads.iter().flat_map(|load| of_load(run, load)).collect();
+    let of_histories = findings.len();
     findings.extend(run.wants(CheckWord::Recovers).then(|| liveness::recovers(found)));
     if run.wants(CheckWord::Available) {
         findings.push(liveness::available(&found.availability, &found.host, faults));
+    }
+    if let Some(why) = &found.lost {
+        // The system is not to blame if it accepted no writes without that host.
+        for finding in &mut findings[of_histories..] {
+            (finding.verdict, finding.detail) = (CheckVerdict::Undecided, "a host was lost".into());
+        }
+        findings.push(undecided(why.clone()));
     }
     findings.extend(found.died.iter().map(|how| Finding {
         check: "processes".into(),

@@ -1,192 +1,178 @@
-//! Between an attached raftq and its controller on another host.
+//! An attached raftq that follows a controller on another host, and reports to it.
 
+use super::answer;
+use super::uplink::{Inboxes, Uplink};
 use crate::attach::attached::following::RESTART;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
+use crate::attach::{Options, QueueKind};
+use crate::control::api::round_trips::RoundTrips;
 use crate::control::remote::{Command, Controller};
-use crate::datapath::mailbox::{Inbox, Order, Report};
-use crate::datapath::monitor::SendPart;
+use crate::control::wishes::Behind;
+use crate::control::{self, Run};
+use crate::datapath::capture::Pcap;
+use crate::datapath::mailbox::{Inbox, Report};
+use crate::datapath::monitor::{self, SendPart};
 use crate::engine::Silenced;
 use crate::fleet::counted::Counted;
 use crate::fleet::messages::{
-    Attach, AttachedThere, Attaching, EndedThere, Failure, News, Said, ToAll, ToController, encode,
-    unpack,
+    Attach, AttachedThere, Capture, EndedThere, News, Said, TABLE, Versioned, decode, trouble,
 };
 use crate::fleet::wire::pack;
 use crate::kernel::clock;
+use crate::kernel::losses::Losses;
 use crate::kernel::sched::Urgency;
 use crate::kernel::trouble::Trouble;
+use crate::nemesis::Hosted;
+use crate::nemesis::reach::Reach;
+use crate::nemesis::signalled::Signalled;
 use crate::packet::NodeId;
-use crate::rules::Table;
+use crate::rules::{Report as RuleReport, Table};
 use crate::time::Nanos;
-use raftq_bus::{Bus, Reply};
+use raftq_bus::Reply;
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How often counters are sent, if they have changed.
 const COUNT: Nanos = Nanos::from_millis(250);
 
-/// What has come for the run.
-pub(super) enum Incoming {
-    /// Start the rules' clock at this time, or correct its start.
-    Start(Nanos),
-    /// A table and its revision.
-    Table(u64, Vec<u8>),
-    /// End a silence that began here only.
-    EndSilence(u16, NodeId),
-    /// A message to all agents.
-    Told(ToAll),
-}
+/// The most starts and ends of rules, and warnings, that are sent in a second.
+const EVENTS_MAX: u64 = 2_000;
 
-/// The controller's side of a run.
-pub(super) struct Led {
-    bus: Arc<Bus>,
-    agent: String,
-    run: String,
-    /// The subject of the controller.
-    to: String,
-    incoming: Inbox<Incoming>,
+struct Led<'a> {
+    uplink: &'a Uplink,
+    local: &'a [NodeId],
+    commands: Inbox<Command>,
     state: RefCell<State>,
 }
 
+#[derive(Default)]
 struct State {
     /// Where to report whether attaching has succeeded.
     reply: Option<Reply>,
-    /// The revision of the table in force.
-    revision: u64,
-    /// The revisions of tables that are not in force yet.
-    ordered: VecDeque<u64>,
+    /// The version of the table in force.
+    version: u64,
     news: Vec<(u64, News)>,
-    /// What was sent last, and when.
+    /// A second of the clock, and the events in it.
+    second: (u64, u64),
+    dropped: u64,
+    /// What was counted last, and when.
     counted: Counted,
-    sent: Nanos,
+    looked: Nanos,
+    losses: Losses,
+    trips: RoundTrips,
 }
 
-/// A table for the raftq of one host. The controller binds roles and applies faults, and it knows
-/// whether a rule has matched anywhere.
-pub(super) fn table(packed: &[u8]) -> Result<Table, String> {
-    let mut table = unpack(packed)?;
-    table.faults.clear();
-    for rule in &mut table.rules {
-        rule.words = None;
-        rule.optional = true;
-    }
-    Ok(table)
-}
-
-impl Led {
-    pub(super) fn new(
-        bus: &Arc<Bus>,
-        agent: &str,
-        attach: &Attach,
-        incoming: Inbox<Incoming>,
-        reply: Reply,
-    ) -> Self {
-        let state = State {
-            reply: Some(reply),
-            revision: attach.revision,
-            ordered: VecDeque::new(),
-            news: Vec::new(),
-            counted: Counted::default(),
-            sent: Nanos::ZERO,
-        };
-        Self {
-            bus: Arc::clone(bus),
-            agent: agent.to_owned(),
-            run: attach.run.clone(),
-            to: format!("control.{}", attach.run),
-            incoming,
-            state: RefCell::new(state),
-        }
-    }
-
-    /// Sends the Raft messages that were read here.
-    pub(super) fn sends_messages(&self) -> SendPart {
-        let (bus, to) = (Arc::clone(&self.bus), format!("wire.{}.{}", self.run, self.agent));
-        let lines = AtomicU64::new(0);
-        Arc::new(move |until, part: &[u8]| {
-            let more = part.iter().filter(|byte| **byte == b'\n').count();
-            let before = lines.fetch_add(more as u64, Ordering::Relaxed);
-            bus.send(&to, pack(until, before, part));
-        })
-    }
-
-    /// Reports that the run has failed.
-    pub(super) fn failed(&self, trouble: Trouble) {
-        let reply = self.state.borrow_mut().reply.take();
-        if let Some(reply) = reply {
-            return reply.send(encode(&Attaching::Failed(Failure::from(trouble))));
-        }
+/// Attaches, and returns after detaching.
+pub(super) fn run(
+    uplink: &Uplink,
+    (commands, wishes): Inboxes,
+    attach: &Attach,
+    host: Arc<Signalled>,
+    path: &Path,
+    reply: Option<Reply>,
+) -> Result<(), Trouble> {
+    let table = first_table(uplink)?;
+    let state = RefCell::new(State { reply, ..State::default() });
+    let led = Led { uplink, local: &attach.local, commands, state };
+    let nothing = || Err(RuleReport::default());
+    let send = sends_messages(uplink);
+    let pcap = attach.capture.as_ref().map(|Capture { all, max, title }| Pcap {
+        path,
+        all: *all,
+        max: *max,
+        title,
+    });
+    let run = Run {
+        options: Options {
+            queue: QueueKind::Raw,
+            urgent: attach.urgent,
+            flavour: attach.flavour,
+            trace: None,
+            pcap,
+            wire: table.protocol.map(|_| monitor::Copy::Host(&send)),
+            inline: attach.inline.then_some("--inline"),
+            local: Some(&attach.local),
+        },
+        lasts: None,
+        quiet: true,
+        reload: Box::new(nothing),
+        load: Box::new(|_| nothing()),
+        listen: None,
+        host: Some(Hosted { host, reach: Reach::Nothing }),
+        record: None,
+        on_event: None,
+        beside: None,
+        behind: Some(Behind { wishes, ready: Box::new(|_| ()) }),
+        attach: None,
+        controller: Some(&led),
+    };
+    control::run(table, &run).map(drop).inspect_err(|trouble| {
         let troubles = vec![trouble.to_string()];
-        self.note(News::Ended(Box::new(EndedThere { troubles, ..EndedThere::default() })));
-        self.send(None);
-    }
+        led.note(News::Ended(Box::new(EndedThere { troubles, ..EndedThere::default() })));
+        led.send(None);
+    })
+}
 
+fn first_table(uplink: &Uplink) -> Result<Table, Trouble> {
+    let stored = uplink.bus.bucket().and_then(|bucket| bucket.get(TABLE)).map_err(trouble)?;
+    let stored: Option<Versioned> = stored.map(|entry| decode(&entry.value)).transpose()?;
+    let stored = stored.filter(|stored| stored.run == uplink.run && stored.version == 0);
+    Ok(stored.ok_or_else(|| trouble("the rules of this run are not on the NATS server"))?.table)
+}
+
+/// Sends the Raft messages that were read here.
+fn sends_messages(uplink: &Uplink) -> SendPart {
+    let (bus, to) = (Arc::clone(&uplink.bus), format!("wire.{}.{}", uplink.run, uplink.agent));
+    let lines = AtomicU64::new(0);
+    Arc::new(move |until, part: &[u8]| {
+        let more = part.split_inclusive(|byte| *byte == b'\n').count();
+        let before = lines.fetch_add(more as u64, Ordering::Relaxed);
+        bus.send(&to, pack(until, before, part));
+    })
+}
+
+impl Led<'_> {
     fn note(&self, news: News) {
-        let mut state = self.state.borrow_mut();
-        let revision = state.revision;
-        state.news.push((revision, news));
-    }
-
-    /// Sends what is new.
-    fn send(&self, counted: Option<Counted>) {
-        let mut state = self.state.borrow_mut();
-        let said = Said {
-            agent: self.agent.clone(),
-            revision: state.revision,
-            news: std::mem::take(&mut state.news),
-            counted,
-        };
-        self.bus.send(&self.to, encode(&ToController::Said(Box::new(said))));
-    }
-
-    fn meant(&self, told: ToAll) -> Option<Command> {
-        Some(Command::Order(match told {
-            ToAll::Silence { except: Some(agent), .. } if agent == self.agent => return None,
-            ToAll::Hear { by, .. } if by == self.agent => return None,
-            ToAll::Silence { fault, nodes, drops_held, .. } => {
-                Order::Silence(fault, nodes, drops_held)
+        let state = &mut *self.state.borrow_mut();
+        if matches!(news, News::Edge(_) | News::Warning(_)) {
+            let second = clock::now().0 / 1_000_000_000;
+            state.second = (second, if second == state.second.0 { state.second.1 + 1 } else { 1 });
+            if state.second.1 > EVENTS_MAX {
+                state.dropped += 1;
+                return;
             }
-            ToAll::EndSilence(fault, node) => Order::EndSilence(fault, node),
-            ToAll::Hear { turned, .. } => Order::Hear(turned),
-            // Handled before it comes here.
-            ToAll::Ping(_) | ToAll::Stored(_) | ToAll::End => return None,
-        }))
+        }
+        state.news.push((state.version, news));
+    }
+
+    /// Sends the news and the counters.
+    fn send(&self, attached: Option<&Attached>) {
+        let state = &mut *self.state.borrow_mut();
+        let State { version, losses, .. } = *state;
+        let dropped = Some(std::mem::take(&mut state.dropped)).filter(|n| *n > 0);
+        let dropped = dropped.map(|n| (version, News::Dropped(n)));
+        let news = dropped.into_iter().chain(state.news.drain(..)).collect();
+        let watched = attached.filter(|_| self.uplink.wants_trips());
+        let trips = watched.map(|to| state.trips.look(&to.table.nodes, &to.plan).trips);
+        let mut trips = trips.unwrap_or_default();
+        trips.retain(|trip| self.local.contains(&trip.from));
+        let counted = state.counted.clone();
+        self.uplink.send(|number| Said { number, news, version, counted, losses, trips });
     }
 }
 
-impl Controller for Led {
+impl Controller for Led<'_> {
     fn bell(&self) -> BorrowedFd<'_> {
-        self.incoming.bell.as_fd()
+        self.commands.bell.as_fd()
     }
 
     fn command(&self) -> Option<Command> {
-        loop {
-            if self.incoming.may_have() {
-                self.incoming.open();
-            }
-            match self.incoming.take()? {
-                Incoming::Start(at) => return Some(Command::Start(at)),
-                Incoming::Table(revision, packed) => match table(&packed) {
-                    Ok(table) => {
-                        self.state.borrow_mut().ordered.push_back(revision);
-                        return Some(Command::Adopt(Arc::new(table)));
-                    }
-                    Err(why) => self.warn(&why),
-                },
-                Incoming::EndSilence(fault, node) => {
-                    return Some(Command::Order(Order::EndSilence(fault, node)));
-                }
-                Incoming::Told(told) => {
-                    if let Some(command) = self.meant(told) {
-                        return Some(command);
-                    }
-                }
-            }
-        }
+        self.commands.open();
+        self.commands.take()
     }
 
     fn attached(&self, to: &Attached) {
@@ -195,11 +181,9 @@ impl Controller for Led {
             is_urgent: to.urgency == Urgency::Fifo,
             flavour: to.flavour,
             queues_all: to.queues_all.clone(),
-            warnings: to.warnings.clone(),
+            since_1970: clock::since_1970(),
         };
-        if let Some(reply) = self.state.borrow_mut().reply.take() {
-            reply.send(encode(&Attaching::Done(Box::new(there))));
-        }
+        answer(self.state.borrow_mut().reply.take(), &Ok(there));
     }
 
     fn report(&self, report: &Report, by: &Attached) {
@@ -217,9 +201,7 @@ impl Controller for Led {
             Report::Silenced(silenced) => News::Silenced(*silenced),
             Report::SilenceOver(fault, node, at) => News::SilenceOver(*fault, *node, *at),
             Report::Adopted(at, active, _) => {
-                let mut state = self.state.borrow_mut();
-                state.revision = state.ordered.pop_front().unwrap_or(state.revision);
-                drop(state);
+                self.state.borrow_mut().version += 1;
                 News::Adopted { at: at.saturating_sub(by.start), active: active.clone() }
             }
         });
@@ -227,17 +209,19 @@ impl Controller for Led {
 
     fn renew(&self, attached: &Attached) {
         let now = clock::now();
-        let state = self.state.borrow();
-        let (has_news, is_due) = (!state.news.is_empty(), now >= state.sent + COUNT);
+        let mut state = self.state.borrow_mut();
+        let (has_news, is_due) = (!state.news.is_empty(), now >= state.looked + COUNT);
+        if !has_news && !is_due {
+            return;
+        }
+        if is_due {
+            (state.looked, state.losses) = (now, attached.losses());
+        }
+        let counted = Counted::of(&attached.counters, attached.arrived().as_deref());
+        let is_new = std::mem::replace(&mut state.counted, counted) != state.counted;
         drop(state);
-        if has_news || is_due {
-            let counted = Counted::of(&attached.counters, attached.arrived().as_deref());
-            let former = std::mem::replace(&mut self.state.borrow_mut().counted, counted.clone());
-            self.state.borrow_mut().sent = now;
-            let is_new = former != counted;
-            if has_news || is_new {
-                self.send(is_new.then_some(counted));
-            }
+        if has_news || is_new {
+            self.send(Some(attached));
         }
     }
 
@@ -252,8 +236,7 @@ impl Controller for Led {
         let broken = run.broken.then(|| "the verdict loop ended early".to_owned());
         let ended = &detached.ended;
         let there = EndedThere {
-            queue_dropped: detached.losses.queue_dropped,
-            user_dropped: detached.losses.user_dropped,
+            captured: detached.captured.clone(),
             refused: ended.faults.refused,
             garbled: ended.faults.garbled,
             injected: ended.injected.sent,
@@ -271,6 +254,8 @@ impl Controller for Led {
             lateness: ended.engine.lateness().recorded(),
         };
         self.note(News::Ended(Box::new(there)));
-        self.send(Some(Counted::of(&run.counters, run.arrived.as_deref())));
+        self.state.borrow_mut().counted = Counted::of(&run.counters, run.arrived.as_deref());
+        self.state.borrow_mut().losses = detached.losses;
+        self.send(None);
     }
 }

@@ -1,44 +1,24 @@
 //! Faults of processes, done by the agent of each node's host.
 
-use crate::fleet::messages::{Act, Asked, decode, encode};
-use crate::kernel::capabilities::Capability;
+use super::link::{ACT, Link};
+use crate::fleet::messages::Asked;
 use crate::nemesis::found::Found;
 use crate::nemesis::host::{Done, Host};
 use crate::rules::table::ProcessAction;
-use raftq_bus::Bus;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-
-/// How long an action may take. Stopping a process may take ten seconds.
-const ACT: Duration = Duration::from_secs(20);
+use std::sync::{Arc, OnceLock};
 
 /// The processes of a cluster on other hosts.
-pub struct Acting {
-    bus: Arc<Bus>,
-    /// For each node, the agent of its host.
-    agents: Arc<Mutex<Vec<String>>>,
+pub(super) struct Acting {
+    /// The agent of each node, once raftq is attached.
+    pub(super) agents: Arc<OnceLock<Vec<Link>>>,
     /// Knows the leader, if the cluster was found by asking it.
-    found: Option<Arc<Found>>,
+    pub(super) found: Option<Arc<Found>>,
 }
 
 impl Acting {
-    pub(super) fn new(bus: Arc<Bus>, agents: Arc<Mutex<Vec<String>>>) -> Self {
-        Self { bus, agents, found: None }
-    }
-
-    /// The same, for a cluster that was found by asking it.
-    #[must_use]
-    pub fn asking(self, found: Option<Arc<Found>>) -> Self {
-        Self { found, ..self }
-    }
-
     fn ask(&self, action: ProcessAction, node: usize, undo: bool) -> Done {
-        let agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
-        let agent = agents.get(node).cloned().unwrap_or_default();
-        drop(agents);
-        let act = encode(&Asked::Act(Act { action, node, undo }));
-        let answer = self.bus.ask(&format!("agent.{agent}"), act, ACT);
-        answer.map_err(|e| format!("its host: {e}")).and_then(|answer| decode(&answer)?)
+        let agents = self.agents.get().ok_or("raftq is not attached")?;
+        agents[node].ask(Asked::Act { action, node, undo }, ACT).map_err(|e| e.to_string())
     }
 }
 
@@ -57,9 +37,5 @@ impl Host for Acting {
 
     fn undo(&self, action: ProcessAction, node: usize) -> Done {
         self.ask(action, node, true)
-    }
-
-    fn capabilities(&self) -> Option<&'static [Capability]> {
-        Some(crate::kernel::capabilities::NONE)
     }
 }

@@ -1,57 +1,92 @@
 //! What the controller knows of one host.
 
-use super::names;
-use super::place::Placed;
+use super::link::Link;
 use crate::fleet::counted::Counted;
 use crate::fleet::messages::EndedThere;
 use crate::fleet::offset::Offsets;
-use crate::kernel::clock;
+use crate::kernel::losses::Losses;
+use crate::kernel::round_trips::RoundTrip;
 use crate::packet::NodeId;
+use crate::results::hosts::HostOutcome;
 use crate::rules::Table;
 use crate::time::Nanos;
+use std::collections::BTreeMap;
 
 /// A host with nodes, and its agent.
 #[derive(Debug)]
 pub(super) struct Host {
-    pub(super) agent: String,
-    pub(super) name: String,
+    pub(super) link: Link,
     pub(super) local: Vec<NodeId>,
     pub(super) offsets: Offsets,
-    /// When the rules' clock started, on its own clock.
-    pub(super) started: Nanos,
+    /// The start of the rules' clock there, by the time from which it applies. Both are on the
+    /// host's own clock.
+    pub(super) starts: BTreeMap<Nanos, Nanos>,
+    /// The time of day there, less its monotonic clock.
+    pub(super) since_1970: Nanos,
+    /// The largest error that the rules' clock has had there.
+    pub(super) clock_error: Nanos,
+    pub(super) adopted_within: Option<Nanos>,
+    /// When it was last known to keep up with orders and news.
     pub(super) heard: Nanos,
-    pub(super) is_lost: bool,
-    /// The revision of the table that `counted` is about.
-    pub(super) revision: u64,
-    pub(super) counted: Counted,
+    /// How many messages with news have come.
+    pub(super) said: u64,
+    /// Its counters, by the version of their table.
+    pub(super) counted: BTreeMap<u64, Counted>,
+    pub(super) losses: Losses,
+    pub(super) trips: Vec<RoundTrip>,
+    /// Events that it has left out.
+    pub(super) dropped: u64,
     pub(super) ended: Option<EndedThere>,
 }
 
 impl Host {
-    pub(super) fn new(place: &Placed) -> Self {
+    pub(super) fn new(link: Link, local: Vec<NodeId>) -> Self {
         Self {
-            agent: place.agent.clone(),
-            name: place.host.clone(),
-            local: place.local.clone(),
+            link,
+            local,
             offsets: Offsets::default(),
-            started: Nanos::ZERO,
-            heard: clock::now(),
-            is_lost: false,
-            revision: 0,
-            counted: Counted::default(),
+            starts: BTreeMap::new(),
+            since_1970: Nanos::ZERO,
+            clock_error: Nanos::ZERO,
+            adopted_within: None,
+            heard: Nanos::ZERO,
+            said: 0,
+            counted: BTreeMap::new(),
+            losses: Losses::default(),
+            trips: Vec::new(),
+            dropped: 0,
             ended: None,
         }
     }
 
-    /// The start of the rules' clock on this host's own clock.
-    pub(super) fn start_at(&mut self, start: Nanos, now: Nanos) -> Nanos {
-        if let Some(offset) = self.offsets.at(now) {
-            self.started = offset.there(start);
-        }
-        self.started
+    /// Whether its rules are in place.
+    pub(super) fn is_attached(&self) -> bool {
+        !self.link.is_lost() && self.ended.is_none()
     }
 
-    pub(super) fn described(&self, table: &Table) -> String {
-        format!("{} on {}", names(table, &self.local), self.name)
+    /// When the rules' clock started, on the host's own clock.
+    pub(super) fn started(&self) -> Nanos {
+        self.starts.values().next_back().copied().unwrap_or_default()
+    }
+
+    /// A time of day of this host on the rules' clock, in nanoseconds.
+    pub(super) fn since_start(&self, day: Nanos) -> i64 {
+        let at = day.saturating_sub(self.since_1970);
+        let start = self.starts.range(..=at).next_back().map_or(0, |(_, start)| start.0);
+        at.0.wrapping_sub(start).cast_signed()
+    }
+
+    pub(super) fn nodes(&self, table: &Table) -> Vec<String> {
+        self.local.iter().map(|id| table.nodes[usize::from(id.0)].name.clone()).collect()
+    }
+
+    pub(super) fn outcome(&self, table: &Table) -> HostOutcome {
+        HostOutcome {
+            name: self.link.host.clone(),
+            nodes: self.nodes(table),
+            clock_error_ns: self.clock_error.0,
+            adopted_within_ns: self.adopted_within.map(|time| time.0),
+            lost: self.link.lost.get().cloned(),
+        }
     }
 }

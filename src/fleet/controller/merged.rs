@@ -13,6 +13,10 @@ struct There {
     active: bool,
     /// Whether it has ended there since it was last reported active.
     has_ended: bool,
+    /// Whether it has begun there since it was last reported active.
+    has_begun: bool,
+    /// When it last began there.
+    began: Option<Nanos>,
     /// When it last began or ended there.
     at: Option<Nanos>,
 }
@@ -27,6 +31,8 @@ struct Merged {
     /// Whether its beginning was reported. That of a rule which was active when its table came into
     /// force is reported only if a host says that it has just begun.
     is_reported: bool,
+    /// The host that was the last to report its beginning, and the time there.
+    began_last: Option<(usize, Nanos)>,
 }
 
 /// A rule that began or ended on all hosts.
@@ -56,7 +62,12 @@ impl Rules {
                 let there = There { active, ..There::default() };
                 (concerns(local) || !is_local).then_some(there)
             });
-            let mut merged = Merged { there: there.collect(), active: false, is_reported: false };
+            let mut merged = Merged {
+                there: there.collect(),
+                active: false,
+                is_reported: false,
+                began_last: None,
+            };
             merged.active = merged.all(|there| there.active);
             merged
         };
@@ -76,7 +87,26 @@ impl Rules {
         there.active = edge.active;
         there.has_ended |= !edge.active;
         there.at = Some(edge.at);
-        rule.news(edge)
+        if edge.active {
+            // Otherwise it came into force with its table, and another host has reported that.
+            there.has_begun = !rule.is_reported || there.has_ended;
+            there.began = there.at;
+        }
+        let all = rule.news(edge);
+        if all.iter().any(|one| one.edge.active) {
+            rule.began_last = Some((host, edge.at));
+        }
+        all
+    }
+
+    /// Whether a rule has begun on another host, and on this one not before `at`. Its beginning
+    /// here may be reported before or after this call.
+    pub(super) fn is_second(&self, rule: usize, host: usize, at: Nanos) -> bool {
+        let Merged { there, began_last, .. } = &self.0[rule];
+        let others = || there.iter().enumerate().filter(|(i, _)| *i != host).filter_map(|it| *it.1);
+        let is_awaited = there[host].is_some_and(|own| !own.has_begun || own.began == Some(at));
+        let has_completed = *began_last == Some((host, at)) && others().next().is_some();
+        has_completed || (is_awaited && others().any(|other| other.has_begun))
     }
 
     /// A host is lost. Returns the rules that only waited for it.
@@ -100,22 +130,29 @@ impl Merged {
     }
 
     fn news(&mut self, edge: Edge) -> Vec<OnAll> {
-        let times = self.there.iter().flatten().filter_map(|there| there.at);
-        let (first, last) =
-            times.fold((Nanos::MAX, Nanos::ZERO), |(a, b), at| (a.min(at), b.max(at)));
-        let spread = last.saturating_sub(first);
-        let on_all = |active| OnAll { edge: Edge { at: last, active, ..edge }, spread };
         let mut all = Vec::new();
         if self.active && self.all(|there| there.has_ended) {
             (self.active, self.is_reported) = (false, false);
-            all.push(on_all(false));
+            all.push(self.on_all(edge, false));
         }
-        if !self.is_reported && self.all(|there| there.active) {
+        // A short rule may have ended on one host before the news of another one has come.
+        if !self.is_reported && self.all(|there| there.active || there.has_begun) {
             (self.active, self.is_reported) = (true, true);
-            self.there.iter_mut().flatten().for_each(|there| there.has_ended = false);
-            all.push(on_all(true));
+            for there in self.there.iter_mut().flatten() {
+                (there.has_begun, there.has_ended) = (false, !there.active);
+            }
+            all.push(self.on_all(edge, true));
+            all.extend(self.news(edge));
         }
         all
+    }
+
+    fn on_all(&self, edge: Edge, active: bool) -> OnAll {
+        let time = |there: &There| if active { there.began } else { there.at };
+        let times = self.there.iter().flatten().filter_map(time);
+        let (first, last) =
+            times.fold((Nanos::MAX, Nanos::ZERO), |(a, b), at| (a.min(at), b.max(at)));
+        OnAll { edge: Edge { at: last, active, ..edge }, spread: last.saturating_sub(first) }
     }
 }
 
@@ -163,6 +200,26 @@ mod tests {
         assert_eq!(said(&rules.edge(1, edge(0, 12, true))), []);
         // The other one was active before, and only ends.
         assert_eq!(said(&rules.edge(2, edge(1, 30, false))), [(false, 30, 0)]);
+    }
+
+    #[test]
+    fn a_rule_is_reported_although_the_news_of_one_host_is_late() {
+        let mut rules = rules(&[Some(vec![]), Some(vec![]), Some(vec![])]);
+        assert_eq!(said(&rules.edge(0, edge(0, 10, true))), []);
+        assert_eq!(said(&rules.edge(0, edge(0, 20, false))), []);
+        assert_eq!(said(&rules.edge(1, edge(0, 11, true))), [(true, 11, 1)]);
+        assert_eq!(said(&rules.edge(1, edge(0, 21, false))), [(false, 21, 1)]);
+    }
+
+    #[test]
+    fn a_host_that_starts_a_rule_by_its_own_event_after_another_is_noticed() {
+        let mut rules = rules(&[Some(vec![]), Some(vec![]), Some(vec![])]);
+        rules.edge(0, edge(0, 10, true));
+        assert!(!rules.is_second(0, 0, Nanos(10)), "it is the first");
+        assert!(rules.is_second(0, 1, Nanos(11)));
+        rules.edge(1, edge(0, 11, true));
+        assert!(rules.is_second(0, 1, Nanos(11)));
+        assert!(!rules.is_second(0, 1, Nanos(500)), "a later event finds it active everywhere");
     }
 
     #[test]

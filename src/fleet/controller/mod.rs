@@ -2,357 +2,231 @@
 //! verdict loop for everything above.
 //!
 //! ```text
-//! host.rs     what is known of one host
-//! hosts.rs    the thread that speaks to the agents: orders, reports, clocks, lost hosts
-//! merged.rs   rules that are active on several hosts, as one
-//! place.rs    which node is on which host
-//! acting.rs   faults of processes, done by the host of each node
+//! owner.rs      one controller at a time
+//! place.rs      which node is on which host
+//! link.rs       requests to one agent
+//! attaching.rs  attaches all hosts, and starts their clocks together
+//! hosts/        the thread that speaks to the agents from then on (host.rs: one of them)
+//! merged.rs     rules that are active on several hosts, as one
+//! acting.rs     faults of processes that raftq did not start
+//! machine.rs    nodes of an experiment
+//! clients.rs    its clients
+//! captures.rs   captured packets of all hosts (copying.rs: a progress bar)
 //! ```
 
 mod acting;
+mod attaching;
+mod captures;
+mod clients;
+mod copying;
 mod host;
 mod hosts;
+mod link;
+mod machine;
 mod merged;
+mod owner;
 mod place;
 
-use super::messages::{
-    Asked, Attach, AttachedThere, Attaching, CONTROLLER, TABLE, ToAll, ToController, decode,
-    encode, pack,
-};
-use super::offset::Exchange;
-use super::wire::Merged;
-use crate::attach::Options;
-use crate::attach::attached::Attached;
-use crate::attach::elsewhere::Remote;
-use crate::datapath::copies::Arrived;
-use crate::datapath::mailbox::{self, Inbox, Post};
-use crate::datapath::monitor;
-use crate::engine::Prepared;
-use crate::kernel::sched::Urgency;
+use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, trouble};
+use crate::attach::outcome::uncaptured;
+use crate::datapath::elsewhere::Live;
+use crate::datapath::mailbox::{self, Inbox};
 use crate::kernel::trouble::Trouble;
 use crate::kernel::{clock, poll, record};
-use crate::packet::NodeId;
-use crate::rules::Table;
+use crate::nemesis::found::Found;
+use crate::results::outcome::Outcome;
 use crate::time::Nanos;
+use acting::Acting;
 use host::Host;
-use hosts::{Agents, Incoming};
-use raftq_bus::{Access, Bucket, Bus, Unanswered, Written};
-use serde::{Deserialize, Serialize};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use hosts::Incoming;
+use link::{ACT, ANSWER, Link, ask_each};
+use raftq_bus::{Access, Bucket, Bus};
+use raftq_harness::adapter::{Adapter, NodePlace};
+use raftq_harness::clients::Sessions;
+use raftq_harness::cluster::{self, Cluster, Machine};
+use std::cell::{Cell, RefCell};
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
-pub use acting::Acting;
+/// The longest time between two pings.
+const PING: Nanos = Nanos::from_millis(500);
 
-/// How long an agent may take to attach.
-const ATTACH: Duration = Duration::from_secs(30);
+/// How long round trips are measured after a live view has asked for them.
+const WATCHED: Nanos = Nanos::from_secs(10);
 
-/// How long a short answer may take.
-const ANSWER: Duration = Duration::from_secs(3);
-
-/// How often the clock of each host is read before the start.
-const READINGS: usize = 12;
-
-/// The least time between the order to start the rules' clock and its start.
-const AHEAD: Nanos = Nanos::from_millis(50);
-
-/// A fleet, before and while raftq is attached to a cluster on it.
-pub struct Fleet {
-    access: Access,
-    bus: Arc<Bus>,
-    bucket: Bucket,
-    run: String,
+/// How to control a fleet.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Its server.
+    pub access: Access,
     /// After this long out of reach, a host removes its rules.
-    patience: Nanos,
-    incoming: Mutex<Option<(Post<Incoming>, Inbox<Incoming>)>>,
-    /// For each node, the agent of its host.
-    agents: Arc<Mutex<Vec<String>>>,
+    pub patience: Nanos,
+    /// Whether the clients of an experiment call from the hosts.
+    pub spreads_clients: bool,
 }
 
-/// Who controls a fleet.
-#[derive(Debug, Serialize, Deserialize)]
-struct Owner {
+/// The control of a fleet, for one run. Dropping it makes the agents leave that run.
+pub struct Fleet {
+    settings: Settings,
+    bucket: Bucket,
+    /// The revision of the entry that makes this raftq the controller.
+    claim: u64,
     run: String,
-    host: String,
-    pid: u32,
+    incoming: Cell<Option<Inbox<(String, Incoming)>>>,
+    live: Live,
+    joined: RefCell<Vec<Link>>,
+    /// The agent of each node, once raftq is attached.
+    agents: Arc<OnceLock<Vec<Link>>>,
+    /// The file for captured packets, its largest size, and the time of day of the rules' start.
+    capture: Cell<Option<(File, u64, Nanos)>>,
+    detached: Arc<OnceLock<Vec<Host>>>,
+    bus: Arc<Bus>,
 }
 
 impl Fleet {
     /// Connects to the fleet's server, and becomes the fleet's only controller.
-    pub fn connect(access: Access, patience: Nanos) -> Result<Self, Trouble> {
-        let trouble = |e: raftq_common::Error| {
-            let way_out = "start it with `nats-server --jetstream`, or correct --fleet";
-            Trouble::new(e.to_string(), way_out)
-        };
-        let failed = |e: std::io::Error| Trouble::new(format!("cannot prepare a run ({e})"), "");
-        let run = record::new_run_id().map_err(failed)?;
-        let bus = Bus::connect(&access, "raftq").map_err(trouble)?;
+    pub fn connect(settings: Settings) -> Result<Self, Trouble> {
+        let run = record::new_run_id().map_err(trouble)?;
+        let bus = Bus::connect(&settings.access, "raftq").map_err(|e| {
+            Trouble::new(e.to_string(), "check --fleet and the login, and that the server runs")
+        })?;
         let bucket = bus.bucket().map_err(trouble)?;
-        let host = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-        let owner = Owner { run: run.clone(), host, pid: std::process::id() };
-        let (own_post, incoming) = mailbox::post(65_536).map_err(failed)?;
-        let post = own_post.clone();
-        let answer = encode(&owner);
-        let listening = bus.listen(&format!("control.{run}"), move |message| {
-            let came = clock::now();
-            // Another raftq asks whether this one is still there.
-            if let Some(reply) = message.reply() {
-                return reply.send(answer.clone());
-            }
-            let _ = match decode(&message.body) {
-                Ok(ToController::Said(said)) => post.send(Incoming::Said(said, came)),
-                Ok(ToController::Pong(agent, pong)) => post.send(Incoming::Pong(agent, pong, came)),
-                Err(why) => {
-                    log::warn!("{why}");
-                    Ok(())
-                }
-            };
+        let incoming = listen(&bus, &run)?;
+        let claim = owner::claim(&bus, &bucket, &run)?;
+        let live = Live::default();
+        let gauges = live.clone();
+        let period = PING.min(Nanos(settings.patience.0 / 6)).into();
+        bus.send_every(period, &format!("run.{run}"), &format!("control.{run}"), move || {
+            let wants_trips = gauges.lock().watched.is_some_and(|at| clock::now() < at + WATCHED);
+            encode(&ToAll::Ping { sent: clock::now(), wants_trips })
         });
-        listening.map_err(trouble)?;
-        let post = own_post.clone();
-        let listening = bus.listen(&format!("wire.{run}.*"), move |part| {
-            let agent = part.subject.rsplit('.').next().unwrap_or_default().to_owned();
-            let _ = post.send(Incoming::Messages(agent, part.body));
-        });
-        listening.map_err(trouble)?;
-        own(&bus, &bucket, &owner)?;
-        let incoming = Mutex::new(Some((own_post, incoming)));
-        let (bus, agents) = (Arc::new(bus), Arc::default());
-        Ok(Self { access, bus, bucket, run, patience, incoming, agents })
+        Ok(Self {
+            settings,
+            bucket,
+            claim,
+            run,
+            incoming: Cell::new(Some(incoming)),
+            live,
+            joined: RefCell::default(),
+            agents: Arc::default(),
+            capture: Cell::default(),
+            detached: Arc::default(),
+            bus: Arc::new(bus),
+        })
     }
 
     /// Acts on the processes of nodes, on whatever host they are.
-    #[must_use]
-    pub fn acting(&self) -> Acting {
-        Acting::new(Arc::clone(&self.bus), Arc::clone(&self.agents))
+    pub fn acting(&self, found: Option<Arc<Found>>) -> Arc<dyn crate::nemesis::host::Host> {
+        Arc::new(Acting { agents: Arc::clone(&self.agents), found })
     }
 
-    /// Has all agents attach to their nodes. Called once.
-    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
-        let placed = place::find(&self.bus, &self.access, &table)?;
-        let packed = pack(&table).map_err(|e| Trouble::new(e.to_string(), ""))?;
-        let revision = self.bucket.put(TABLE, packed);
-        let revision = revision.map_err(|e| Trouble::new(e.to_string(), ""))?;
-        let mut agents = vec![String::new(); table.nodes.len()];
-        for place in &placed {
-            for node in &place.local {
-                agents[usize::from(node.0)].clone_from(&place.agent);
-            }
-        }
-        *self.agents.lock().unwrap_or_else(PoisonError::into_inner) = agents;
-        // Whatever fails from here on, the agents that have attached have to detach.
-        let attached = self.attach_all(&placed, revision, options).and_then(|there| {
-            let hosts = self.read_clocks(&placed)?;
-            self.start(table, revision, hosts, &there, options)
-        });
-        attached.inspect_err(|_| self.bus.send(&format!("run.{}", self.run), encode(&ToAll::End)))
-    }
-
-    fn attach_all(
+    /// Starts a cluster with one node on each of the first hosts, in the order of their names.
+    pub fn start(
         &self,
-        placed: &[place::Placed],
-        revision: u64,
-        options: &Options<'_>,
-    ) -> Result<Vec<AttachedThere>, Trouble> {
-        let ask = |place: &place::Placed| {
-            let attach = Attach {
-                run: self.run.clone(),
-                revision,
-                local: place.local.clone(),
-                urgent: options.urgent,
-                inline: options.inline.is_some(),
-                flavour: options.flavour,
-                patience: self.patience,
-            };
-            (format!("agent.{}", place.agent), encode(&Asked::Attach(Box::new(attach))))
+        adapter: &Adapter,
+        options: &cluster::Options,
+    ) -> raftq_harness::Result<Cluster> {
+        let failed = |trouble: Trouble| raftq_harness::Error::new(trouble.to_string());
+        let hosts =
+            place::for_nodes(&self.bus, &self.settings.access, options.nodes).map_err(failed)?;
+        let names = hosts.iter().map(|(Present { agent, host, .. }, _)| (agent, host));
+        let folders = self.join(names).map_err(failed)?;
+        let homes = hosts.iter().zip(folders).map(|((_, ip), folder)| (*ip, folder.join("data")));
+        let machine = |places: &[NodePlace], node: usize| {
+            let link = self.joined.borrow()[node].clone();
+            let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
+            link.ask::<()>(Asked::Prepare { adapter, places, node }, ACT).map_err(failed)?;
+            Ok(Box::new(machine::Remote::new(link)?) as Box<dyn Machine>)
         };
-        // The run of a controller that was killed ends by itself.
-        let limit = clock::now() + self.patience + Nanos::from_secs(5);
-        let mut there: Vec<Option<AttachedThere>> = placed.iter().map(|_| None).collect();
-        loop {
-            let left: Vec<usize> = (0..placed.len()).filter(|&i| there[i].is_none()).collect();
-            let questions = left.iter().map(|&i| ask(&placed[i])).collect();
-            let answers = self.bus.ask_each(questions, ATTACH);
-            let mut busy = None;
-            for (i, answer) in left.into_iter().zip(answers) {
-                let host = &placed[i].host;
-                let answer = answer.map_err(|e| unanswered(host, &e))?;
-                match decode(&answer).map_err(|why| Trouble::new(format!("{host}: {why}"), ""))? {
-                    Attaching::Done(done) => there[i] = Some(*done),
-                    Attaching::Busy(run) => busy = Some((host, run)),
-                    Attaching::Failed(failure) => return Err(failure.on(host)),
+        Cluster::start_on(homes.collect(), &machine, adapter, options)
+    }
+
+    /// Connections for the clients of that cluster, if they are to call from its hosts.
+    pub fn sessions(&self) -> Option<Sessions> {
+        self.settings.spreads_clients.then(|| clients::sessions(self.joined.borrow().clone()))
+    }
+
+    /// Asks each agent whether it still takes part. Returns why the first one does not.
+    pub fn lost(&self) -> Option<String> {
+        let limit = clock::now() + self.settings.patience;
+        let joined = self.joined.borrow();
+        for link in joined.iter() {
+            while !link.is_lost()
+                && let Err(trouble) = link.ask::<Nanos>(Asked::Time, ANSWER)
+            {
+                if clock::now() > limit {
+                    let _ = link.lost.set(format!("a host was lost: {trouble}"));
                 }
+                poll::pause(Nanos::from_millis(100));
             }
-            match busy {
-                None => return Ok(there.into_iter().flatten().collect()),
-                Some((host, run)) if clock::now() > limit => {
-                    return Err(Trouble::new(
-                        format!("{host}: another run ({run}) is attached there"),
-                        "end that raftq first",
-                    ));
-                }
-                Some(_) => poll::pause(Nanos::from_millis(200)),
-            }
+        }
+        joined.iter().find_map(|link| link.lost.get().cloned())
+    }
+
+    /// After detaching, fetches the packets that the hosts have captured.
+    pub fn collect(&self, outcome: &mut Outcome) {
+        if let (Some((file, max, start)), Some(hosts)) = (self.capture.take(), self.detached.get())
+        {
+            let captured = captures::collect(hosts, &file, max, start);
+            outcome.warnings.extend(uncaptured(&captured));
+            outcome.capture = Some(captured);
         }
     }
 
-    /// Reads the clocks of all hosts several times.
-    fn read_clocks(&self, placed: &[place::Placed]) -> Result<Vec<Host>, Trouble> {
-        let mut hosts: Vec<Host> = placed.iter().map(Host::new).collect();
-        for _ in 0..READINGS {
-            let ask = |host: &Host| (format!("agent.{}", host.agent), encode(&Asked::Time));
-            let asked = clock::now();
-            let answers = self.bus.ask_each(hosts.iter().map(ask).collect(), ANSWER);
-            // The slowest answer counts for all, which only makes the error seem larger.
-            let here = (asked, clock::now());
-            for (host, answer) in hosts.iter_mut().zip(answers) {
-                let answer = answer.map_err(|e| unanswered(&host.name, &e))?;
-                let there = decode(&answer).map_err(|why| Trouble::new(why, ""))?;
-                host.offsets.add(&Exchange { here, there });
-            }
-        }
-        Ok(hosts)
-    }
-
-    /// Starts the rules' clock on all hosts at the same time, and the thread that speaks to them.
-    fn start(
+    /// Has these agents join the run, each with the name of its host. Returns their folders.
+    fn join<'a>(
         &self,
-        table: Arc<Table>,
-        revision: u64,
-        mut hosts: Vec<Host>,
-        there: &[AttachedThere],
-        options: &Options<'_>,
-    ) -> Result<Attached, Trouble> {
-        let failed = |e: std::io::Error| Trouble::new(format!("cannot start a thread ({e})"), "");
-        let now = clock::now();
-        let error = hosts.iter().filter_map(|host| host.offsets.at(now)).map(|o| o.error).max();
-        let start = now + AHEAD + Nanos(error.unwrap_or_default().0 * 4);
-        let mut warnings: Vec<String> = Vec::new();
-        let starts = hosts.iter_mut().map(|host| {
-            let at = host.start_at(start, now);
-            (format!("agent.{}", host.agent), encode(&Asked::Start(at)))
-        });
-        let answers = self.bus.ask_each(starts.collect(), ANSWER);
-        for (host, answer) in hosts.iter().zip(answers) {
-            let answer = answer.map_err(|e| unanswered(&host.name, &e))?;
-            let came: Option<Nanos> = decode(&answer).map_err(|why| Trouble::new(why, ""))?;
-            let came = came.ok_or_else(|| {
-                Trouble::new(format!("{}: raftq has detached there", host.name), "see its log")
-            })?;
-            if came > host.started {
-                warnings.push(format!(
-                    "{}: the rules' clock started {:.1} ms late, because the network is slow",
-                    host.name,
-                    came.saturating_sub(host.started).as_secs_f64() * 1e3
-                ));
-            }
-        }
-        let names: Vec<String> = hosts.iter().map(|host| host.described(&table)).collect();
-        for (host, there) in hosts.iter().zip(there) {
-            log::info!("{}: {}", host.name, there.reason);
-            let said = there.warnings.iter().map(|warning| format!("{}: {warning}", host.name));
-            warnings.extend(said);
-        }
-        let all_urgent = there.iter().all(|there| there.is_urgent);
-        let queues_all = there.iter().find_map(|there| there.queues_all.clone());
-        let flavour = there.first().map(|there| there.flavour);
-        let flavour = flavour.ok_or_else(|| Trouble::new("the cluster has no nodes", ""))?;
-        let prepared = Prepared::new(Arc::clone(&table), None, |_| false);
-        let counters = Arc::clone(prepared.counters());
-        let arrived = Arc::new(Arrived::new(table.links()));
-        let (orders, orders_in) = mailbox::post(8_192).map_err(failed)?;
-        let (reports_out, reports) = mailbox::post(65_536).map_err(failed)?;
-        let path = match options.wire {
-            Some(monitor::Copy::File(path)) => Some(path),
-            _ => None,
+        agents: impl Iterator<Item = (&'a String, &'a String)>,
+    ) -> Result<Vec<PathBuf>, Trouble> {
+        let link = |(agent, host): (&String, &String)| Link {
+            bus: Arc::clone(&self.bus),
+            run: self.run.clone(),
+            agent: agent.clone(),
+            host: host.clone(),
+            lost: Arc::default(),
         };
-        let watched = monitor::follow(&table, path).map_err(failed)?;
-        let (to, watcher) = watched.unzip();
-        let messages = to.and_then(|to| Merged::new(&table, hosts.len(), to));
-        let incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let (own, incoming) =
-            incoming.ok_or_else(|| Trouble::new("raftq has attached already", ""))?;
-        let speaking = Agents::new(
-            hosts::Wiring {
-                bus: Arc::clone(&self.bus),
-                bucket: self.bucket.clone(),
-                run: self.run.clone(),
-                patience: self.patience,
-                orders: orders_in,
-                incoming,
-                own,
-                reports: reports_out,
-                messages,
-                arrived: Arc::clone(&arrived),
-                start,
-            },
-            hosts,
-            prepared,
-            revision,
-        );
-        let thread = std::thread::Builder::new().name("raftq-fleet".into());
-        let thread = thread.spawn(move || speaking.run()).map_err(failed)?;
-        Attached::to_others(Remote {
-            table,
-            counters,
-            arrived,
-            reason: names.join(", "),
-            urgency: if all_urgent { Urgency::Fifo } else { Urgency::Ordinary },
-            flavour,
-            start,
-            warnings,
-            queues_all,
-            orders,
-            reports,
-            watcher,
-            thread,
-        })
+        let mut joined = self.joined.borrow_mut();
+        *joined = agents.map(link).collect();
+        let asked = joined.iter().map(|link| (link, Asked::Join(self.settings.patience)));
+        Ok(ask_each(asked, ACT)?.into_iter().map(|(folder, _)| folder).collect())
     }
 }
 
 impl Drop for Fleet {
+    /// If a step fails, agents leave by their time limit, and the next controller finds this one
+    /// gone.
     fn drop(&mut self) {
-        if let Err(e) = self.bucket.remove(CONTROLLER) {
-            log::warn!("the fleet still seems to be controlled ({e})");
+        let reached = self.joined.get_mut().iter().filter(|link| !link.is_lost());
+        if let Err(e) = ask_each::<()>(reached.map(|link| (link, Asked::Leave)), ANSWER) {
+            log::info!("{e}");
+        }
+        if let Err(e) = self.bucket.remove(CONTROLLER, self.claim) {
+            log::info!("{e}");
         }
     }
 }
 
-/// Becomes the only controller of a fleet. One that does not answer any more is replaced.
-fn own(bus: &Bus, bucket: &Bucket, owner: &Owner) -> Result<(), Trouble> {
-    let failed = |e: raftq_common::Error| Trouble::new(e.to_string(), "");
-    for _ in 0..10 {
-        let Some(entry) = bucket.get(CONTROLLER).map_err(failed)? else {
-            if let Written::At(_) = bucket.create(CONTROLLER, encode(owner)).map_err(failed)? {
-                return Ok(());
-            }
-            continue;
-        };
-        if let Ok(other) = decode::<Owner>(&entry.value) {
-            let answer = bus.ask(&format!("control.{}", other.run), Vec::new(), ANSWER);
-            if !matches!(answer, Err(Unanswered::Nobody)) {
-                return Err(Trouble::new(
-                    format!(
-                        "another raftq (pid {} on {}) controls this fleet",
-                        other.pid, other.host
-                    ),
-                    "end it first, or use another --fleet-prefix for other hosts",
-                ));
-            }
+/// Subscribes to what agents send. What finds no room is noticed by its number.
+fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Trouble> {
+    let (post, incoming) = mailbox::post(16_384).map_err(trouble)?;
+    let of_wire = post.clone();
+    let control = bus.listen(&format!("control.{run}"), move |message| {
+        let came = clock::now();
+        // Another raftq asks whether this one is still there.
+        if let Some(reply) = message.reply() {
+            return reply.send(Vec::new());
         }
-        let taken = bucket.update(CONTROLLER, encode(owner), entry.revision).map_err(failed)?;
-        if let Written::At(_) = taken {
-            return Ok(());
+        match decode(&message.body) {
+            Ok((agent, message)) => drop(post.send((agent, Incoming::Message(message, came)))),
+            // The server's answer to a ping that no agent has got.
+            Err(_) if message.body.is_empty() => {}
+            Err(why) => log::warn!("{why}"),
         }
-    }
-    Err(Trouble::new("other raftqs are trying to control this fleet, too", "try again"))
-}
-
-fn unanswered(host: &str, why: &Unanswered) -> Trouble {
-    Trouble::new(format!("{host}: {why}"), "see the log of `raftq agent` there")
-}
-
-/// The nodes of a host by name.
-fn names(table: &Table, nodes: &[NodeId]) -> String {
-    let names = nodes.iter().map(|id| table.nodes[usize::from(id.0)].name.as_str());
-    names.collect::<Vec<_>>().join(" and ")
+    });
+    let wire = bus.listen(&format!("wire.{run}.*"), move |part| {
+        let agent = part.subject.rsplit('.').next().unwrap_or_default().to_owned();
+        let _ = of_wire.send((agent, Incoming::Wire(part.body)));
+    });
+    control.and(wire).map(|()| incoming).map_err(trouble)
 }

@@ -6,6 +6,7 @@ use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use raftq_bus::{Access, Bus};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// How long agents may take to answer.
@@ -20,6 +21,59 @@ pub(super) struct Placed {
     pub(super) agent: String,
     pub(super) host: String,
     pub(super) local: Vec<NodeId>,
+}
+
+/// A host and its address for each of so many nodes, in the order of the hosts' names.
+pub(super) fn for_nodes(
+    bus: &Bus,
+    access: &Access,
+    needed: usize,
+) -> Result<Vec<(Present, IpAddr)>, Trouble> {
+    let find = encode(&Find { nodes: Vec::new() });
+    let mut present: Vec<Present> = Vec::new();
+    let take = |answer: &[u8]| {
+        present.extend(decode(answer).map_err(|why| log::warn!("{why}")));
+        present.len() >= needed
+    };
+    let asked = bus.ask_all(FIND, find, FIND_MAX, MORE, take);
+    asked.map_err(|e| Trouble::new(e.to_string(), ""))?;
+    if present.is_empty() {
+        return Err(no_agent(access));
+    }
+    present.sort_by(|a, b| (&a.host, &a.agent).cmp(&(&b.host, &b.agent)));
+    same_version(&present)?;
+    if present.len() < needed {
+        return Err(Trouble::new(
+            format!("{needed} nodes need as many hosts, and agents run on {}", present.len()),
+            "start more agents, or use fewer --nodes",
+        ));
+    }
+    let with_address = |one: Present| match one.address {
+        Some(address) if needed == 1 || !address.is_loopback() => Ok((one, address)),
+        _ => Err(Trouble::new(
+            format!("{}: it is not known how other hosts reach this one", one.host),
+            "start its agent with --address",
+        )),
+    };
+    present.into_iter().take(needed).map(with_address).collect()
+}
+
+fn no_agent(access: &Access) -> Trouble {
+    Trouble::new(
+        format!("no agent is connected to {access}"),
+        format!("start one on each host: sudo raftq agent --fleet nats://{access}"),
+    )
+}
+
+fn same_version(present: &[Present]) -> Result<(), Trouble> {
+    let version = env!("CARGO_PKG_VERSION");
+    let other = present.iter().find(|one| one.version != version);
+    other.map_or(Ok(()), |other| {
+        Err(Trouble::new(
+            format!("{} has raftq {}, and this is {version}", other.host, other.version),
+            "install the same version on all hosts",
+        ))
+    })
 }
 
 /// Asks all agents for the nodes of a table.
@@ -38,23 +92,14 @@ pub(super) fn find(bus: &Bus, access: &Access, table: &Table) -> Result<Vec<Plac
     };
     bus.ask_all(FIND, find, FIND_MAX, MORE, take).map_err(failed)?;
     if present.is_empty() {
-        return Err(Trouble::new(
-            format!("no agent is connected to {access}"),
-            format!("start one on each host: sudo raftq agent --fleet nats://{access}"),
-        ));
+        return Err(no_agent(access));
     }
     assign(table, &present)
 }
 
 /// Gives each node to the host that has it.
 fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, Trouble> {
-    let version = env!("CARGO_PKG_VERSION");
-    if let Some(other) = present.iter().find(|one| one.version != version) {
-        return Err(Trouble::new(
-            format!("{} has raftq {}, and this is {version}", other.host, other.version),
-            "install the same version on all hosts",
-        ));
-    }
+    same_version(present)?;
     let place = |one: &Present| Placed {
         agent: one.agent.clone(),
         host: one.host.clone(),
@@ -121,7 +166,7 @@ fn reachable(table: &Table, placed: &[Placed]) -> Result<(), Trouble> {
             if let Some(other) = place.local.iter().find(same) {
                 return Err(Trouble::new(
                     format!(
-                        "nodes {} and {} have the same address on {}: other hosts cannot tell who \
+                        "nodes {} and {} have the same address on {}: other hosts cannot see which \
                          of them has sent a packet",
                         one.name,
                         node(other).name,
@@ -149,6 +194,7 @@ mod tests {
             agent: format!("id-{host}"),
             host: host.into(),
             version: env!("CARGO_PKG_VERSION").into(),
+            address: None,
             nodes: nodes.iter().map(|one| one.map_err(str::to_owned)).collect(),
         }
     }

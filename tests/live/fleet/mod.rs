@@ -1,10 +1,14 @@
 //! One raftq controls nodes on several hosts. Needs root and `make setup`; run it by `make test`.
 
-use crate::fleet_lab::{Fleet, Host, child};
-use crate::live_lab::{Ending, Family, LIMIT, Net, Raftq, STEP};
-use crate::switch_lab::{ASK, must_be_cut, must_be_healed, socket, switch};
-use nix::sys::signal::Signal;
-use nix::unistd::Pid;
+mod failures;
+mod logins;
+mod runs;
+mod setup;
+
+use crate::api_lab::call;
+use crate::fleet_lab::{Fleet, Host};
+use crate::live_lab::{Ending, Family, LIMIT, Net, STEP};
+use crate::switch_lab::{ASK, must_be_cut, must_be_healed, must_switch, socket};
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Bridged;
 use raftq_harness::probe::Probe;
@@ -57,8 +61,8 @@ impl Etcd {
         let all = (0..fleet.hosts.len()).map(|i| format!("n{}={}", i + 1, url(i, 2380)));
         let all = all.collect::<Vec<_>>().join(",");
         let start = |(i, host): (usize, &Host)| {
-            let data = host.folder().join("data").display().to_string();
-            let program = concat!(env!("CARGO_MANIFEST_DIR"), "/.tools/etcd-3.5.16/usr/bin/etcd");
+            let data = "/dev/shm/etcd".to_owned();
+            let program = concat!(env!("CARGO_MANIFEST_DIR"), "/.tools/etcd-3.5/etcd-3.5");
             let (peer, client, name) = (url(i, 2380), url(i, 2379), format!("n{}", i + 1));
             let args = [
                 ("--name", &name),
@@ -72,7 +76,12 @@ impl Etcd {
             let args = args.iter().flat_map(|(option, value)| [*option, value.as_str()]);
             host.start("etcd", &[program].into_iter().chain(args).collect::<Vec<_>>())
         };
-        Self { nodes: fleet.hosts.iter().enumerate().map(start).collect() }
+        let nodes: Vec<Process> = fleet.hosts.iter().enumerate().map(start).collect();
+        let serve =
+            || nodes.iter().all(|node| node.stderr().contains("ready to serve")).then_some(());
+        wait_for("etcd", LIMIT, STEP * 4, serve)
+            .unwrap_or_else(|e| panic!("{e}\n{}", nodes[0].stderr()));
+        Self { nodes }
     }
 }
 
@@ -139,7 +148,9 @@ fn an_event_on_one_host_starts_a_rule_on_all() {
     ended.must_be_clean(0);
     // In both directions: each host drops what arrives there.
     let links = ended.json["links"].as_array().expect("links");
-    let cut: Vec<_> = links.iter().filter(|link| link["dropped"] != 0).collect();
+    let dead = named(&ended.stderr, "kill\" kill ");
+    let living = links.iter().filter(|link| link["from"] != *dead && link["to"] != *dead);
+    let cut: Vec<_> = living.filter(|link| link["dropped"] != 0).collect();
     let both = |a: &Value| cut.iter().any(|b| a["from"] == b["to"] && a["to"] == b["from"]);
     assert!(!cut.is_empty() && cut.iter().all(|link| both(link)), "{cut:?}\n{ended}");
     must_be_read(&ended);
@@ -156,115 +167,6 @@ fn pair() -> (Fleet, Probe, Probe) {
     (fleet, server, asker)
 }
 
-/// Whether a process is stopped.
-fn is_stopped(pid: Pid) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
-    stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T'))
-}
-
-#[test]
-fn without_its_controller_a_host_removes_the_rules_and_resumes_processes() {
-    let fleet = Fleet::new(2);
-    let etcd = Etcd::start(&fleet);
-    let rules = "rules:
-  - { name: cut, between: [n1, rest], do: drop, at: 200ms }
-  - { name: pause, node: n2, do: pause, at: 300ms, for: 1h }
-";
-    let args = ["--allow-process-faults", "--fleet-timeout", "2s"];
-    let mut raftq = fleet.control(&cluster(&fleet), rules, &args);
-    raftq.await_line("\"pause\" n2 pause done");
-    let paused = child(&etcd.nodes[1]);
-    assert!(is_stopped(paused));
-    // This also waits until the firewall of each host is as before.
-    raftq.kill();
-    fleet.hosts.iter().for_each(|host| host.await_line("its controller was out of reach", 0));
-    assert!(!is_stopped(paused));
-    // The next controller does not wait for the dead one.
-    let rules = CUT.replace("do: drop", "do: drop, optional: true");
-    let mut next = fleet.control(&cluster(&fleet), &rules, &[]);
-    next.await_active("cut");
-    assert_eq!(next.interrupt().code, 0);
-}
-
-#[test]
-fn a_fleet_has_one_controller() {
-    let (fleet, _server, mut asker) = pair();
-    let mut first = fleet.control(&fleet.cluster(7000), CUT, &["--json"]);
-    first.await_active("cut");
-    let mut second = fleet.control(&fleet.cluster(7000), CUT, &[]);
-    second.await_line("another raftq (pid ");
-    assert_eq!(second.process().wait(LIMIT).expect("it ends").code(), Some(5));
-    must_be_cut(&mut asker);
-    first.interrupt().must_be_clean(0);
-    must_be_healed(&mut asker);
-}
-
-#[test]
-fn a_frozen_host_makes_the_result_undecided() {
-    let (fleet, _server, mut asker) = pair();
-    let mut raftq = fleet.control(&fleet.cluster(7000), CUT, &["--json", "--fleet-timeout", "1s"]);
-    raftq.await_active("cut");
-    fleet.hosts[1].signal_all(Signal::SIGSTOP);
-    raftq.await_line("h2 was lost: out of reach");
-    fleet.hosts[1].signal_all(Signal::SIGCONT);
-    fleet.hosts[1].await_line("detached from run", 0);
-    let ended = raftq.interrupt();
-    assert_eq!(ended.code, 2, "{ended}");
-    assert!(ended.json["why"].as_str().is_some_and(|why| why.contains("h2 was lost")), "{ended}");
-    must_be_healed(&mut asker);
-}
-
-#[test]
-fn a_server_that_is_soon_back_changes_nothing() {
-    let (mut fleet, _server, mut asker) = pair();
-    let rules = "rules: [{ name: cut, from: n1, to: n2, do: drop, at: 4s, for: 2s }]\n";
-    let cluster = fleet.cluster(7000);
-    // The controller borrows the fleet, whose server is restarted meanwhile.
-    let mut server = fleet.servers.remove(0);
-    let url = ["--json", "--fleet", "nats://10.77.0.254:4222", "--fleet-timeout", "20s"];
-    let outside = Some(fleet.net.outside());
-    let mut raftq = Raftq::start_with(&cluster, fleet.spaces(), outside, rules, &url);
-    raftq.await_line("attached to");
-    server.process.kill().expect("it runs");
-    server.restart();
-    raftq.await_active("cut");
-    must_be_cut(&mut asker);
-    raftq.await_ended("cut");
-    raftq.end().must_be_clean(0);
-    must_be_healed(&mut asker);
-}
-
-#[test]
-fn a_server_cluster_may_lose_a_server() {
-    let mut fleet = Fleet::with_servers(2, 3);
-    let _server = fleet.net.serve(1, "udp", Family::V4);
-    let mut asker = asker(&fleet.net, 0, 1);
-    let url = fleet.url();
-    let mut servers = std::mem::take(&mut fleet.servers);
-    let rules = "rules: [{ name: cut, at: switch, from: n1, to: n2, do: drop }]\n";
-    let args = ["--json", "--fleet", &url, "--fleet-timeout", "20s", "--for", "1h"];
-    let outside = Some(fleet.net.outside());
-    let cluster = fleet.cluster(7000);
-    let mut raftq = Raftq::start_with(&cluster, fleet.spaces(), outside, rules, &args);
-    raftq.await_line("attached to");
-    let socket = socket(&raftq);
-    for server in &mut servers {
-        let (status, answer) = switch(&socket, "cut", &json!({ "switch": "on" }));
-        let logs = || fleet.hosts.iter().map(Host::log).collect::<String>();
-        assert_eq!(status, 200, "{answer}\n{}\n{}", raftq.stderr(), logs());
-        must_be_cut(&mut asker);
-        // One of them leads the bucket, and the hosts are connected to some of them.
-        server.process.kill().expect("it runs");
-        let off = wait_for("another leader of the bucket", LIMIT, STEP, || {
-            (switch(&socket, "cut", &json!({ "switch": "off" })).0 == 200).then_some(())
-        });
-        off.unwrap_or_else(|e| panic!("{e}\n{}", raftq.stderr()));
-        must_be_healed(&mut asker);
-        server.restart();
-    }
-    raftq.interrupt().must_be_clean(0);
-}
-
 #[test]
 fn the_fleets_own_traffic_is_never_disturbed() {
     let fleet = Fleet::new(1);
@@ -272,4 +174,73 @@ fn the_fleets_own_traffic_is_never_disturbed() {
     let mut raftq = fleet.control(cluster, CUT, &[]);
     raftq.await_line("the rules would disturb raftq itself: 10.77.0.254:4222");
     assert_eq!(raftq.end().code, 4);
+}
+
+#[test]
+fn a_packet_on_one_host_pauses_a_node_on_another() {
+    let fleet = Fleet::new(3);
+    let _etcd = Etcd::start(&fleet);
+    let rules = "rules: [{ name: trip, from: n1, node: n1, do: pause, at: 1s, for: 1s }]\n";
+    let mut raftq = fleet.control(&cluster(&fleet), rules, &["--json", "--allow-process-faults"]);
+    raftq.await_line("silent on all hosts");
+    let ended = raftq.end();
+    ended.must_be_clean(0);
+    assert_eq!(ended.stderr.matches("n1 pause done").count(), 1, "{ended}");
+}
+
+#[test]
+fn view_metrics_capture_and_report_show_one_cluster() {
+    let fleet = Fleet::new(2);
+    let _etcd = Etcd::start(&fleet);
+    let out = fleet.file("out");
+    let rules = "rules: [{ name: slow, do: { delay: 5ms }, at: switch }]\n";
+    let mut raftq =
+        fleet.control(&cluster(&fleet), rules, &["--json", "--out", &out, "--for", "1h"]);
+    raftq.await_line(" leads in term ");
+    let socket = socket(&raftq);
+    must_switch(&socket, "slow", &json!({ "switch": "on" }));
+    let view = || call(&socket, "GET", "/v1/watch", None).1;
+    let is_slow =
+        |link: &Value| link["delayed"].as_u64() > Some(5) && link["round_trip"].is_object();
+    let both =
+        || (view()["links"].as_array()?.iter().filter(|it| is_slow(it)).count() == 2).then_some(());
+    wait_for("both links", LIMIT, STEP * 20, both).unwrap_or_else(|e| panic!("{e}\n{}", view()));
+    let ended = raftq.interrupt();
+    ended.must_be_clean(0);
+    for host in ended.json["hosts"].as_array().expect("hosts") {
+        assert!(host["clock_error_ns"].as_u64() > Some(0) && host["adopted_within_ns"].is_u64());
+    }
+    let read = |name: &str| fs::read_to_string(format!("{out}/{name}")).expect(name);
+    assert!(read("events.jsonl").contains("\"error_ns\""));
+    assert!(read("wire.jsonl").contains("\"clock_error\""));
+    assert!(read("report.html").contains("h2 (n2): times ±"));
+    let pcap = format!("{out}/wire.pcapng");
+    let fields = ["-nr", &pcap, "-Tfields", "-eframe.time_relative", "-eframe.interface_name"];
+    let packets = fleet.net.outside().run("tshark", &fields).expect("Wireshark reads it").stdout;
+    let packets = String::from_utf8(packets).expect("text");
+    assert!(packets.contains("n1") && packets.contains("n2"), "{packets}");
+    let time = |line: &str| line.split('\t').next()?.parse().ok();
+    let times: Vec<f64> = packets.lines().filter_map(time).collect();
+    assert_eq!(ended.json["capture"]["packets"], times.len());
+    let seconds = ended.json["seconds"].as_f64().expect("a time");
+    assert!(
+        times.iter().all(|t| t.abs() < seconds + 1.0),
+        "the clocks are 1,000 s apart: {times:?}"
+    );
+}
+
+#[test]
+fn limits_of_events_and_captures_are_reported() {
+    let (fleet, _server, _asker) = pair();
+    let rule =
+        "  - { from: n1, to: n2, do: { delay: 1ms }, for: 40ms, every: 50ms, optional: true }\n";
+    let pcap = fleet.file("all.pcapng");
+    let args =
+        ["--json", "--quiet", "--for", "2s", "--pcap", &pcap, "--capture=all", "--capture-max=4kB"];
+    let rules = format!("rules:\n{}", rule.repeat(100));
+    let ended = fleet.control(&fleet.cluster(7000), &rules, &args).end();
+    assert_eq!(ended.code, 2, "{ended}");
+    assert!(ended.stderr.contains("came too fast to be sent"), "{ended}");
+    assert!(ended.stderr.contains("later packets are not in the capture"), "{ended}");
+    assert!((2_000..=4_000).contains(&fs::metadata(pcap).expect("a file").len()));
 }

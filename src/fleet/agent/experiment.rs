@@ -1,0 +1,92 @@
+//! The node and the clients that an experiment has on this host.
+
+use super::{answer, left, part};
+use crate::fleet::lock;
+use crate::fleet::messages::{Called, Step, trouble};
+use crate::kernel::trouble::Trouble;
+use raftq_bus::Reply;
+use raftq_harness::adapter::{Adapter, NodePlace};
+use raftq_harness::cluster::{Here, Machine};
+use raftq_harness::system::Session;
+use std::collections::hash_map::{Entry, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+/// A client's connection to a node.
+type Connection = Arc<Mutex<Box<dyn Session>>>;
+
+pub(super) struct Experiment {
+    adapter: Adapter,
+    places: Vec<NodePlace>,
+    /// `None` after the end.
+    node: Mutex<Option<Here>>,
+    log: PathBuf,
+    sessions: Mutex<HashMap<u64, Connection>>,
+}
+
+impl Experiment {
+    pub(super) fn new(
+        adapter: Adapter,
+        places: Vec<NodePlace>,
+        node: usize,
+        folder: &Path,
+    ) -> Self {
+        let node = Mutex::new(Some(Here::new(&adapter, &places, node)));
+        Self { adapter, places, node, log: folder.join("node.log"), sessions: Mutex::default() }
+    }
+
+    pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Trouble> {
+        match step {
+            Step::Path(joining) => answer(reply, &self.node(|node| node.path(&joining))),
+            Step::Program => answer(reply, &self.node(|node| node.program())),
+            Step::Start(joining) => {
+                answer(reply, &self.node(|node| node.start(&joining, self.log.clone())));
+            }
+            Step::Kill => answer(reply, &self.node(Here::kill)),
+            Step::Stop => answer(reply, &self.node(Here::stop)),
+            Step::Pause => answer(reply, &self.node(Here::pause)),
+            Step::Resume => answer(reply, &self.node(Here::resume)),
+            Step::Wipe => answer(reply, &self.node(Here::wipe)),
+            Step::Log(from) => {
+                // First, so that the log of a node that has exited is complete.
+                let ended = self.node(|node| Ok(node.ended()))?;
+                answer(reply, &Ok((part(&self.log, from)?, ended)));
+            }
+            Step::Call { session, node, request, limit } => {
+                let session = self.session(session, node)?;
+                let mut session = lock(&session);
+                let called: Called = (session.call(&request, limit), session.promise());
+                answer(reply, &Ok(called));
+            }
+            Step::Close(session) => {
+                let closed = lock(&self.sessions).remove(&session);
+                // Without the lock, because a driver may take its time to end.
+                drop(closed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Kills the node, and closes all connections.
+    pub(super) fn end(&self) {
+        lock(&self.node).take();
+        lock(&self.sessions).clear();
+    }
+
+    fn node<T>(
+        &self,
+        work: impl FnOnce(&mut Here) -> raftq_harness::Result<T>,
+    ) -> Result<T, Trouble> {
+        work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(trouble)
+    }
+
+    fn session(&self, number: u64, node: usize) -> Result<Connection, Trouble> {
+        Ok(match lock(&self.sessions).entry(number) {
+            Entry::Occupied(open) => Arc::clone(open.get()),
+            Entry::Vacant(place) => {
+                let session = self.adapter.session(&self.places, node).map_err(trouble)?;
+                Arc::clone(place.insert(Arc::new(Mutex::new(session))))
+            }
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! The run that an agent takes part in: carries out its requests, and removes what it has made.
+
+use super::experiment::Experiment;
+use super::led;
+use super::uplink::{Inboxes, Uplink};
+use super::{answer, left, part};
+use crate::fleet::lock;
+use crate::fleet::messages::{Asked, Attach, trouble};
+use crate::kernel::clock;
+use crate::kernel::trouble::Trouble;
+use crate::nemesis::host::Host;
+use crate::nemesis::signalled::Signalled;
+use crate::results::folder::PCAP;
+use crate::time::Nanos;
+use raftq_bus::{Bus, Reply};
+use raftq_harness::owner::{Scratch, clean_scratch};
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+
+pub(super) struct Joined {
+    pub(super) uplink: Uplink,
+    /// Locked for as long as raftq is attached, and empty afterwards.
+    attachment: Mutex<Option<Inboxes>>,
+    processes: Arc<Signalled>,
+    attach_only: bool,
+    experiment: OnceLock<Experiment>,
+    /// Captured packets, and the data and the log of a node.
+    folder: Scratch,
+}
+
+impl Joined {
+    pub(super) fn new(
+        bus: &Arc<Bus>,
+        agent: &str,
+        run: String,
+        patience: Nanos,
+        attach_only: bool,
+    ) -> io::Result<Self> {
+        for removed in clean_scratch() {
+            log::info!("removed {removed} of a raftq that was killed");
+        }
+        let folder = Scratch::new("rqagent").map_err(io::Error::other)?;
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o700))?;
+        let (uplink, inboxes) = Uplink::new(bus, agent, run, patience)?;
+        Ok(Self {
+            uplink,
+            attachment: Mutex::new(Some(inboxes)),
+            processes: Arc::new(Signalled::new(None)),
+            attach_only,
+            experiment: OnceLock::new(),
+            folder,
+        })
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Carries out a request without waiting: all but those about the clock get a thread.
+    pub(super) fn handle(
+        self: Arc<Self>,
+        asked: Asked,
+        reply: Option<Reply>,
+    ) -> Result<(), Trouble> {
+        if matches!(asked, Asked::Time | Asked::Start(_)) {
+            return self.carry_out(asked, reply);
+        }
+        let work = move || {
+            if let Err(trouble) = self.carry_out(asked, reply.clone()) {
+                answer::<()>(reply, &Err(trouble));
+            }
+        };
+        let thread = std::thread::Builder::new().name("raftq-request".into()).spawn(work);
+        thread.map(drop).map_err(|e| trouble(format!("cannot start a thread ({e})")))
+    }
+
+    fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Trouble> {
+        match asked {
+            Asked::Join(_) | Asked::Leave => unreachable!("the main thread handles these"),
+            Asked::Time => answer(reply, &Ok(clock::now())),
+            Asked::Start(at) => {
+                self.uplink.start(at);
+                answer(reply, &Ok(clock::now()));
+            }
+            Asked::Repeat(number) => self.uplink.repeat(number),
+            Asked::Attach(attach) => self.attach(&attach, reply)?,
+            Asked::Act { action, node, undo } => {
+                let host = &self.processes;
+                let done = if undo { host.undo(action, node) } else { host.act(action, node) };
+                answer(reply, &done.map_err(trouble));
+            }
+            Asked::Capture(from) => answer(reply, &part(&self.folder().join(PCAP), from)),
+            Asked::Prepare { .. } if self.attach_only => {
+                let way_out = "start it without --attach-only";
+                return Err(Trouble::new("its agent starts no nodes", way_out));
+            }
+            Asked::Prepare { adapter, places, node } => {
+                let adapter = adapter.load().map_err(trouble)?;
+                self.experiment
+                    .get_or_init(|| Experiment::new(adapter, places, node, self.folder()));
+                answer(reply, &Ok(()));
+            }
+            Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
+        }
+        Ok(())
+    }
+
+    /// Attaches, and returns after detaching.
+    fn attach(&self, attach: &Attach, reply: Option<Reply>) -> Result<(), Trouble> {
+        let mut attachment = lock(&self.attachment);
+        let inboxes = attachment.take().ok_or_else(left)?;
+        let (host, pcap) = (Arc::clone(&self.processes), self.folder().join(PCAP));
+        led::run(&self.uplink, inboxes, attach, host, &pcap, reply)
+    }
+
+    /// Returns when the rules are removed, paused processes run, and started ones have ended.
+    pub(super) fn leave(&self) {
+        self.processes.give_up();
+        self.uplink.end();
+        lock(&self.attachment).take();
+        if let Some(experiment) = self.experiment.get() {
+            experiment.end();
+        }
+        // A client's call may keep the rest for a while.
+        let _ = fs::remove_dir_all(self.folder());
+    }
+}

@@ -1,0 +1,140 @@
+//! An agent's connection to the controller of a run: answers pings, takes orders, sends news.
+
+use crate::control::remote::Command;
+use crate::datapath::mailbox::{self, Inbox, Order, Post};
+use crate::fleet::lock;
+use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, decode, encode};
+use crate::fleet::sent::Sent;
+use crate::kernel::clock;
+use crate::kernel::signals::Wish;
+use crate::time::Nanos;
+use raftq_bus::{Bus, Received};
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// Where the attached raftq gets commands, and the wish to end.
+pub(super) type Inboxes = (Inbox<Command>, Inbox<Wish>);
+
+pub(super) struct Uplink {
+    pub(super) bus: Arc<Bus>,
+    pub(super) agent: String,
+    pub(super) run: String,
+    patience: Nanos,
+    commands: Post<Command>,
+    wishes: Post<Wish>,
+    /// The thread of the NATS client needs this, so it is never held while a message is sent.
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// When the controller was last heard of.
+    heard: Nanos,
+    started: Nanos,
+    orders: u64,
+    wants_trips: bool,
+    sent: Sent,
+}
+
+impl Uplink {
+    pub(super) fn new(
+        bus: &Arc<Bus>,
+        agent: &str,
+        run: String,
+        patience: Nanos,
+    ) -> io::Result<(Self, Inboxes)> {
+        let (commands, commands_in) = mailbox::post(8_192)?;
+        let (wishes, wishes_in) = mailbox::post(16)?;
+        let state = Mutex::new(State { heard: clock::now(), ..State::default() });
+        let (bus, agent) = (Arc::clone(bus), agent.to_owned());
+        Ok((Self { bus, agent, run, patience, commands, wishes, state }, (commands_in, wishes_in)))
+    }
+
+    /// How long the controller has been silent, if that is too long.
+    pub(super) fn overdue(&self, now: Nanos) -> Option<Nanos> {
+        Some(now.saturating_sub(lock(&self.state).heard)).filter(|silent| *silent > self.patience)
+    }
+
+    /// Whether a live view shows round trips.
+    pub(super) fn wants_trips(&self) -> bool {
+        lock(&self.state).wants_trips
+    }
+
+    /// Handles a message to all agents of the run.
+    pub(super) fn receive(&self, message: &Received) {
+        let came = clock::now();
+        // After this host was frozen, the messages that have waited are too old.
+        if self.overdue(came).is_some() {
+            return;
+        }
+        let mut state = lock(&self.state);
+        state.heard = came;
+        match decode(&message.body) {
+            Ok(ToAll::Ping { sent, wants_trips }) => {
+                state.wants_trips = wants_trips;
+                let State { started, orders, .. } = *state;
+                let pong = Pong { sent, came, started, orders, said: state.sent.count() };
+                if let Some(reply) = message.reply() {
+                    reply.send(encode(&(&self.agent, ToController::Pong(pong))));
+                }
+            }
+            Ok(ToAll::Order(number, order)) => {
+                state.orders += u64::from(number == state.orders && self.pass_on(order));
+            }
+            Err(why) => log::warn!("{why}"),
+        }
+    }
+
+    /// Returns false if there is no room for the order. Then it comes again.
+    fn pass_on(&self, order: Ordered) -> bool {
+        let order = match order {
+            Ordered::Silence { except: Some(by), .. } | Ordered::Hear { by, .. }
+                if by == self.agent =>
+            {
+                return true;
+            }
+            Ordered::EndSilence { only: Some(only), .. } if only != self.agent => return true,
+            Ordered::End => {
+                self.end();
+                return true;
+            }
+            Ordered::Adopt(table) => {
+                return self.commands.send(Command::Adopt(table.into())).is_ok();
+            }
+            Ordered::Silence { fault, nodes, drops_held, .. } => {
+                Order::Silence(fault, nodes, drops_held)
+            }
+            Ordered::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
+            Ordered::Hear { turned, .. } => Order::Hear(turned),
+        };
+        self.commands.send(Command::Order(order)).is_ok()
+    }
+
+    /// Starts the rules' clock at this time, or corrects its start.
+    pub(super) fn start(&self, at: Nanos) {
+        if self.commands.send(Command::Start(at)).is_ok() {
+            lock(&self.state).started = at;
+        }
+    }
+
+    /// Makes the attached raftq detach.
+    pub(super) fn end(&self) {
+        let _ = self.wishes.send(Wish::End);
+    }
+
+    /// Sends news. `said` gets their number. Only one thread calls this.
+    pub(super) fn send(&self, said: impl FnOnce(u64) -> Said) {
+        let number = lock(&self.state).sent.count();
+        let message = encode(&(&self.agent, ToController::Said(Box::new(said(number)))));
+        self.bus.send(&format!("control.{}", self.run), message.clone());
+        lock(&self.state).sent.keep(&message);
+    }
+
+    /// Sends the news from this number on again. If that is not possible, the run cannot go on.
+    pub(super) fn repeat(&self, number: u64) {
+        let Some(messages) = lock(&self.state).sent.since(number) else { return self.end() };
+        for message in messages {
+            self.bus.send(&format!("control.{}", self.run), message);
+        }
+    }
+}

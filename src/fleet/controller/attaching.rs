@@ -1,0 +1,175 @@
+//! Has all hosts attach, and starts the rules' clock on them at the same time.
+
+use super::host::Host;
+use super::hosts::{Agents, Wiring};
+use super::link::{ACT, ANSWER, ask_each};
+use super::{Fleet, place};
+use crate::attach::attached::Attached;
+use crate::attach::{Options, elsewhere};
+use crate::datapath::capture::Pcap;
+use crate::datapath::copies::Arrived;
+use crate::datapath::{mailbox, monitor};
+use crate::engine::Prepared;
+use crate::fleet::apart::check;
+use crate::fleet::messages::{
+    Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, trouble,
+};
+use crate::fleet::offset::Exchange;
+use crate::fleet::wire::Merged;
+use crate::kernel::sched::Urgency;
+use crate::kernel::trouble::Trouble;
+use crate::kernel::{clock, poll};
+use crate::packet::NodeId;
+use crate::rules::Table;
+use crate::time::Nanos;
+use std::fs::{File, OpenOptions};
+use std::sync::Arc;
+
+/// How often the clock of each host is read before the start.
+const READINGS: usize = 12;
+
+/// The least time between the order to start the rules' clock and its start.
+const AHEAD: Nanos = Nanos::from_millis(100);
+
+/// How long agents may take to detach, in addition to the time that they may be silent.
+const DETACH: Nanos = Nanos::from_secs(10);
+
+impl Fleet {
+    /// Has all agents attach to their nodes. Called once.
+    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
+        check(&table, &self.settings.access, Some(self.bus.is_clustered()))?;
+        let mut hosts = self.hosts(&table)?;
+        let capture = options.pcap.map(open).transpose()?;
+        let first = Versioned { run: self.run.clone(), version: 0, table: Table::clone(&table) };
+        self.bucket.put(TABLE, encode(&first)).map_err(trouble)?;
+        let there = attach_all(&mut hosts, options)?;
+        let (start, warnings) = start_clocks(&mut hosts)?;
+        self.capture.set(capture.map(|(file, max)| (file, max, start + clock::since_1970())));
+        let described =
+            |host: &Host| format!("{} on {}", host.nodes(&table).join(" and "), host.link.host);
+        let reason = hosts.iter().map(described).collect::<Vec<_>>().join(", ");
+        let prepared = Prepared::new(Arc::clone(&table), None, |_| false);
+        let counters = Arc::clone(prepared.counters());
+        let arrived = Arc::new(Arrived::new(table.links()));
+        let (orders, orders_in) = mailbox::post(8_192).map_err(trouble)?;
+        let (reports_out, reports) = mailbox::post(65_536).map_err(trouble)?;
+        let path = match options.wire {
+            Some(monitor::Copy::File(path)) => Some(path),
+            _ => None,
+        };
+        let followed = monitor::follow(&table, path, start).map_err(|e| {
+            Trouble::new(format!("cannot log Raft messages ({e})"), "name another file with --wire")
+        });
+        let (to, watcher) = followed?.unzip();
+        let wiring = Wiring {
+            bus: Arc::clone(&self.bus),
+            bucket: self.bucket.clone(),
+            run: self.run.clone(),
+            patience: self.settings.patience,
+            orders: orders_in,
+            incoming: self.incoming.take().expect("a fleet is attached once"),
+            reports: reports_out,
+            messages: to.and_then(|to| Merged::new(&table, hosts.len(), to)),
+            arrived: Arc::clone(&arrived),
+            live: self.live.clone(),
+            start,
+            detached: Arc::clone(&self.detached),
+        };
+        let agents = Agents::new(wiring, hosts, prepared);
+        let thread = std::thread::Builder::new().name("raftq-fleet".into());
+        let thread = thread.spawn(move || agents.run()).map_err(trouble)?;
+        let all_urgent = there.iter().all(|there| there.is_urgent);
+        Attached::to_others(elsewhere::Remote {
+            table,
+            counters,
+            arrived,
+            reason,
+            urgency: if all_urgent { Urgency::Fifo } else { Urgency::Ordinary },
+            flavour: there.first().expect("a cluster has nodes").flavour,
+            start,
+            warnings,
+            queues_all: there.iter().find_map(|there| there.queues_all.clone()),
+            live: self.live.clone(),
+            patience: self.settings.patience + DETACH,
+            orders,
+            reports,
+            watcher,
+            thread,
+        })
+    }
+
+    /// The hosts of the nodes. Those of an experiment have joined already, one for each node.
+    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Trouble> {
+        let nodes = (0..table.nodes.len()).map(NodeId::at);
+        let mut locals: Vec<_> = nodes.clone().map(|node| vec![node]).collect();
+        if self.joined.borrow().is_empty() {
+            let placed = place::find(&self.bus, &self.settings.access, table)?;
+            self.join(placed.iter().map(|place| (&place.agent, &place.host)))?;
+            locals = placed.into_iter().map(|place| place.local).collect();
+        }
+        let links = self.joined.borrow().clone().into_iter();
+        let hosts: Vec<Host> =
+            links.zip(locals).map(|(link, local)| Host::new(link, local)).collect();
+        let homes = nodes.filter_map(|node| hosts.iter().find(|host| host.local.contains(&node)));
+        self.agents.get_or_init(|| homes.map(|host| host.link.clone()).collect());
+        Ok(hosts)
+    }
+}
+
+/// Opens the file for captured packets. What is in it stays until there are new ones.
+fn open(Pcap { path, max, .. }: Pcap<'_>) -> Result<(File, u64), Trouble> {
+    let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
+    file.map(|file| (file, max)).map_err(|e| {
+        Trouble::new(
+            format!("cannot write {} ({e})", path.display()),
+            "name another file with --pcap",
+        )
+    })
+}
+
+fn attach_all(hosts: &mut [Host], options: &Options<'_>) -> Result<Vec<AttachedThere>, Trouble> {
+    let capture = |Pcap { all, max, title, .. }| Capture { all, max, title: title.to_owned() };
+    let attach = |host: &Host| Attach {
+        local: host.local.clone(),
+        urgent: options.urgent,
+        inline: options.inline.is_some(),
+        flavour: options.flavour,
+        capture: options.pcap.map(capture),
+    };
+    let asked = hosts.iter().map(|host| (&host.link, Asked::Attach(Box::new(attach(host)))));
+    let all: Vec<AttachedThere> = ask_each(asked, ACT)?.into_iter().map(|(one, _)| one).collect();
+    for (host, there) in hosts.iter_mut().zip(&all) {
+        log::info!("{}: {}", host.link.host, there.reason);
+        host.since_1970 = there.since_1970;
+    }
+    Ok(all)
+}
+
+/// Returns at the start, with its time, and with warnings about hosts that were late.
+fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Trouble> {
+    let mut slowest = Nanos::ZERO;
+    for _ in 0..READINGS {
+        let asked = clock::now();
+        let answers = ask_each(hosts.iter().map(|host| (&host.link, Asked::Time)), ANSWER)?;
+        for (host, (there, came)) in hosts.iter_mut().zip(answers) {
+            host.offsets.add(&Exchange { here: (asked, came), there });
+            slowest = slowest.max(came.saturating_sub(asked));
+        }
+    }
+    let now = clock::now();
+    let start = now + AHEAD + slowest;
+    for host in hosts.iter_mut() {
+        let offset = host.offsets.at(now).expect("its clock was read");
+        host.starts.insert(Nanos::ZERO, offset.there(start));
+        host.heard = start;
+    }
+    let asked = hosts.iter().map(|host| (&host.link, Asked::Start(host.started())));
+    let answers = hosts.iter().zip(ask_each::<Nanos>(asked, ANSWER)?);
+    let warnings =
+        answers.filter(|(host, (came, _))| *came > host.started()).map(|(host, (came, _))| {
+            let late = came.saturating_sub(host.started()).as_secs_f64() * 1e3;
+            format!("{}: rules acted only from {late:.1} ms on, because it is slow", host.link.host)
+        });
+    poll::pause(start.saturating_sub(clock::now()));
+    Ok((start, warnings.collect()))
+}

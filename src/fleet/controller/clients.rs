@@ -1,0 +1,59 @@
+//! Clients whose connections begin on the hosts of the fleet.
+//!
+//! An agent makes each call. Its times are taken here, before the request goes to the agent and
+//! after the answer has come. So the history has one clock, and each interval in it contains the
+//! real one. It is wider by a round trip to the agent, which is as much as times from that host's
+//! clock would have to be widened (`offset.rs`).
+
+use super::link::Link;
+use crate::fleet::messages::{Asked, Called, Step};
+use raftq_harness::clients::Sessions;
+use raftq_harness::system::{Answer, Failure, Promise, Request, Session};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// How long the way to an agent and back may take.
+const WAY: Duration = Duration::from_secs(1);
+
+/// Opens each connection on the next host.
+pub(super) fn sessions(links: Vec<Link>) -> Sessions {
+    let opened = AtomicUsize::new(0);
+    Arc::new(move |node| {
+        let number = opened.fetch_add(1, Ordering::Relaxed);
+        let link = links[number % links.len()].clone();
+        Ok(Box::new(RemoteSession { link, number: number as u64, node, promise: None }))
+    })
+}
+
+struct RemoteSession {
+    link: Link,
+    number: u64,
+    node: usize,
+    promise: Option<Promise>,
+}
+
+impl Session for RemoteSession {
+    fn call(&mut self, request: &Request, limit: Duration) -> Result<Answer, Failure> {
+        self.promise = None;
+        if self.link.is_lost() {
+            return Err(Failure::NotDone(format!("{} was lost", self.link.host)));
+        }
+        let call =
+            Step::Call { session: self.number, node: self.node, request: request.clone(), limit };
+        let called = self.link.ask::<Called>(Asked::Experiment(call), limit + WAY);
+        let (result, promise) = called.map_err(|e| Failure::Unknown(e.cause))?;
+        self.promise = promise;
+        result
+    }
+
+    fn promise(&self) -> Option<Promise> {
+        self.promise
+    }
+}
+
+impl Drop for RemoteSession {
+    fn drop(&mut self) {
+        self.link.send(Asked::Experiment(Step::Close(self.number)));
+    }
+}

@@ -1,0 +1,320 @@
+//! The thread that takes the place of the verdict loop: it passes orders on to the agents, and
+//! reports what all of them together have done.
+//!
+//! ```text
+//! tables.rs     tables, until they are in force on all hosts
+//! silences.rs   silent nodes, on all hosts
+//! turns.rs      what one host has observed, for all others
+//! pings.rs      clocks, lost messages and lost hosts
+//! ```
+
+mod pings;
+mod silences;
+mod tables;
+mod turns;
+
+use super::host::Host;
+use super::merged::{OnAll, Rules};
+use crate::datapath::copies::Arrived;
+use crate::datapath::elsewhere::{Elsewhere, Live};
+use crate::datapath::mailbox::{Inbox, Order, Post, Report};
+use crate::datapath::verdict_loop::LoopResults;
+use crate::engine::{Engine, Limits, Prepared};
+use crate::fleet::counted::{Counted, add_up};
+use crate::fleet::messages::{News, Ordered, Said, ToAll, ToController, encode};
+use crate::fleet::sent::Sent;
+use crate::fleet::wire::Merged;
+use crate::kernel::clock;
+use crate::kernel::inject::Injected;
+use crate::kernel::losses::Losses;
+use crate::kernel::poll::Poller;
+use crate::kernel::queue::Faults;
+use crate::time::Nanos;
+use raftq_bus::{Bucket, Bus};
+use silences::Silences;
+use std::io;
+use std::os::fd::AsFd;
+use std::sync::{Arc, OnceLock};
+use tables::Tables;
+use turns::Turns;
+
+/// How often counters are added up, and silent hosts are looked for.
+const LOOK: Nanos = Nanos::from_millis(100);
+
+/// What comes from an agent, after its id.
+pub(super) enum Incoming {
+    /// A message, and when it came.
+    Message(ToController, Nanos),
+    /// Raft messages that it has read.
+    Wire(Vec<u8>),
+}
+
+/// The thread's connections.
+pub(super) struct Wiring {
+    pub(super) bus: Arc<Bus>,
+    pub(super) bucket: Bucket,
+    pub(super) run: String,
+    pub(super) patience: Nanos,
+    pub(super) orders: Inbox<Order>,
+    pub(super) incoming: Inbox<(String, Incoming)>,
+    pub(super) reports: Post<Report>,
+    /// Takes the Raft messages, if the cluster names a protocol.
+    pub(super) messages: Option<Merged>,
+    pub(super) arrived: Arc<Arrived>,
+    pub(super) live: Live,
+    pub(super) start: Nanos,
+    /// Takes the hosts at the end.
+    pub(super) detached: Arc<OnceLock<Vec<Host>>>,
+}
+
+pub(super) struct Agents {
+    wiring: Wiring,
+    hosts: Vec<Host>,
+    /// The table that is in force on all hosts.
+    current: Box<Prepared>,
+    rules: Rules,
+    tables: Tables,
+    silences: Silences,
+    turns: Turns,
+    sent: Sent,
+    /// The first order that a host has missed.
+    missed: Option<u64>,
+    /// Reports for which the main thread had no room.
+    unreported: u64,
+    is_detaching: bool,
+    is_drained: bool,
+}
+
+impl Agents {
+    pub(super) fn new(wiring: Wiring, hosts: Vec<Host>, current: Box<Prepared>) -> Self {
+        let table = current.table();
+        let locals: Vec<_> = hosts.iter().map(|host| host.local.clone()).collect();
+        let mut agents = Self {
+            rules: Rules::new(table, &locals, &vec![Some(Vec::new()); hosts.len()]),
+            turns: Turns::new(table),
+            wiring,
+            hosts,
+            current,
+            tables: Tables::default(),
+            silences: Silences::default(),
+            sent: Sent::default(),
+            missed: None,
+            unreported: 0,
+            is_detaching: false,
+            is_drained: false,
+        };
+        agents.look(clock::now());
+        agents
+    }
+
+    /// Runs until [`Order::Stop`].
+    pub(super) fn run(mut self) -> io::Result<LoopResults> {
+        let mut poller = Poller::new()?;
+        poller.add(self.wiring.orders.bell.as_fd())?;
+        poller.add(self.wiring.incoming.bell.as_fd())?;
+        let mut next_look = Nanos::ZERO;
+        loop {
+            poller.wait(LOOK)?;
+            self.wiring.incoming.open();
+            loop {
+                // Orders do not wait behind a flood of news.
+                self.wiring.orders.open();
+                while let Some(order) = self.wiring.orders.take() {
+                    if matches!(order, Order::Stop) {
+                        return Ok(self.results());
+                    }
+                    self.order(order);
+                }
+                let Some((agent, incoming)) = self.wiring.incoming.take() else { break };
+                self.receive(&agent, incoming);
+            }
+            let now = clock::now();
+            if now >= next_look {
+                next_look = now + LOOK;
+                self.look(now);
+                self.add_up();
+            }
+        }
+    }
+
+    fn order_all(&mut self, order: Ordered) {
+        let message = encode(&ToAll::Order(self.sent.count(), order));
+        let (size, max) = (message.len(), self.wiring.bus.message_max());
+        if size > max {
+            let why = format!("the rules take {size} bytes, and the server's max_payload is {max}");
+            return (0..self.hosts.len()).for_each(|i| self.lose(i, &why));
+        }
+        self.sent.keep(&message);
+        self.send_all(message);
+    }
+
+    fn send_all(&self, message: Vec<u8>) {
+        self.wiring.bus.send(&format!("run.{}", self.wiring.run), message);
+    }
+
+    fn report(&mut self, report: Report) {
+        self.unreported += u64::from(self.wiring.reports.send(report).is_err());
+    }
+
+    /// The time on the rules' clock.
+    fn t(&self) -> Nanos {
+        clock::now().saturating_sub(self.wiring.start)
+    }
+
+    fn order(&mut self, order: Order) {
+        match order {
+            Order::Adopt(prepared) => self.adopt(prepared),
+            Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
+            Order::EndSilence(fault, node) => self.end_silence(fault, node),
+            Order::Drain => {
+                self.is_detaching = true;
+                self.order_all(Ordered::End);
+            }
+            // These are about the packets of one host, or come from this thread.
+            Order::Start(..)
+            | Order::CorrectStart(_)
+            | Order::ForgetDiallers
+            | Order::Know(_)
+            | Order::Answered(..)
+            | Order::Listen(_)
+            | Order::Hear(_)
+            | Order::Stop => {}
+        }
+        self.report_finished();
+    }
+
+    fn receive(&mut self, agent: &str, incoming: Incoming) {
+        let Some(i) = self.hosts.iter().position(|host| host.link.agent == agent) else { return };
+        match incoming {
+            Incoming::Message(ToController::Pong(pong), came) => self.pong(i, pong, came),
+            _ if self.hosts[i].link.is_lost() => {}
+            Incoming::Message(ToController::Said(said), came) => self.said(i, *said, came),
+            Incoming::Wire(part) => {
+                if let Some(Err(why)) = self.wiring.messages.as_mut().map(|all| all.take(i, &part))
+                {
+                    self.lose(i, &format!("its Raft messages cannot be read: {why}"));
+                }
+            }
+        }
+    }
+
+    fn said(&mut self, i: usize, said: Said, came: Nanos) {
+        let host = &mut self.hosts[i];
+        // Otherwise it is a repetition, or will be repeated after those that are missing.
+        if said.number != host.said {
+            return;
+        }
+        (host.said, host.heard) = (said.number + 1, came);
+        (host.losses, host.trips) = (said.losses, said.trips);
+        host.counted.insert(said.version, said.counted);
+        for (version, news) in said.news {
+            self.news(i, version, news);
+            self.report_finished();
+        }
+    }
+
+    fn news(&mut self, i: usize, version: u64, news: News) {
+        let host = &mut self.hosts[i];
+        match news {
+            News::Edge(edge) => self.edge(i, version, edge),
+            News::Adopted { at, active } => self.adopted(i, version, at, active),
+            News::Turned(turned) => self.turned(i, &turned),
+            News::Silenced(silenced) => self.silenced(i, silenced),
+            News::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
+            News::Dropped(events) => host.dropped += events,
+            News::Warning(what) => {
+                let what = format!("{}: {what}", host.link.host);
+                self.report(Report::Warned(what));
+            }
+            News::Ended(ended) => {
+                let troubles = host.ended.insert(*ended).troubles.join("; ");
+                if !self.is_detaching {
+                    let why = if troubles.is_empty() { "see its agent's log" } else { &troubles };
+                    self.lose(i, &format!("raftq has detached there; {why}"));
+                }
+            }
+        }
+    }
+
+    /// Writes the sums of all hosts into the counters that everything above reads.
+    fn add_up(&self) {
+        let version = self.tables.version;
+        let all: Vec<&Counted> =
+            self.hosts.iter().filter_map(|host| host.counted.get(&version)).collect();
+        add_up(&all, self.current.counters(), &self.wiring.arrived);
+        self.current.counters().totals.unreported.add(self.unreported);
+        let mut live = self.wiring.live.lock();
+        live.losses = self.hosts.iter().fold(Losses::default(), |sum, host| sum + host.losses);
+        live.trips = self.hosts.iter().flat_map(|host| host.trips.clone()).collect();
+        live.trips.sort_by_key(|trip| (trip.from, trip.to));
+    }
+
+    fn report_edges(&mut self, all: Vec<OnAll>) {
+        if !all.is_empty() {
+            self.add_up();
+        }
+        for OnAll { edge, spread } in all {
+            let rule = self.current.table().rules.get(usize::from(edge.rule));
+            let (follows, fault) = rule
+                .map_or((false, None), |rule| (rule.on.is_some(), rule.trigger().map(|t| t.fault)));
+            if let Some(fault) = fault {
+                self.silences.triggered.remove(&fault);
+            }
+            self.report(Report::Edge(edge));
+            if edge.active && follows && spread > Nanos::ZERO {
+                let late = spread.as_secs_f64() * 1e3;
+                let what = format!("active on all hosts {late:.1} ms after the first");
+                self.report(Report::Noted(edge.at, edge.rule, what));
+            }
+        }
+    }
+
+    /// Reports the orders that all hosts have carried out.
+    fn report_finished(&mut self) {
+        self.report_silences();
+        self.report_tables();
+        if self.is_detaching && !self.is_drained && !self.hosts.iter().any(Host::is_attached) {
+            self.is_drained = true;
+            self.add_up();
+            self.report(Report::Drained(clock::now()));
+        }
+    }
+
+    /// The results of all hosts, added up.
+    fn results(mut self) -> LoopResults {
+        if let Some(messages) = self.wiring.messages.take() {
+            messages.finish();
+        }
+        let table = Arc::clone(self.current.table());
+        let limits = Limits { queues: 0, held: 0, flows: 1 };
+        let mut engine = Engine::new(Prepared::new(table, None, |_| false), limits);
+        let (mut faults, mut injected) = (Faults::default(), Injected::default());
+        let mut elsewhere = Elsewhere::default();
+        for host @ Host { link, ended, dropped, .. } in &self.hosts {
+            let name = &link.host;
+            elsewhere.hosts.push(host.outcome(self.current.table()));
+            if *dropped > 0 {
+                let what = format!(
+                    "{name}: {dropped} events, such as starts and ends of rules, came too fast to \
+                     be sent"
+                );
+                elsewhere.unseen.get_or_insert_with(|| what.clone());
+                elsewhere.warnings.push(what);
+            }
+            let Some(ended) = ended else { continue };
+            engine.add_lateness(&ended.lateness);
+            faults.refused += ended.refused;
+            faults.garbled += ended.garbled;
+            injected.sent += ended.injected;
+            injected.failed += ended.not_injected;
+            elsewhere.device_gone |= ended.device_gone;
+            elsewhere.rules_removed |= ended.rules_removed;
+            elsewhere.is_undecided |= ended.is_undecided;
+            let on = |what: &String| format!("{name}: {what}");
+            elsewhere.unseen = elsewhere.unseen.or(ended.unseen.as_ref().map(on));
+            elsewhere.troubles.extend(ended.troubles.iter().map(on));
+        }
+        let _ = self.wiring.detached.set(self.hosts);
+        LoopResults { engine, faults, injected, elsewhere }
+    }
+}

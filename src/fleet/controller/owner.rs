@@ -1,0 +1,41 @@
+//! A fleet has one controller at a time, whose name is in the bucket.
+
+use super::link::ANSWER;
+use crate::fleet::host_name;
+use crate::fleet::messages::{CONTROLLER, decode, encode, trouble};
+use crate::kernel::trouble::Trouble;
+use raftq_bus::{Bucket, Bus, Unanswered, Written};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Owner {
+    run: String,
+    host: String,
+    pid: u32,
+}
+
+/// Becomes the controller, in place of one that is no longer connected. Returns the revision of the
+/// entry.
+pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Trouble> {
+    let own = encode(&Owner { run: run.to_owned(), host: host_name(), pid: std::process::id() });
+    let written = match bucket.get(CONTROLLER).map_err(trouble)? {
+        None => bucket.create(CONTROLLER, own),
+        Some(entry) => {
+            if let Ok(Owner { run, host, pid }) = decode(&entry.value)
+                && bus.ask(&format!("control.{run}"), Vec::new(), ANSWER) != Err(Unanswered::Absent)
+            {
+                return Err(Trouble::new(
+                    format!("another raftq (pid {pid} on {host}) controls this fleet"),
+                    "end it first, or use another --fleet-prefix for other hosts",
+                ));
+            }
+            bucket.update(CONTROLLER, own, entry.revision)
+        }
+    };
+    match written.map_err(trouble)? {
+        Written::At(revision) => Ok(revision),
+        Written::Overtaken => {
+            Err(Trouble::new("another raftq has just taken this fleet", "end it first"))
+        }
+    }
+}
