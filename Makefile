@@ -10,7 +10,8 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 
 .PHONY: help setup setup-host setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test tests-built test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-healthy test-deaths check bench bench-clients bench-check bench-decode bench-table fuzz \
+	test-healthy test-deaths test-fleet bench-fleet \
+	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web page pictures clean-host
 
 help:
@@ -26,6 +27,7 @@ help:
 	@echo '                $(FINDS)'
 	@echo 'make test        every test; what needs root runs as root'
 	@echo 'make test-deaths each death of raftq twenty times under load, with the measured gaps'
+	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME   one scenario: $(SCENARIOS)'
 	@echo '                (RUN_ARGS="--adapter etcd --seed 7" for another system or seed)'
 	@echo 'make test-bugs   each deliberate bug of the embedded cluster, and which check catches it'
@@ -35,6 +37,7 @@ help:
 	@echo 'make check       formatting, lints and the tests that need no root'
 	@echo 'make bench       compare with a plain queue and with none'
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'
+	@echo 'make bench-fleet what 3, 10 and 30 agents cost, and how soon they adopt rules'
 	@echo 'make bench-check how long raftq check takes for a million calls, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -91,12 +94,17 @@ test: setup-dev
 tests-built: setup-host
 	@tools/run.sh user cargo test --no-run --quiet --workspace --all-targets
 
+# Builds a test program, and prints its path.
+test_program = $$(tools/run.sh user cargo test --no-run --workspace \
+	--message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\/$(1)-[^"/]*\)".*/\1/p')
+
 test-deaths: setup
-	@tools/run.sh user cargo test --no-run --test live_alone
-	@tools/run.sh root env RAFTQ_DEATHS=20 $$(tools/run.sh user cargo test --no-run \
-		--message-format=json --test live_alone 2>/dev/null | \
-		sed -n 's/.*"executable":"\([^"]*live_alone[^"]*\)".*/\1/p') \
+	@tools/run.sh root env RAFTQ_DEATHS=20 $(call test_program,live_alone) \
 		--test-threads=1 --nocapture death::
+
+test-fleet: setup-dev
+	@tools/run.sh root tools/sandbox.sh env RAFTQ_FLEET_SEEDS=$(or $(SEEDS),3) \
+		$(call test_program,live) --test-threads=1 --nocapture fleet::
 
 $(SCENARIOS:%=test-%): test-%: setup build
 	@tools/run.sh root $(TARGET)/release/raftq run tests/scenarios/$*.yaml $(RUN_ARGS)
@@ -127,6 +135,9 @@ bench: setup build
 
 bench-clients: setup build
 	@tools/run.sh root env RAFTQ_BENCH_BUILT=1 bench/clients
+
+bench-fleet: setup build
+	@tools/run.sh root tools/sandbox.sh bench/fleet $(abspath $(TARGET))/release/raftq $(HOSTS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

@@ -45,7 +45,7 @@ lay_out() {
     cargo tree --package raftq --edges normal --prefix none --target "$1-unknown-linux-gnu" \
         --format '{p}: {l}' | sed -n 's/^\([^ ]* v[^ ]*\).*: /\1: /p' | grep -v '^raftq' | sort -u \
         >"$files/usr/share/doc/raftq/licences-of-libraries"
-    install -D -m 644 tools/dist/raftq-clean.service "$files/usr/lib/systemd/system/raftq-clean.service"
+    install -D -m 644 -t "$files/usr/lib/systemd/system" tools/dist/*.service
     install -d "$files/usr/lib/systemd/system/multi-user.target.wants"
     ln -s ../raftq-clean.service "$files/usr/lib/systemd/system/multi-user.target.wants/"
     find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +

@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use syn::visit::{self, Visit};
 
 /// The source folders of the packages.
-const PACKAGES: [&str; 10] = [
+const PACKAGES: [&str; 11] = [
     "src",
     "src/api",
+    "src/bus",
     "src/common",
     "src/core",
     "src/kernel",

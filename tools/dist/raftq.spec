@@ -17,6 +17,7 @@ cp -a %{prepared}/. %{buildroot}
 
 %files
 /usr/bin/*
+/usr/lib/systemd/system/raftq-agent.service
 /usr/lib/systemd/system/raftq-clean.service
 /usr/lib/systemd/system/multi-user.target.wants/raftq-clean.service
 /usr/share/bash-completion/completions/raftq
