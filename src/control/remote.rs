@@ -92,6 +92,7 @@ impl Control<'_> {
                     self.tables.switches.replace(table);
                     self.order_table(Why::Bound)?;
                 }
+                Command::Order(Order::QueueAll(until)) => self.selecting.select_all(until),
                 Command::Order(order) => self.attached.order(order)?,
             }
         }

@@ -4,6 +4,7 @@
 use super::Control;
 use crate::attach::attached::Attached;
 use crate::attach::selecting::AHEAD;
+use crate::datapath::mailbox::Order;
 use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use crate::rules::affected::{Always, Links};
@@ -31,6 +32,8 @@ pub(super) struct Selecting {
     again: Nanos,
     /// Since when fewer links would be enough.
     idle: Option<Nanos>,
+    /// In a fleet: until when the hosts select all links.
+    all_until: Nanos,
 }
 
 /// Which packets are queued, for people.
@@ -51,6 +54,12 @@ pub(super) fn how_queued(attached: &Attached) -> String {
 }
 
 impl Selecting {
+    /// Selects all links until a time.
+    pub(super) fn select_all(&mut self, until: Nanos) {
+        self.all_until = until;
+        self.look_again();
+    }
+
     /// Compares the links with the rules as soon as possible.
     pub(super) fn look_again(&mut self) {
         self.again = Nanos::ZERO;
@@ -67,6 +76,12 @@ impl Control<'_> {
     /// result is undecided.
     pub(super) fn select_links(&mut self) {
         let now = self.t();
+        let is_near = |at: Nanos| at <= now + AHEAD && self.selecting.all_until <= at.max(now);
+        if self.attached.is_elsewhere() && self.disturb.poll_at().is_some_and(is_near) {
+            self.selecting.all_until = now + AHEAD + AFTER;
+            // Without this, the hosts select the links when the rule comes, which takes longer.
+            let _ = self.attached.order(Order::QueueAll(self.selecting.all_until));
+        }
         let is_started = self.attached.start > Nanos::ZERO;
         let Some(selected) = self.attached.selected().filter(|_| is_started).cloned() else {
             return;
@@ -88,6 +103,10 @@ impl Control<'_> {
                 needed = Links::all(selected.nodes());
             }
             self.selecting.again = self.selecting.again.min(at.saturating_sub(AHEAD).max(now));
+        }
+        if now < self.selecting.all_until {
+            needed = Links::all(selected.nodes());
+            self.selecting.again = self.selecting.again.min(self.selecting.all_until);
         }
         if !needed.is_within(&selected) {
             self.selecting.idle = None;

@@ -395,6 +395,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     self.wiring.ear = Some(ear);
                     self.engine.know_leaders(leaders);
                 }
+                Order::QueueAll(_) => {}
                 Order::Hear(turned) => self.engine.hear(now, &turned),
                 Order::Silence(fault, nodes, drops_held) => {
                     if !self.engine.silence(now, fault, nodes, drops_held) {

@@ -188,6 +188,8 @@ pub(super) enum Ordered {
     EndSilence { fault: u16, node: NodeId, only: Option<String> },
     /// `by` has observed this change.
     Hear { turned: Turned, by: String },
+    /// Queue all links until this time of the rules' clock.
+    QueueAll(Nanos),
     /// Detach.
     End,
 }
