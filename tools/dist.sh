@@ -66,6 +66,8 @@ Version: $version
 Architecture: $debian
 Maintainer: The raftq developers <raftq@example.org>
 Depends: iptables, iproute2
+Recommends: e2fsprogs
+Suggests: xfsprogs
 Section: net
 Priority: optional
 Description: tests Raft systems under faults

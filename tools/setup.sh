@@ -18,6 +18,7 @@ NATS=.tools/nats
 # Prints one package name per line for everything that is missing on this machine.
 missing() {
     programs='iptables:iptables-restore nftables:nft iproute2:ip gcc:gcc make:make pkg-config:pkg-config'
+    programs="$programs e2fsprogs:mkfs.ext4"
     case $for_whom in
     dist)
         programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci"
@@ -27,6 +28,7 @@ missing() {
     dev)
         programs="$programs chromium:chromium chromium-driver:chromedriver tshark:tshark npm:npm"
         programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
+        programs="$programs xfsprogs:mkfs.xfs"
         ;;
     esac
     for pair in $programs; do

@@ -32,15 +32,6 @@ pub(crate) struct Family {
     mark: String,
 }
 
-/// How a family ended after [`Family::stop`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ending {
-    /// All processes ended after SIGTERM, within the time limit.
-    InTime,
-    /// Some processes were killed by SIGKILL after the time limit.
-    Killed,
-}
-
 impl Family {
     pub(crate) fn spawn(mut launch: Launch) -> Result<Self> {
         let mark = owner::unique("rqnode");
@@ -63,16 +54,14 @@ impl Family {
         self.first.wait(END_MAX)
     }
 
-    /// Sends SIGTERM to all, and SIGKILL to those that still run after `patience`.
-    pub(crate) fn stop(&mut self, patience: Duration) -> Result<Ending> {
+    /// Sends SIGTERM to all processes. Returns whether they have ended within `patience`.
+    pub(crate) fn ask_to_end(&self, patience: Duration) -> Result<bool> {
         let deadline = Deadline::after(patience);
         self.signal(Signal::SIGTERM)?;
         // A stopped process handles no signal except SIGKILL until SIGCONT.
         self.signal(Signal::SIGCONT)?;
-        let in_time = ends_before(self.pidfd(), deadline)
-            && self.others().iter().all(|(_, other)| ends_before(other, deadline));
-        self.kill()?;
-        Ok(if in_time { Ending::InTime } else { Ending::Killed })
+        Ok(ends_before(self.pidfd(), deadline)
+            && self.others().iter().all(|(_, other)| ends_before(other, deadline)))
     }
 
     /// Stops all processes by SIGSTOP, and returns when they have stopped.
@@ -107,7 +96,7 @@ impl Family {
         self.first.ended()
     }
 
-    fn signal(&self, signal: Signal) -> Result<()> {
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         self.first.signal_group(signal)?;
         for (_, other) in self.others() {
             // Errors are ignored: processes in the group already have the signal, and others may
@@ -130,6 +119,20 @@ impl Family {
 
     fn end_others(&self) -> Result<()> {
         end_all(|| self.others(), |_| {})
+    }
+
+    /// All its processes, beginning with the first.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        let first = self.first.session().map(|_| self.first.pid());
+        first.into_iter().chain(self.others().into_iter().map(|(pid, _)| pid)).collect()
+    }
+
+    /// Waits until the first process has stopped itself, or has ended.
+    pub(crate) fn await_stop(&self) -> Result<()> {
+        let runs = |stat: Stat| stat.lives() && !stat.is_stopped();
+        wait_for("a node's start", END_MAX, STEP, || {
+            (!Stat::of(self.first.pid()).is_some_and(runs)).then_some(())
+        })
     }
 }
 

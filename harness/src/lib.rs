@@ -31,6 +31,7 @@ pub mod clients;
 pub mod cluster;
 pub mod family;
 pub mod firewall;
+pub mod helper;
 pub mod history;
 pub mod netns;
 pub mod owner;

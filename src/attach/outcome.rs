@@ -27,7 +27,8 @@ const REMOVED: &str = "at the end raftq's iptables rules had been removed by ano
                        packets passed unseen since an unknown time";
 const UNOBSERVED: &str = "a network device went down: packets that no rule concerned were not \
                           observed from then on";
-const PAUSED: &str = "raftq was stopped while a rule was due, or a leaking cut was removed";
+const PAUSED: &str =
+    "a fault failed, raftq was stopped while a rule was due, or a leaking cut was removed";
 
 /// What the main thread knows in addition to the counters.
 #[derive(Debug)]

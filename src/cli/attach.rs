@@ -48,8 +48,8 @@ pub(super) struct Target {
     /// Adapter for the system at --attach: a name in adapters/, or a file
     #[arg(long, value_name = "NAME", requires = "attach")]
     adapter: Option<String>,
-    /// Allow rules to kill, crash, stop, pause and resume the nodes' processes. raftq does not
-    /// start them again; paused ones are always resumed
+    /// Allow rules to kill, crash, stop, pause and resume the nodes' processes, to change their
+    /// clocks and limits, and to run commands. raftq starts no node again; all else is undone
     #[arg(long)]
     allow_process_faults: bool,
     /// Set the nodes of a group (repeatable)
@@ -187,7 +187,7 @@ fn perform(
     let signalled = |found: Option<Arc<Found>>| -> Arc<dyn Host> {
         match &fleet {
             Some(fleet) => fleet.acting(found),
-            None => Arc::new(Signalled::new(found)),
+            None => Arc::new(Signalled::new(found, &table.faults)),
         }
     };
     let host: Option<(Arc<dyn Host>, Reach)> = match (args.target.allow_process_faults, &found) {

@@ -4,6 +4,7 @@
 use crate::control::status;
 use crate::experiment::{repeat, verdict};
 use crate::fleet;
+use crate::nemesis::reach::Reach;
 use crate::results::outcome::BAD_INPUT;
 use crate::rules::scenario::{self, Replacements, Scenario};
 use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
@@ -109,7 +110,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         if scenario::is_scenario(&inputs.rules) {
             return rehearse(inputs.rules, path, sets).and_then(rules);
         }
-        Inputs { sets, ..inputs }.compile().and_then(rules)
+        Inputs { sets, ..inputs }.compile().and_then(attachable).and_then(rules)
     };
     let files = args.files.iter().map(PathBuf::as_path);
     let results: Vec<(&Path, Result<Valid, Report>)> = files
@@ -145,6 +146,14 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         }
     }
     print(&out, failed)
+}
+
+/// Refuses faults of disks, which a cluster that is running already cannot have.
+fn attachable(compiled: Compiled) -> Result<Compiled, Report> {
+    let of_hosts = compiled.table.faults.iter().filter(|fault| fault.host.is_some());
+    let refused = of_hosts.filter_map(|it| Reach::Signals.check(std::slice::from_ref(it)).err());
+    let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.cause).help(it.way_out)).collect();
+    if errors.is_empty() { Ok(compiled) } else { Err(Report::without_place(errors)) }
 }
 
 /// A file without errors.

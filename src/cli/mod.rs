@@ -81,6 +81,9 @@ enum Command {
     /// The process that removes the rules when raftq cannot; started by raftq
     #[command(hide = true)]
     Guardian,
+    /// The process that applies faults of a node's host; started by raftq
+    #[command(hide = true, subcommand)]
+    Host(raftq_host::Args),
 }
 
 /// All commands and options, for manual pages and completions.
@@ -97,6 +100,8 @@ pub fn main() -> ExitCode {
         // At lower levels the HTTP library logs whole requests, with the secrets in them.
         .filter_module("ureq", LevelFilter::Warn)
         .filter_module("ureq_proto", LevelFilter::Warn)
+        // It warns of each operation that a file system leaves to the kernel.
+        .filter_module("fuser", LevelFilter::Off)
         .init();
     match Cli::try_parse() {
         Ok(Cli { command: Some(Command::Lint(args)), .. }) => lint::run(&args),
@@ -116,6 +121,7 @@ pub fn main() -> ExitCode {
         Ok(Cli { command: Some(Command::Clean(args)), .. }) => clean::run(&args),
         Ok(Cli { command: Some(Command::Node(args)), .. }) => node::run(&args),
         Ok(Cli { command: Some(Command::Guardian), .. }) => guardian::main(),
+        Ok(Cli { command: Some(Command::Host(args)), .. }) => raftq_host::main(&args),
         Ok(Cli { command: None, attach }) => attach::run(&attach),
         // The help is long. A user who only typed the name wants to know where to begin.
         Err(_) if std::env::args_os().len() == 1 && io::stderr().is_terminal() => {

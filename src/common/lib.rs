@@ -8,6 +8,7 @@
 //! slip      common YAML mistakes
 //! schema    JSON schemas from types
 //! workload  what clients do, in scenarios and histories
+//! host_fault   faults of power, disks, clocks and resources
 //! number    conversions to narrower integer types
 //! error     errors as readable sentences
 //! exit_codes   the exit codes of raftq
@@ -18,6 +19,7 @@
 pub mod clock;
 pub mod error;
 pub mod exit_codes;
+pub mod host_fault;
 pub mod input;
 pub mod number;
 pub mod process;

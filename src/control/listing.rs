@@ -97,7 +97,7 @@ impl Control<'_> {
             "switched": self.disturb.switched(i).word(),
             "until_s": self.disturb.ends(i).map(Nanos::as_secs_f64),
             "nodes": if fault.words.is_some() { Vec::new() } else { names.collect::<Vec<_>>() },
-            "do": [fault.action.name()],
+            "do": [fault.does()],
         })
     }
 

@@ -46,8 +46,8 @@ pub enum Order {
     Answered(Question, SocketOwner),
     /// Read Raft messages from now on. This is what is known about leaders.
     Listen(Box<(Ear, Leaders)>),
-    /// For other hosts: queue all links until this time of the rules' clock, because a rule is about
-    /// to be bound to some.
+    /// For other hosts: queue all links until this time of the rules' clock, because a rule is
+    /// about to be bound to some.
     QueueAll(Nanos),
     /// Another host has observed this change.
     Hear(Turned),

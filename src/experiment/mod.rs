@@ -5,10 +5,13 @@
 //! folder.
 
 mod aside;
+mod disturbing;
+mod gone;
 pub mod judge;
 pub(crate) mod listening;
 pub(crate) mod loads;
 pub(crate) mod machines;
+pub mod partitions;
 pub(crate) mod progress;
 mod recording;
 pub mod repeat;
@@ -16,11 +19,8 @@ pub mod replay;
 pub mod verdict;
 pub mod verdict_text;
 
-use crate::attach::{Options, QueueKind};
 use crate::control::status::Status;
-use crate::control::{self, Progress, Run};
 use crate::datapath::capture::{CaptureWord, Pcap};
-use crate::datapath::monitor;
 use crate::experiment::judge::judge;
 use crate::experiment::listening::Listening;
 use crate::experiment::loads::{LoadResults, Loads};
@@ -33,16 +33,14 @@ use crate::kernel::restore::Flavour;
 use crate::kernel::signals::Signals;
 use crate::kernel::trouble::Trouble;
 use crate::kernel::{clock, poll};
-use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
-use crate::nemesis::reach::Reach;
-use crate::nemesis::{Happened, Hosted};
+use crate::nemesis::cluster_host::{ClusterHost, check_offered};
 use crate::results::folder::{NODES, RunFolder};
-use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
+use crate::rules::Report;
 use crate::rules::scenario::{CheckWord, Scenario, TopologyWord};
-use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
 use aside::Hurry;
+use disturbing::Disturbed;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch, judge_watched};
 use raftq_harness::clients::Probe;
@@ -61,12 +59,6 @@ const READ_BACK_MAX: Duration = Duration::from_secs(30);
 /// The same after Ctrl-C, when the user waits for raftq to end, or after a host was lost.
 const READ_BACK_SHORT: Duration = Duration::from_secs(2);
 
-/// The most actions on nodes that the summary lists; `events.jsonl` has them all.
-pub const HAPPENED_MAX: usize = 200;
-
-/// How long the fault phase continues after the last start of a rule, if rules have no end.
-const LASTS: Nanos = Nanos::from_secs(10);
-
 /// Waits up to this long show no progress bar, because they are repeated many times.
 const SOON: Nanos = Nanos::from_millis(100);
 
@@ -82,6 +74,7 @@ const PATIENCE: u64 = 2;
 const STARTING: &str = "starting";
 
 pub use crate::results::folder::{PCAP, WIRE};
+pub use disturbing::HAPPENED_MAX;
 
 /// An experiment, and its options.
 #[derive(Debug)]
@@ -228,12 +221,6 @@ impl Experiment {
     }
 }
 
-/// The result of the fault phase, and what was done to nodes in it.
-struct Disturbed {
-    outcome: Outcome,
-    done: Vec<Happened>,
-}
-
 /// The state of a run.
 struct Course<'a> {
     run: &'a Experiment,
@@ -268,6 +255,7 @@ impl Course<'_> {
         let host = Arc::new(ClusterHost::new(&cluster, &recorder));
         let sampler = recording::sample(&run.folder, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
+        let marker = gone::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
         let loads = Loads::start(run, &cluster, spread.as_ref().unwrap_or(&sessions), epoch)?;
         let netns = cluster.clients().path();
@@ -280,12 +268,12 @@ impl Course<'_> {
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
         let from = since(epoch);
-        let Disturbed { mut outcome, done } =
+        let Disturbed { mut outcome, done, partitions } =
             self.disturb(&cluster, &host, &loads, fleet.as_ref())?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings = Findings { interrupted: outcome.interrupted, ..Findings::default() };
-        findings.done = done;
+        (findings.done, findings.partitions) = (done, partitions);
         findings.program = program;
         let lost = || fleet.as_ref().and_then(Fleet::lost);
         let healed = self.heal(&cluster, outcome.healed.map_or(to, |at| nanos_since(epoch, at)));
@@ -295,12 +283,26 @@ impl Course<'_> {
         }
         self.enter("reading everything back");
         let limit = if findings.recovery.is_none() { READ_BACK_SHORT } else { READ_BACK_MAX };
+        let is_stuck = findings.recovery.is_some_and(|recovery| recovery.after_ns.is_none());
+        if is_stuck && marker.is_some() {
+            gone::prepare_again(&cluster)?;
+        }
         let ended = loads.end(&cluster, &sessions, epoch, limit)?;
+        if let Some(marker) = marker.filter(|_| findings.recovery.is_some()) {
+            findings.is_gone = marker.is_gone(&cluster, &sessions)?;
+        }
         findings.host = cluster.host().course().counted_from(epoch);
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| findings.host.within(from, to).starved_ns;
         findings.availability = probe.finish((warming, from), within, starved);
-        findings.died = died(&cluster);
+        for Death { name, how, excuse, .. } in cluster.died() {
+            match (excuse, how.split(';').next()) {
+                (Some(rule), Some(how)) => outcome
+                    .warnings
+                    .push(format!("{name} exited during `{rule}`, which is allowed: {how}")),
+                _ => findings.died.push(format!("{name} exited by itself: {how}")),
+            }
+        }
         findings.lost = lost();
         drop((sampler, host, hurry, sessions, spread, cluster));
         if let Some(fleet) = fleet {
@@ -334,6 +336,9 @@ impl Course<'_> {
     fn start_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Failure> {
         let (run, scenario) = (self.run, &self.run.scenario);
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.folder);
+        let faults = scenario.rehearse(adapter.protocol()).map_err(Failure::Input)?.table.faults;
+        let faults: Vec<_> = faults.into_iter().filter_map(|fault| fault.host).collect();
+        let adapter = adapter.with_disk(scenario.disk, &faults);
         self.say(&format!("starting {} nodes of {}", scenario.nodes, run.adapter.name()));
         let options = cluster::Options {
             nodes: scenario.nodes as usize,
@@ -364,103 +369,6 @@ impl Course<'_> {
             self.wait(Nanos::from_millis(20), "warming up", cluster, loads)?;
         }
         Ok(())
-    }
-
-    /// Runs the fault phase.
-    fn disturb(
-        &self,
-        cluster: &Cluster,
-        host: &Arc<ClusterHost>,
-        loads: &Loads,
-        fleet: Option<&Fleet>,
-    ) -> Result<Disturbed, Failure> {
-        let recorder = self.recorder.get().expect("everything that happens is recorded");
-        let yaml = cluster.cluster_yaml();
-        let mut compiled = self.run.scenario.compile(&yaml).map_err(Failure::Input)?;
-        for left_out in leave_out(&mut compiled.table, &self.run.adapter) {
-            self.say(&left_out);
-        }
-        let lasts = self.run.scenario.lasts.or_else(|| {
-            control::end_of(&compiled.table, None)
-                .is_none_or(|end| end == Nanos::ZERO)
-                .then(|| last_start(&compiled.table) + LASTS)
-        });
-        let done = RefCell::new(Vec::new());
-        let on_event = |happened: &Happened| {
-            if happened.was_done() && done.borrow().len() < HAPPENED_MAX {
-                done.borrow_mut().push(happened.clone());
-            }
-        };
-        let beside = |progress: &Progress| {
-            let writable = !recorder.has_failed() && loads.failure().is_none();
-            writable.then(|| {
-                Standing {
-                    phase: "faults",
-                    left: progress.left,
-                    share: progress.share,
-                    leader: progress.leader.clone(),
-                    rate: loads.rate(clock::now()),
-                    active: &progress.active,
-                }
-                .line()
-            })
-        };
-        self.status.borrow_mut().clear();
-        let attach = |table: Arc<Table>, options: &Options<'_>| match fleet {
-            Some(fleet) => fleet.attach(table, options),
-            None => crate::attach::attach(table, options),
-        };
-        let trace = self.run.trace.then(|| self.run.folder.join("trace.jsonl"));
-        let trace = trace.as_deref();
-        let pcap = self.run.folder.join(PCAP);
-        let pcap = self.run.capture_to(&pcap);
-        let wire = self.run.folder.join(WIRE);
-        let wire = Some(monitor::Copy::File(&wire));
-        let run = Run {
-            options: Options {
-                queue: QueueKind::Raw,
-                urgent: true,
-                flavour: self.flavour,
-                trace,
-                pcap,
-                wire,
-                inline: Some("raftq run records what happens to each packet"),
-                local: None,
-            },
-            lasts,
-            quiet: self.run.quiet,
-            reload: Box::new(|| {
-                let mut compiled = self.run.scenario.compile(&yaml)?;
-                leave_out(&mut compiled.table, &self.run.adapter);
-                Ok(compiled)
-            }),
-            load: Box::new(|rules| {
-                let mut compiled = self.run.scenario.compile_other(rules, &yaml)?;
-                check_offered(&compiled.table, &self.run.adapter).map_err(|why| {
-                    let help = "leave the rule out, or mark it `optional: true`";
-                    Report::without_place(vec![Diagnostic::error(why).help(help)])
-                })?;
-                leave_out(&mut compiled.table, &self.run.adapter);
-                Ok(compiled)
-            }),
-            listen: self.run.listen,
-            host: Some(Hosted { host: Arc::<ClusterHost>::clone(host), reach: Reach::Everything }),
-            record: Some(recorder),
-            on_event: Some(&on_event),
-            beside: Some(&beside),
-            behind: None,
-            attach: fleet.map(|_| &attach as &_),
-            controller: None,
-        };
-        let outcome = control::run(compiled.table, &run)?;
-        if recorder.has_failed() {
-            let path = recorder.path().display();
-            return Err(Failure::Environment(format!("{path} could not be written")));
-        }
-        if let Some(why) = loads.failure() {
-            return Err(why);
-        }
-        Ok(Disturbed { outcome, done: done.take() })
     }
 
     /// Resumes paused nodes and starts those that are down. Returns when the cluster was healed:
@@ -559,18 +467,6 @@ impl Course<'_> {
     fn say(&self, line: &str) {
         self.status.borrow_mut().say(line);
     }
-}
-
-fn last_start(table: &Table) -> Nanos {
-    let rules = table.rules.iter().map(|rule| &rule.window);
-    let windows = rules.chain(table.faults.iter().map(|fault| &fault.window));
-    let timed = windows.filter(|window| !window.by_switch());
-    timed.map(|window| window.at).max().unwrap_or(Nanos::ZERO)
-}
-
-fn died(cluster: &Cluster) -> Vec<String> {
-    let describe = |death: Death| format!("{} exited by itself: {}", death.name, death.how);
-    cluster.died().into_iter().map(describe).collect()
 }
 
 fn since(epoch: Duration) -> u64 {

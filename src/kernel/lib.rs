@@ -29,6 +29,7 @@
 //! inject.rs     sends raftq's own packets
 //! losses.rs     packets that a queue lost
 //! heart.rs poll.rs sched.rs   the verdict loop's heartbeat, waiting and priority
+//! block ptrace vdso   loop devices, tracing and clock functions, for faults of hosts
 //! ```
 
 #![allow(
@@ -36,6 +37,7 @@
     reason = "the kernel's structures have small fields, and constants of other types"
 )]
 
+pub mod block;
 pub mod caller;
 pub mod capabilities;
 pub mod chains;
@@ -65,6 +67,7 @@ mod outbox;
 pub mod owners;
 pub mod pidfd;
 pub mod poll;
+pub mod ptrace;
 pub mod queue;
 pub mod record;
 pub mod restore;
@@ -79,3 +82,4 @@ pub mod terminal;
 pub mod tone;
 pub mod topology;
 pub mod trouble;
+pub mod vdso;

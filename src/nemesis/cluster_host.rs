@@ -12,6 +12,7 @@ use crate::results::recorder::{PROCESSES, Recorder};
 use crate::rules::Table;
 use crate::rules::table::{Fault, ProcessAction, Window};
 use crate::time::Nanos;
+use raftq_common::host_fault::{Activation, HostFault};
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
 use std::sync::Arc;
@@ -86,6 +87,7 @@ impl Host for ClusterHost {
             ProcessAction::Replace => cluster.replace(node),
             ProcessAction::Transfer => cluster.transfer(node).map(nothing_to_say),
             ProcessAction::Compact => cluster.compact(node).map(nothing_to_say),
+            _ => unreachable!("faults of hosts have settings, and go to `impair`"),
         };
         done.map_err(|e| e.to_string())
     }
@@ -97,6 +99,15 @@ impl Host for ClusterHost {
             _ => self.cluster.restart(node),
         };
         done.map(|()| None).map_err(|e| e.to_string())
+    }
+
+    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+        let done = match (undo, &fault.fault) {
+            (false, _) => self.cluster.begin(node, fault),
+            (true, HostFault::PowerFailure { .. }) => self.cluster.restart(node).map(|()| None),
+            (true, _) => self.cluster.end(node, &fault.rule),
+        };
+        done.map_err(|e| e.to_string())
     }
 
     fn give_up(&self) {
@@ -178,7 +189,7 @@ mod tests {
         let window = Window { at: Nanos::from_secs(5), lasts, ..Window::ALWAYS };
         let nodes = vec![NodeId(0)];
         let (name, words) = ("it".to_owned(), Some(OpenSet::default()));
-        let fault = Fault { name, action, nodes, window, words, optional };
+        let fault = Fault { name, action, host: None, nodes, window, words, optional };
         crate::nemesis::table_of(fault)
     }
 

@@ -8,9 +8,10 @@ use crate::kernel::capabilities::{self, Capability, limit_thread};
 use crate::kernel::record;
 use crate::rules::table::ProcessAction;
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use raftq_common::host_fault::Activation;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Barrier};
 use std::thread::JoinHandle;
 
 /// A cluster that raftq can ask and act on. Nodes are indexed as in the table.
@@ -24,6 +25,10 @@ pub trait Host: Send + Sync {
     /// Undoes it: starts a dead node, resumes a paused one, or adds one that was removed.
     fn undo(&self, action: ProcessAction, node: usize) -> Done {
         self.act(action, node)
+    }
+    /// Begins a fault of a node's host, or with `undo` ends it.
+    fn impair(&self, _fault: &Activation, _node: usize, _undo: bool) -> Done {
+        Err("raftq did not start it".into())
     }
     /// Gives up everything that is still under way.
     fn give_up(&self) {}
@@ -64,6 +69,8 @@ pub struct Job {
     pub fault: usize,
     /// The action.
     pub action: ProcessAction,
+    /// Its settings, if it is a fault of the host.
+    pub host: Option<Activation>,
     /// The index of the node.
     pub node: usize,
     /// Whether the action is to be undone.
@@ -81,7 +88,18 @@ impl Job {
     /// Whether it waits for the cluster, or for a node that may be slow.
     fn is_slow(&self) -> bool {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
+        if self.host.is_some() {
+            return self.action == ProcessAction::Command;
+        }
         !matches!(self.action, Kill | Crash | Pause | Resume | Restart | Start | Wipe)
+    }
+
+    fn perform(&self, host: &dyn Host) -> Done {
+        match (&self.host, self.undo) {
+            (Some(fault), undo) => host.impair(fault, self.node, undo),
+            (None, false) => host.act(self.action, self.node),
+            (None, true) => host.undo(self.action, self.node),
+        }
     }
 }
 
@@ -108,11 +126,14 @@ impl Worker {
         Ok(Self { quick, slow, host: Arc::clone(host), over, done, open: 0 })
     }
 
-    /// Hands over a job. The number of jobs is bounded by that of the table's faults and nodes.
-    pub fn order(&mut self, job: Job) {
-        let lane = if job.is_slow() { &self.slow } else { &self.quick };
-        let taken = lane.jobs.as_ref().is_some_and(|jobs| jobs.send(job).is_ok());
-        self.open += usize::from(taken);
+    /// Hands over the jobs of one fault. Those of hosts are done at the same time, others one after
+    /// the other. The number of jobs is bounded by that of the table's faults and nodes.
+    pub fn order(&mut self, jobs: &[Job]) {
+        for batch in jobs.chunk_by(|one, _| one.host.is_some()) {
+            let lane = if batch[0].is_slow() { &self.slow } else { &self.quick };
+            let taken = lane.jobs.as_ref().is_some_and(|jobs| jobs.send(batch.to_vec()).is_ok());
+            self.open += if taken { batch.len() } else { 0 };
+        }
     }
 
     /// The next job that is done, if one is.
@@ -139,7 +160,7 @@ impl Drop for Worker {
 
 /// One of the threads; joined on drop.
 struct Lane {
-    jobs: Option<Sender<Job>>,
+    jobs: Option<Sender<Vec<Job>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -150,22 +171,18 @@ impl Lane {
         over: &Arc<AtomicBool>,
         sender: Sender<(Job, Done)>,
     ) -> io::Result<Self> {
-        let (jobs, todo) = unbounded::<Job>();
+        let (jobs, todo) = unbounded::<Vec<Job>>();
         let (host, over) = (Arc::clone(host), Arc::clone(over));
         let work = move || {
             if let Some(needed) = host.capabilities() {
                 limit_thread(needed, Some(&record::folder()));
             }
-            for job in todo {
+            for jobs in todo {
                 if over.load(Ordering::Relaxed) {
                     return;
                 }
-                let done = if job.undo {
-                    host.undo(job.action, job.node)
-                } else {
-                    host.act(job.action, job.node)
-                };
-                if sender.send((job, done)).is_err() {
+                let done = perform_all(&jobs, &*host);
+                if jobs.into_iter().zip(done).any(|done| sender.send(done).is_err()) {
                     return;
                 }
             }
@@ -173,6 +190,27 @@ impl Lane {
         let thread = std::thread::Builder::new().name(name.into()).spawn(work)?;
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
+}
+
+/// Does jobs at the same time.
+fn perform_all(jobs: &[Job], host: &dyn Host) -> Vec<Done> {
+    if let [only] = jobs {
+        return vec![only.perform(host)];
+    }
+    let start = &Barrier::new(jobs.len());
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = jobs
+            .iter()
+            .map(|job| {
+                scope.spawn(move || {
+                    start.wait();
+                    job.perform(host)
+                })
+            })
+            .collect();
+        let panicked = |_| Err("its thread panicked; this is a bug in raftq".into());
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(panicked)).collect()
+    })
 }
 
 impl Drop for Lane {
@@ -220,7 +258,7 @@ mod tests {
     }
 
     fn job(action: ProcessAction) -> Job {
-        Job { fault: 0, action, node: 0, undo: false }
+        Job { fault: 0, action, host: None, node: 0, undo: false }
     }
 
     #[test]
@@ -229,11 +267,11 @@ mod tests {
         let (begun, seen) = unbounded();
         let host: Arc<dyn Host> = Arc::new(Stuck { begun, given_up: bounded(1) });
         let mut worker = Worker::start(&host).expect("threads");
-        worker.order(job(ProcessAction::Replace));
+        worker.order(&[job(ProcessAction::Replace)]);
         assert_eq!(seen.recv_timeout(LIMIT), Ok(ProcessAction::Replace));
         // Never started: it is queued after the first.
-        worker.order(job(ProcessAction::Transfer));
-        worker.order(job(ProcessAction::Resume));
+        worker.order(&[job(ProcessAction::Transfer)]);
+        worker.order(&[job(ProcessAction::Resume)]);
         assert_eq!(seen.recv_timeout(LIMIT), Ok(ProcessAction::Resume));
         assert!(!worker.is_idle());
         // Returns only when nothing acts on the cluster any more.

@@ -16,6 +16,7 @@ mod by_name;
 pub(crate) mod cluster_host;
 pub mod found;
 pub mod host;
+mod jobs;
 pub mod reach;
 pub mod schedule;
 pub mod signalled;
@@ -25,24 +26,20 @@ pub mod switches;
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
 use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
-use crate::nemesis::host::{Done, Host, Job, Worker};
+use crate::nemesis::host::{Host, Worker};
 use crate::nemesis::reach::Reach;
 use crate::nemesis::schedule::{Due, Schedule, Scheduled};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::rules::Table;
 use crate::rules::binding::Draws;
-use crate::rules::table::{Fault, NodeBits, ProcessAction};
+use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
 
 pub use crate::results::happened::{Happened, ON_WIRE};
 pub use by_name::{Ordered, State};
-
-/// The longest that the end of a run waits for ordered jobs.
-const SETTLING: Nanos = Nanos::from_secs(10);
 
 /// How often a rule or fault that waits for a leader is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);
@@ -69,6 +66,8 @@ struct UnderWay {
     source: String,
     /// The nodes that it was done to, until it is undone.
     victims: Vec<usize>,
+    /// How often it was done.
+    times: u64,
     /// The nodes that are silent because of it.
     silent: Vec<usize>,
     /// Whether a client has switched it on by name.
@@ -244,13 +243,6 @@ impl<'a> Disturb<'a> {
         seen.or_else(|| asked().map(|node| Leads { node, seen: None }))
     }
 
-    /// A node whose process is gone does not lead any more.
-    fn forget_leader(&mut self, job: &Job) {
-        use ProcessAction::{Pause, Resume, Start, Transfer};
-        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer) || job.undo;
-        self.seen.take_if(|(node, _)| *node == job.node && !goes_on);
-    }
-
     fn start(
         &mut self,
         t: Nanos,
@@ -308,7 +300,7 @@ impl<'a> Disturb<'a> {
         if action.silences() {
             self.under_way[i].awaits_silence = true;
             let bits = nodes.iter().fold(0, |bits: NodeBits, node| bits | 1 << node);
-            self.orders.push(Order::Silence(to_u16(i), bits, action == ProcessAction::Crash));
+            self.orders.push(Order::Silence(to_u16(i), bits, action.takes_host_down()));
         } else {
             self.do_to(t, i, nodes, None);
         }
@@ -340,18 +332,11 @@ impl<'a> Disturb<'a> {
         });
         let silent = if fault.action.silences() { "; silent from here on" } else { "" };
         let source = &self.under_way[i].source;
-        let what = format!("{} {}{source}{by}{silent}", fault.action.name(), names.join(", "));
+        let what = format!("{} {}{source}{by}{silent}", fault.does(), names.join(", "));
         let fact = Fact::Ordered { action: fault.action.name().into(), undo: false };
         self.note_fact(t, &fault.name, &what, names, fact);
-        for &node in &nodes {
-            let job = Job { fault: i, action: fault.action, node, undo: false };
-            // A node that is back by another action than the end of its crash is not silent any
-            // more.
-            if job.revives() {
-                (0..self.faults.len()).for_each(|fault| self.end_silence(fault, node));
-            }
-            self.order(job);
-        }
+        self.under_way[i].times += 1;
+        self.order(i, &nodes, false);
         if fault.action.undone_by().is_some() {
             self.under_way[i].victims = nodes;
         } else {
@@ -372,31 +357,7 @@ impl<'a> Disturb<'a> {
             let what = format!("over, {undone}: {}", names.join(", "));
             let fact = Fact::Ordered { action: fault.action.name().into(), undo: true };
             self.note_fact(t, &fault.name, &what, names, fact);
-            for node in victims {
-                self.order(Job { fault: i, action: fault.action, node, undo: true });
-            }
-        }
-    }
-
-    fn order(&mut self, job: Job) {
-        if let Some(worker) = &mut self.worker {
-            worker.order(job);
-        }
-    }
-
-    /// Reads the results of jobs, and ends each silence that only had to last until then.
-    fn receive(&mut self, t: Nanos) {
-        while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
-            // A node that crashed is silent until it is started again.
-            let lasts = job.action == ProcessAction::Crash && !job.undo && result.is_ok();
-            let done = result.is_ok();
-            self.note_done(t, &job, result);
-            if done {
-                self.forget_leader(&job);
-            }
-            if !lasts {
-                self.end_silence(job.fault, job.node);
-            }
+            self.order(i, &victims, true);
         }
     }
 
@@ -420,29 +381,14 @@ impl<'a> Disturb<'a> {
         std::mem::take(&mut self.orders)
     }
 
-    fn note_done(&mut self, t: Nanos, job: &Job, result: Done) {
-        let rule = self.faults[job.fault].name.clone();
-        let node = self.names[job.node].clone();
-        let what = match (&result, job.undo) {
-            (Err(why), _) => format!("{node}: {why}"),
-            (Ok(_), true) => format!("{node} {}", job.action.undone_by().unwrap_or("undone")),
-            (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
-            (Ok(None), false) => format!("{node} {} done", job.action.name()),
-        };
-        if result.is_ok() && (job.undo || job.action.undone_by().is_none()) {
-            self.undone = Some(t);
-        }
-        let (action, failed) = (job.action.name().to_owned(), result.is_err());
-        if let Err(why) = result {
-            self.failures.push(format!("`{rule}` was not done to {node}: {why}"));
-        }
-        let fact = Fact::Done { action, undo: job.undo, failed };
-        self.note_fact(t, &rule, &what, vec![node], fact);
-    }
-
     /// At the end of the run, at `t`: waits a while for ordered jobs, and records which faults were
     /// never done.
     pub fn settle(&mut self, t: Nanos) {
+        for i in 0..self.faults.len() {
+            if self.faults[i].action.impairs_host() && !self.under_way[i].victims.is_empty() {
+                self.end(t, Scheduled::Fault(i));
+            }
+        }
         self.wait_for_jobs(t);
         for (i, fault) in self.faults.iter().enumerate() {
             // If a packet triggers the fault, the result reports its rule as never matched instead.
@@ -454,20 +400,6 @@ impl<'a> Disturb<'a> {
                     .push(format!("`{}` was never done: its time did not come", fault.name));
             }
         }
-    }
-
-    fn wait_for_jobs(&mut self, t: Nanos) {
-        let limit = clock::now() + SETTLING;
-        while clock::now() < limit {
-            while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
-                self.note_done(t, &job, result);
-            }
-            if self.worker.as_ref().is_none_or(Worker::is_idle) {
-                return;
-            }
-            poll::pause(Nanos::from_millis(1));
-        }
-        self.failures.push("a fault was not finished at the end of the run".into());
     }
 
     /// What happened since the last call.

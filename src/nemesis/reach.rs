@@ -2,6 +2,7 @@
 
 use crate::kernel::trouble::Trouble;
 use crate::rules::table::{Fault, ProcessAction};
+use raftq_common::host_fault::HostFault;
 
 /// What raftq may do to the processes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +43,14 @@ fn by_signal(fault: &Fault) -> Result<(), Trouble> {
         Err(Trouble::new(why, way_out))
     };
     match fault.action {
+        _ if fault.host.as_ref().is_some_and(HostFault::needs_disk) => refuse(
+            format!(
+                "the rule `{name}` acts on a disk, which is not available on a cluster that \
+                 raftq did not start"
+            ),
+            "leave it out",
+        ),
+        _ if fault.host.is_some() => Ok(()),
         Pause | Resume => Ok(()),
         Kill | Crash | Stop if !fault.window.is_bounded() => Ok(()),
         Kill | Crash | Stop => refuse(
@@ -53,7 +62,8 @@ fn by_signal(fault: &Fault) -> Result<(), Trouble> {
         ),
         _ => refuse(
             format!("the rule `{name}` needs `{action}` for a process that raftq did not start"),
-            "--allow-process-faults allows kill, crash, stop, pause and resume",
+            "--allow-process-faults allows kill, crash, stop, pause and resume, and clock, cpu, \
+             memory, files and command",
         ),
     }
 }

@@ -201,6 +201,7 @@ mod tests {
         let fault = Fault {
             name: "f".into(),
             action: ProcessAction::Kill,
+            host: None,
             nodes: vec![NodeId(0)],
             window,
             words: Some(OpenSet::default()),

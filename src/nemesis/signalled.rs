@@ -17,9 +17,13 @@ use crate::kernel::{clock, poll};
 use crate::nemesis::found::Found;
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::table::ProcessAction;
+use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
+use raftq_common::host_fault::{Activation, Request};
+use raftq_harness::helper::Helper;
+use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -39,6 +43,10 @@ pub struct Signalled {
     /// `None` before raftq is attached. Replaced when a node has moved.
     site: Mutex<Option<Arc<Site>>>,
     given_up: AtomicBool,
+    /// Whether the first rules have faults of hosts, whose helpers need all privileges.
+    impairs: bool,
+    /// The helper of each node that has had such a fault.
+    helpers: Mutex<BTreeMap<usize, Arc<Mutex<Helper>>>>,
 }
 
 /// Where the cluster's nodes are.
@@ -53,8 +61,20 @@ struct Site {
 impl Signalled {
     /// Creates the host. Its actions fail until raftq is attached.
     #[must_use]
-    pub fn new(found: Option<Arc<Found>>) -> Self {
-        Self { found, site: Mutex::default(), given_up: AtomicBool::new(false) }
+    pub fn new(found: Option<Arc<Found>>, faults: &[Fault]) -> Self {
+        Self {
+            found,
+            site: Mutex::default(),
+            given_up: AtomicBool::new(false),
+            impairs: faults.iter().any(|fault| fault.host.is_some()),
+            helpers: Mutex::default(),
+        }
+    }
+
+    /// Undoes all faults of hosts, as dropping does, and accepts no further action.
+    pub fn close(&self) {
+        self.site.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.helpers.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     fn site(&self) -> Result<Arc<Site>, String> {
@@ -225,8 +245,31 @@ impl Host for Signalled {
         }
     }
 
+    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+        let site = self.site()?;
+        let processes = if undo { Vec::new() } else { site.processes(node)? };
+        let pids: Vec<u32> = processes.iter().map(Pidfd::pid).collect();
+        let mut helpers = self.helpers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(pid) = pids.first().filter(|_| !helpers.contains_key(&node)) {
+            let (name, net) = (&site.table.nodes[node].name, format!("/proc/{pid}/ns/net"));
+            let helper = Helper::start(name, Path::new(""), Path::new(&net));
+            helpers.insert(node, Arc::new(Mutex::new(helper.map_err(|e| e.to_string())?)));
+        }
+        let Some(helper) = helpers.get(&node).cloned() else { return Ok(None) };
+        drop(helpers);
+        let mut helper = helper.lock().unwrap_or_else(PoisonError::into_inner);
+        let done = if undo {
+            helper.ask(&Request::End(fault.rule.clone()))
+        } else {
+            helper
+                .ask(&Request::Adopt(pids))
+                .and_then(|_| helper.ask(&Request::Begin(fault.clone())))
+        };
+        done.map_err(|e| e.to_string())
+    }
+
     fn capabilities(&self) -> Option<&'static [Capability]> {
-        Some(capabilities::FAULTS)
+        (!self.impairs).then_some(capabilities::FAULTS)
     }
 
     fn give_up(&self) {

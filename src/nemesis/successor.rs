@@ -6,12 +6,20 @@ use super::{Disturb, Scheduled};
 use crate::kernel::trouble::Trouble;
 use crate::nemesis::switches::{Switched, Switches};
 use crate::rules::Table;
+use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
 
 impl Disturb<'_> {
     /// Prepares other rules from `t` on, which [`Disturb::succeed`] puts in the place of these.
     /// Refused if a fault of these is under way, or could be triggered by a packet meanwhile.
     pub fn successor(&self, table: &Table, switches: &Switches, t: Nanos) -> Result<Self, Trouble> {
+        // Access to the API must not be enough to run programs as root.
+        let is_new = |fault: &&Fault| self.faults.iter().all(|known| known.host != fault.host);
+        let mut commands = table.faults.iter().filter(|it| it.action == ProcessAction::Command);
+        if let Some(fault) = commands.find(is_new) {
+            let why = format!("`{}` has a command that raftq was not started with", fault.name);
+            return Err(Trouble::new(why, "put it into the first rule file, with `at: switch`"));
+        }
         for (fault, under_way) in self.faults.iter().zip(&self.under_way) {
             let begun = under_way.awaits_silence || !under_way.victims.is_empty();
             if begun || !under_way.silent.is_empty() {

@@ -5,6 +5,7 @@ use super::events::Event;
 use super::story::{Band, Micros};
 use crate::nemesis::ON_WIRE;
 use crate::results::facts::{Fact, NodeIs};
+use crate::rules::table::ProcessAction;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most bands of a page: a rule that becomes active every 10 ms makes thousands.
@@ -44,6 +45,10 @@ pub(super) fn of(events: &[Event], nodes: &[String], length: Micros) -> (Vec<Ban
     }
     bands.all.sort_by_key(|band| band.from);
     (bands.all, bands.left_out)
+}
+
+fn named(word: &str) -> Option<ProcessAction> {
+    ProcessAction::each().find(|action| action.name() == word)
 }
 
 impl Bands<'_> {
@@ -146,7 +151,7 @@ impl Bands<'_> {
     fn done(&mut self, event: &Event, action: &str, undo: bool, failed: bool) {
         let Some(&place) = self.open.get(&event.rule) else { return };
         // These last until they are undone; all other actions are over as soon as they are done.
-        let lasts = matches!(action, "kill" | "crash" | "stop" | "pause" | "remove");
+        let lasts = named(action).is_some_and(|action| action.undone_by().is_some());
         let failing: Vec<usize> = event.nodes.iter().filter_map(|name| self.node(name)).collect();
         let band = &mut self.all[place];
         if failed {
@@ -158,7 +163,7 @@ impl Bands<'_> {
         let remains = band.nodes.iter().any(|node| !failing.contains(node));
         let is_over = match (undo, failed) {
             (_, false) => undo || !lasts,
-            (true, true) => false,
+            (true, true) => named(action).is_some_and(ProcessAction::impairs_host),
             (false, true) => !remains,
         };
         if failed && !undo && remains {
@@ -176,7 +181,9 @@ impl Bands<'_> {
         for place in self.open.values() {
             let band = &mut self.all[*place];
             let is_about = !band.nodes.is_empty() && band.nodes.iter().all(|n| again.contains(n));
-            if band.kind == "process" && !band.ended && is_about {
+            let goes_on =
+                band.does.iter().filter_map(|it| named(it)).any(ProcessAction::impairs_host);
+            if band.kind == "process" && !band.ended && is_about && !goes_on {
                 (band.to, band.ended) = (event.at.max(band.from), true);
             }
         }

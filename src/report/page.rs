@@ -166,7 +166,8 @@ fn advice(check: &str, verdict: &str) -> &'static str {
         ("recovers", "violated") => {
             "Look at elections after healing; a node may have been waiting for its back-off."
         }
-        ("available", "violated") => {
+        ("data", "violated") => "See in the nodes' logs what they found when they started again.",
+        ("available" | "progress", "violated") => {
             "See the times without a write on the timeline, and what was done just before."
         }
         ("processes", "violated") => "See the node's log around its exit, below.",

@@ -117,7 +117,7 @@ impl Simulation {
                 let bits = nodes.iter().fold(0, |bits: NodeBits, node| bits | 1 << node.0);
                 self.would_be_done(i, action, &nodes, &by, say)?;
                 if action.silences() {
-                    let crash = action == ProcessAction::Crash;
+                    let crash = action.takes_host_down();
                     self.engine.silence(self.now, to_u16(i), bits, crash);
                 } else if action.undone_by().is_none() {
                     self.schedule.ended(what);
@@ -158,7 +158,7 @@ impl Simulation {
             self.would_be_done(i, action, &nodes, &by, say)?;
             self.schedule.started(Scheduled::Fault(i), one.at);
         }
-        if action == ProcessAction::Crash && !again {
+        if action.takes_host_down() && !again {
             self.roles.crashed.push((i, nodes));
         } else {
             for node in nodes {

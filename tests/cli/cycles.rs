@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use syn::visit::{self, Visit};
 
 /// The source folders of the packages.
-const PACKAGES: [&str; 11] = [
+const PACKAGES: [&str; 12] = [
     "src",
     "src/api",
     "src/bus",
     "src/common",
     "src/core",
+    "src/host",
     "src/kernel",
     "src/watch",
     "harness/src",

@@ -40,7 +40,7 @@ fn sources() -> Vec<(PathBuf, String)> {
 }
 
 /// The folders of `src/` and `src/core/`, from the top. Each may import only from those after it.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
     "lib",
     "main",
     "bin",
@@ -57,6 +57,7 @@ const LAYERS: [&str; 24] = [
     "results",
     "api",
     "bus",
+    "host",
     "kernel",
     "engine",
     "observe",
@@ -217,11 +218,12 @@ fn every_shipped_scenario_loads_with_its_adapter() {
 /// versions of functions that existed before; these are listed.
 #[test]
 fn the_binary_needs_no_function_that_came_after_glibc_2_31() {
-    const MOVED: [&str; 23] = [
+    const MOVED: [&str; 24] = [
         "__libc_start_main",
         "dlsym",
         "fstat",
         "fstat64",
+        "fstatat",
         "fstatat64",
         "lstat",
         "lstat64",

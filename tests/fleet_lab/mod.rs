@@ -131,7 +131,8 @@ impl Server {
         let file = |name: &str| fleet.file(&format!("nats{i}.{name}"));
         let (port, store) = (4222 + i, file("store"));
         let mut config = format!(
-            "server_name: s{i}\nlisten: {SERVER}:{port}\njetstream {{ store_dir: {store:?} }}\n{settings}\n"
+            "server_name: s{i}\nlisten: {SERVER}:{port}\n\
+             jetstream {{ store_dir: {store:?} }}\n{settings}\n"
         );
         if all > 1 {
             let routes: Vec<_> =

@@ -12,6 +12,7 @@ fn base(name: &str, length: i64, word: &str) -> Story {
     Story {
         version: VERSION,
         run: RunInfo {
+            hosts: Vec::new(),
             scenario: name.into(),
             adapter: Some("etcd 3.5".into()),
             seed: "18446744073709551615".into(),

@@ -5,7 +5,7 @@ set -eu
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # Of Debian, only what iptables and ip need.
-mmdebstrap --quiet --variant=essential --include=iptables,iproute2,procps \
+mmdebstrap --quiet --variant=essential --include=iptables,iproute2,procps,e2fsprogs \
     --customize-hook="copy-in $1/usr /" --dpkgopt='path-exclude=/usr/share/doc/*' \
     --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/man/*' \
     bookworm "$scratch/layer.tar"

@@ -6,6 +6,7 @@
 use super::secret::SecretFields;
 use super::tls::TlsFields;
 use crate::system::{Operation, Promise};
+use raftq_common::host_fault::FileSystem;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
@@ -112,6 +113,8 @@ pub(super) struct NodeFields {
     /// Files that are written into the data folder before each start, by name.
     #[serde(default)]
     pub(super) files: BTreeMap<String, Template>,
+    /// Gives each node a file system of its own for its data folder.
+    pub(super) disk: Option<FileSystem>,
     /// Its ports by name.
     #[schemars(extend("required" = ["peer", "client"]))]
     pub(super) ports: BTreeMap<String, u16>,

@@ -122,7 +122,7 @@ fn bases() -> Vec<PathBuf> {
 }
 
 /// The path of raftq's own program. Tests set another one.
-pub(super) fn raftq() -> String {
+pub(crate) fn raftq() -> String {
     let own = std::env::var_os("RAFTQ_PROGRAM").map(PathBuf::from);
     let own = own.or_else(|| std::env::current_exe().ok()).unwrap_or_else(|| "raftq".into());
     own.display().to_string()

@@ -54,6 +54,7 @@ use crate::error::Context as _;
 use crate::system::{Failure, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
+use raftq_common::host_fault::{DiskPlan, FileSystem, HostFault};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -67,6 +68,7 @@ use ureq::tls::TlsConfig;
 
 pub use admin::{Admin, Joining, Subject};
 pub use check::schema;
+pub(crate) use find::raftq;
 pub use find::{in_full, shipped};
 pub(crate) use log::CleanLog;
 pub use members::{Member, gives_up_tls, is_same_place, place_at};
@@ -111,6 +113,7 @@ pub struct NodeLaunch {
 pub struct Adapter {
     inner: Arc<Inner>,
     extra: Vec<String>,
+    disk: Option<DiskPlan>,
     logs: Option<PathBuf>,
 }
 
@@ -123,13 +126,15 @@ pub struct Portable {
     origin: PathBuf,
     variants: Vec<String>,
     extra: Vec<String>,
+    disk: Option<DiskPlan>,
 }
 
 impl Portable {
     /// Loads the adapter on this host.
     pub fn load(&self) -> Result<Adapter> {
         let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
-        Ok(Adapter::read(&self.text, &self.origin, &self.name, &variants)?.with_extra(&self.extra))
+        let adapter = Adapter::read(&self.text, &self.origin, &self.name, &variants)?;
+        Ok(Adapter { disk: self.disk, ..adapter.with_extra(&self.extra) })
     }
 }
 
@@ -176,6 +181,7 @@ impl Adapter {
                 origin: std::path::absolute(origin).unwrap_or_default(),
                 variants: variants.iter().map(ToString::to_string).collect(),
                 extra: Vec::new(),
+                disk: None,
             },
             file: checked.file,
             templates,
@@ -184,7 +190,7 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
         };
-        Ok(Self { inner: Arc::new(inner), extra: Vec::new(), logs: None })
+        Ok(Self { inner: Arc::new(inner), extra: Vec::new(), disk: None, logs: None })
     }
 
     /// Copies the adapter for another run. Files are not read again, and the count of unmatched
@@ -201,13 +207,13 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
         };
-        Self { inner: Arc::new(inner), extra: Vec::new(), logs: None }
+        Self { inner: Arc::new(inner), extra: Vec::new(), disk: None, logs: None }
     }
 
     /// The adapter, to be sent to another host.
     #[must_use]
     pub fn portable(&self) -> Portable {
-        Portable { extra: self.extra.clone(), ..self.inner.source.clone() }
+        Portable { extra: self.extra.clone(), disk: self.disk, ..self.inner.source.clone() }
     }
 
     /// Adds arguments to the command line of every node.
@@ -215,6 +221,22 @@ impl Adapter {
     pub fn with_extra(mut self, args: &[String]) -> Self {
         self.extra.extend_from_slice(args);
         self
+    }
+
+    /// Gives each node a disk of its own, if `asked`, the adapter or one of these faults needs it.
+    #[must_use]
+    pub fn with_disk(mut self, asked: Option<FileSystem>, faults: &[HostFault]) -> Self {
+        let needed = faults.iter().any(HostFault::needs_disk).then(FileSystem::default);
+        let layer = faults.iter().any(|fault| matches!(fault, HostFault::Io(_)));
+        self.disk =
+            asked.or(self.inner.file.node.disk).or(needed).map(|kind| DiskPlan { kind, layer });
+        self
+    }
+
+    /// The disk of each node, if it has its own.
+    #[must_use]
+    pub fn disk(&self) -> Option<DiskPlan> {
+        self.disk
     }
 
     /// Sets the folder for the logs of drivers. Without it, their logs are discarded.

@@ -19,6 +19,8 @@ pub struct Death {
     pub at: Duration,
     /// How the process ended, and the last lines of its log.
     pub how: String,
+    /// The rule whose fault may make a correct node exit, such as a disk error.
+    pub excuse: Option<String>,
 }
 
 /// The start or restart of a node.

@@ -3,9 +3,12 @@
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program};
 use crate::error::Context;
-use crate::family::{Ending, Family};
+use crate::family::Family;
+use crate::helper::Helper;
+use crate::netns::Namespace;
 use crate::process::Launch;
 use nix::sys::signal::Signal;
+use raftq_common::host_fault::{Activation, Request};
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -35,6 +38,10 @@ pub trait Machine: Debug + Send {
     fn resume(&mut self) -> Result<()>;
     /// Removes its data.
     fn wipe(&mut self) -> Result<()>;
+    /// Begins a fault of the host. Returns a remark on it.
+    fn begin(&mut self, fault: &Activation) -> Result<Option<String>>;
+    /// Ends the fault of this rule. Returns a remark on it.
+    fn end(&mut self, rule: &str) -> Result<Option<String>>;
     /// The exit status, if the node has ended by itself.
     fn ended(&mut self) -> Option<String>;
     /// Becomes readable when the node ends, if it runs on this host.
@@ -50,13 +57,63 @@ pub struct Here {
     places: Vec<NodePlace>,
     node: usize,
     family: Option<Family>,
+    /// How it has exited by itself.
+    exit: Option<String>,
+    /// Started for its disk, or for the first fault of its host.
+    helper: Option<Helper>,
+    is_formatted: bool,
 }
 
 impl Here {
     /// One of these nodes, which does not run yet.
     #[must_use]
     pub fn new(adapter: &Adapter, places: &[NodePlace], node: usize) -> Self {
-        Self { adapter: adapter.clone(), places: places.to_vec(), node, family: None }
+        Self {
+            adapter: adapter.clone(),
+            places: places.to_vec(),
+            node,
+            family: None,
+            exit: None,
+            helper: None,
+            is_formatted: false,
+        }
+    }
+
+    fn ask(&mut self, request: &Request) -> Result<Option<String>> {
+        if let Some(helper) = &mut self.helper {
+            return helper.ask(request);
+        }
+        let NodePlace { name, data, netns, .. } = &self.places[self.node];
+        let net = netns.clone().unwrap_or_else(|| Namespace::own().path());
+        self.helper.insert(Helper::start(name, data, &net)?).ask(request)
+    }
+
+    /// Lets the node's processes end. Returns a remark on the OOM killer.
+    fn release(&mut self) -> Option<String> {
+        // If the helper is gone, nothing waits for it.
+        self.helper.as_mut()?.ask(&Request::Release).ok()?
+    }
+
+    fn write(&mut self, files: Vec<(PathBuf, String)>) -> Result<()> {
+        let data = self.places[self.node].data.clone();
+        fs::create_dir_all(&data).context(|| "its data folder".into())?;
+        let Some(plan) = self.adapter.disk() else {
+            return files.iter().try_for_each(|(path, text)| {
+                let made = fs::create_dir_all(path.parent().unwrap_or(&data));
+                made.and_then(|()| fs::write(path, text)).context(|| path.display().to_string())
+            });
+        };
+        if !self.is_formatted {
+            self.ask(&Request::Format(data, plan))?;
+            self.is_formatted = true;
+        }
+        self.ask(&Request::Write(files)).map(drop)
+    }
+}
+
+impl Drop for Here {
+    fn drop(&mut self) {
+        let _ = self.kill();
     }
 }
 
@@ -70,34 +127,45 @@ impl Machine for Here {
     }
 
     fn start(&mut self, joining: &Joining, output: PathBuf) -> Result<()> {
-        let NodePlace { name, data, netns, .. } = &self.places[self.node];
+        let NodePlace { name, netns, .. } = self.places[self.node].clone();
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
-        fs::create_dir_all(data).context(|| format!("{name}: its data folder"))?;
-        for (path, text) in &launch.files {
-            let folder = path.parent().unwrap_or(data);
-            let written = fs::create_dir_all(folder).and_then(|()| fs::write(path, text));
-            written.context(|| format!("{name}: {}", path.display()))?;
-        }
-        self.family = Some(Family::spawn(Launch {
-            name: name.clone(),
+        self.write(launch.files).context(|| name.clone())?;
+        let launch = Launch {
+            name,
             program: launch.program,
             args: launch.args,
             env: launch.env,
-            netns: netns.clone(),
+            netns,
             stdout: output.clone(),
             stderr: output,
             ended_by: Signal::SIGKILL,
-        })?);
-        Ok(())
+        };
+        self.exit = None;
+        let Some(helper) = &mut self.helper else {
+            return Family::spawn(launch).map(|family| self.family = Some(family));
+        };
+        let family = Family::spawn(helper.gate(launch, self.is_formatted))?;
+        family.await_stop()?;
+        helper.ask(&Request::Adopt(family.pids()))?;
+        self.family.insert(family).resume()
     }
 
     fn kill(&mut self) -> Result<()> {
-        self.family.take().map_or(Ok(()), |mut family| family.kill().map(drop))
+        let Some(mut family) = self.family.take().filter(|_| self.exit.is_none()) else {
+            return Ok(());
+        };
+        if self.helper.is_some() {
+            family.signal(Signal::SIGKILL)?;
+            self.release();
+        }
+        family.kill().map(drop)
     }
 
     fn stop(&mut self) -> Result<Option<String>> {
-        let ending = self.family.take().map(|mut family| family.stop(STOP_MAX)).transpose()?;
-        Ok((ending == Some(Ending::Killed))
+        let in_time =
+            self.family.as_ref().map_or(Ok(true), |family| family.ask_to_end(STOP_MAX))?;
+        self.kill()?;
+        Ok((!in_time)
             .then(|| format!("it was still running {STOP_MAX:?} after SIGTERM, and was killed")))
     }
 
@@ -111,6 +179,11 @@ impl Machine for Here {
 
     fn wipe(&mut self) -> Result<()> {
         let NodePlace { name, data, .. } = &self.places[self.node];
+        // A disk of its own is formatted at the next start.
+        if self.adapter.disk().is_some() {
+            self.is_formatted = false;
+            return Ok(());
+        }
         match fs::remove_dir_all(data) {
             Err(e) if e.kind() != ErrorKind::NotFound => {
                 Err(e).context(|| format!("{name}: removing its data"))
@@ -120,7 +193,21 @@ impl Machine for Here {
     }
 
     fn ended(&mut self) -> Option<String> {
-        self.family.as_mut().and_then(Family::ended).map(|status| status.to_string())
+        if self.exit.is_none() {
+            let status = self.family.as_mut()?.ended()?;
+            self.exit =
+                Some(self.release().map_or(status.to_string(), |it| format!("{status}, {it}")));
+        }
+        self.exit.clone()
+    }
+
+    fn begin(&mut self, fault: &Activation) -> Result<Option<String>> {
+        self.ask(&Request::Adopt(self.family.as_ref().map(Family::pids).unwrap_or_default()))?;
+        self.ask(&Request::Begin(fault.clone()))
+    }
+
+    fn end(&mut self, rule: &str) -> Result<Option<String>> {
+        self.ask(&Request::End(rule.to_owned()))
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

@@ -30,6 +30,7 @@ use crate::{Error, Result};
 use deaths::Deaths;
 use node::Node;
 use place::Net;
+use raftq_common::host_fault::Activation;
 use std::fmt::Write;
 use std::fs;
 use std::net::IpAddr;
@@ -282,6 +283,17 @@ impl Cluster {
         self.node(i).wipe()
     }
 
+    /// Begins a fault of a node's host. Returns a remark on it.
+    pub fn begin(&self, i: usize, fault: &Activation) -> Result<Option<String>> {
+        self.node(i).begin(fault)
+    }
+
+    /// Ends the fault of this rule. A node that has exited because of it is started again.
+    pub fn end(&self, i: usize, rule: &str) -> Result<Option<String>> {
+        let joining = self.joining(i);
+        self.node(i).end(rule, &joining)
+    }
+
     /// The state of node `i`.
     #[must_use]
     pub fn state(&self, i: usize) -> NodeState {
@@ -336,7 +348,8 @@ impl Cluster {
                     self.resume(i)?;
                     done.push(format!("resumed {}", self.name(i)));
                 }
-                NodeState::Down if self.is_member(i) => {
+                NodeState::Died(_) if !self.is_excused(i) => {}
+                NodeState::Down | NodeState::Died(_) if self.is_member(i) => {
                     self.restart(i)?;
                     done.push(format!("restarted {}", self.name(i)));
                 }
@@ -344,6 +357,15 @@ impl Cluster {
             }
         }
         Ok(done)
+    }
+
+    /// Whether the last death of a node may be the right reaction to a fault.
+    fn is_excused(&self, i: usize) -> bool {
+        self.deaths
+            .all()
+            .iter()
+            .rfind(|death| death.node == i)
+            .is_some_and(|it| it.excuse.is_some())
     }
 
     /// Waits until every running node follows the same leader. Fails immediately if a node ends

@@ -8,11 +8,16 @@ use crate::error::Context;
 use crate::process::end_of;
 use crate::text::on_terminal;
 use crate::{Error, Result};
+use raftq_common::host_fault::{Activation, HostFault};
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// How long after the end of a fault a node may still exit because of it.
+const AFTERMATH: Duration = Duration::from_secs(1);
 
 /// The state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +46,8 @@ pub(super) struct Node {
     started: Duration,
     /// Whether its data was removed since its last start.
     wiped: bool,
+    /// Rules whose faults may make it exit, and until when.
+    excuses: BTreeMap<String, Duration>,
     deaths: Arc<Deaths>,
     /// The secrets to remove when its log is shown.
     secrets: Arc<Secrets>,
@@ -72,6 +79,7 @@ impl Node {
             starts: 0,
             started: Duration::ZERO,
             wiped: false,
+            excuses: BTreeMap::new(),
             deaths,
             secrets,
             output: None,
@@ -168,6 +176,55 @@ impl Node {
         self.note("its data was removed")
     }
 
+    /// Begins a fault of its host.
+    pub(super) fn begin(&mut self, activation: &Activation) -> Result<Option<String>> {
+        let Activation { rule, fault, .. } = activation;
+        let runs = self.runs();
+        if let HostFault::PowerFailure { .. } = fault {
+            if runs {
+                self.kill()?;
+            }
+            self.state = NodeState::Down;
+        }
+        if fault.may_be_fatal() {
+            self.excuses.insert(rule.clone(), Duration::MAX);
+        }
+        let done = self.machine.begin(activation);
+        self.note_fault(rule, "begins", done)
+    }
+
+    /// Ends the fault of this rule. A node that has exited because of it is started again.
+    pub(super) fn end(&mut self, rule: &str, joining: &Joining) -> Result<Option<String>> {
+        self.state();
+        let done = self.machine.end(rule);
+        let done = self.note_fault(rule, "ends", done);
+        let has_died = matches!(self.state(), NodeState::Died(_));
+        if self.excuses.remove(rule).is_some() {
+            // From here on it has to get along with what the fault has left.
+            if has_died {
+                self.start(joining)?;
+            } else {
+                self.excuses.insert(rule.to_owned(), now() + AFTERMATH);
+            }
+        }
+        done
+    }
+
+    fn note_fault(
+        &self,
+        rule: &str,
+        step: &str,
+        done: Result<Option<String>>,
+    ) -> Result<Option<String>> {
+        let hide = |text: &str| self.secrets.hide(text);
+        let done = done
+            .map(|remark| remark.as_deref().map(hide))
+            .map_err(|e| Error::new(hide(&e.to_string())));
+        let remark = done.clone().unwrap_or_else(|e| Some(e.to_string()));
+        let remark = remark.map_or(String::new(), |remark| format!(": {remark}"));
+        self.note(&format!("\"{rule}\" {step}{remark}")).and(done)
+    }
+
     /// Marks the node as removed from the cluster, and stops it if it still runs. In some systems a
     /// removed node ends by itself.
     pub(super) fn leave(&mut self) -> Result<Option<String>> {
@@ -192,7 +249,12 @@ impl Node {
             } else {
                 let how_and_log = format!("{how}; its log ends\n{}", self.log_tail());
                 let (node, name) = (self.index, self.name.clone());
-                self.deaths.add(Death { node, name, at: now(), how: how_and_log });
+                let excuse = self
+                    .excuses
+                    .iter()
+                    .find(|(_, until)| now() < **until)
+                    .map(|(rule, _)| rule.clone());
+                self.deaths.add(Death { node, name, at: now(), how: how_and_log, excuse });
                 self.state = NodeState::Died(how);
             }
         }

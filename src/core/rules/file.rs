@@ -32,6 +32,10 @@ pub(super) struct RuleFile {
     /// `--set NAME=NODE,...`, which also replaces the value of any other group.
     #[schemars(with = "Option<std::collections::BTreeMap<String, GroupSchema>>")]
     pub(super) groups: Named<Group>,
+    /// Names for nodes that are drawn once, such as `bridge: random 1 of followers`. The same as
+    /// `groups`.
+    #[schemars(rename = "nodes", with = "Option<std::collections::BTreeMap<String, GroupSchema>>")]
+    pub(super) _nodes: (),
     /// The seed of all random decisions. Default: 0.
     #[schemars(with = "Option<u64>")]
     pub(super) seed: Option<At<u64>>,

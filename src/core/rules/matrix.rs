@@ -55,8 +55,20 @@ pub fn matrix(table: &Table) -> String {
     for Phase { name, start, end } in &table.phases {
         let _ = writeln!(out, "phase {name}: {} to {}", show(*start), show(*end));
     }
+    let timed =
+        table.faults.iter().enumerate().filter(|(i, _)| table.rule_that_triggers(*i).is_none());
+    for (i, (_, fault)) in timed.take(RULES_SHOWN_MAX).enumerate() {
+        let named =
+            || table.names(fault.nodes.iter().fold(0, |bits, node| bits | 1 << node.0)).join(", ");
+        let who = fault.words.as_ref().map_or_else(named, |words| open_set(table, words));
+        let Window { at, lasts, .. } = fault.window;
+        let at = if fault.window.by_switch() { "a switch".into() } else { show(at) };
+        let lasts = lasts.map_or(String::new(), |lasts| format!(" for {}", show(lasts)));
+        let gap = if i == 0 { "\n" } else { "" };
+        let _ = writeln!(out, "{gap}{}: {} {who}, first at {at}{lasts}", fault.name, fault.does());
+    }
     if table.rules.is_empty() {
-        out.push_str("\nnothing is disturbed\n");
+        out.push_str(if table.faults.is_empty() { "\nnothing is disturbed\n" } else { "" });
         return out;
     }
     let drawn = table.rules.iter().any(is_drawn);
@@ -475,7 +487,7 @@ fn triggered(table: &Table, rule: &Rule, trigger: &Trigger) -> String {
     });
     let by =
         if rule.on.is_some_and(|on| on.fires) { "" } else { ", triggered by the first packet" };
-    format!("{} {who}{by}", fault.action.name())
+    format!("{} {who}{by}", fault.does())
 }
 
 fn plural(count: usize, word: &str) -> String {

@@ -13,8 +13,10 @@ use super::file::{
 use super::groups::{NAME_MAX, unfit_name};
 use super::table::Window;
 use super::{actions, conditions};
+use std::collections::HashMap;
+use std::net::SocketAddr;
 
-pub(super) const FILE_KEYS: &[&str] = &["cluster", "groups", "seed", "phases", "rules"];
+pub(super) const FILE_KEYS: &[&str] = &["cluster", "groups", "nodes", "seed", "phases", "rules"];
 pub(super) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
 pub(super) const CLUSTER_KEYS: &[&str] =
     &["nodes", "max_rate", "unattributed", "protocol", "group"];
@@ -32,7 +34,8 @@ pub(super) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile
     Some(RuleFile {
         cluster: reader.field(&object, "cluster", cluster),
         has_no_cluster: object.get("cluster").is_none(),
-        groups: reader.field(&object, "groups", groups).unwrap_or_default(),
+        groups: named_sets(reader, &object),
+        _nodes: (),
         seed: reader.field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX)),
         phases: reader.field(&object, "phases", phases).unwrap_or_default(),
         rules: reader.field(&object, "rules", rules).unwrap_or_default(),
@@ -125,7 +128,30 @@ fn address(reader: &mut Reader<'_>, node: &Node) -> Option<At<String>> {
     reader.text(node)
 }
 
-pub(super) fn groups(reader: &mut Reader<'_>, node: &Node) -> Option<Named<Group>> {
+/// The sets of `groups` and of `nodes`, which mean the same.
+pub(super) fn named_sets(reader: &mut Reader<'_>, object: &Object<'_>) -> Named<Group> {
+    let mut all = reader.field(object, "groups", groups).unwrap_or_default();
+    let taken: HashMap<_, _> =
+        all.iter().map(|(name, _)| (name.value.clone(), name.span)).collect();
+    for (name, group) in reader.field(object, "nodes", groups).unwrap_or_default() {
+        let has_address =
+            |set: &NodeSet| set.names.iter().any(|it| it.value.parse::<SocketAddr>().is_ok());
+        if matches!(&group, Group::Nodes(set) if has_address(set)) {
+            let wrong = Diagnostic::error("addresses of nodes belong into `cluster`");
+            reader.report(wrong.at(name.span).help("indent `nodes:` below `cluster:`"));
+            break;
+        }
+        if let Some(first) = taken.get(&name.value) {
+            let wrong = Diagnostic::error(format!("{} is also in `groups`", quote(&name.value)));
+            reader.report(wrong.at(name.span).first(*first).help("keep one of the two"));
+            continue;
+        }
+        all.push((name, group));
+    }
+    all
+}
+
+fn groups(reader: &mut Reader<'_>, node: &Node) -> Option<Named<Group>> {
     let entries = reader.entries(node, "`groups`", &[])?;
     let read = |(key, node): &(_, Node)| {
         let name = name_of(reader, key, "a group");

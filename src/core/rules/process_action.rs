@@ -1,5 +1,6 @@
 //! Actions on nodes.
 
+use raftq_common::host_fault::HostFault;
 use serde::{Deserialize, Serialize};
 
 /// Actions on a node: on its process, and on its membership of the cluster.
@@ -33,10 +34,26 @@ pub enum ProcessAction {
     Transfer,
     /// Made to take a snapshot and to drop its log.
     Compact,
+    /// A crash after which the disk has only what was synced.
+    PowerFailure,
+    /// Its disk is full, hangs, is slow or fails.
+    Disk,
+    /// Its files are damaged.
+    Damage,
+    /// Its clock is wrong.
+    Clock,
+    /// It gets less processor time.
+    Cpu,
+    /// Its memory is limited.
+    Memory,
+    /// Its open files are limited.
+    Files,
+    /// A program of the user is run.
+    Command,
 }
 
 impl ProcessAction {
-    /// All of them, in the order in which they are listed in output.
+    /// Those of processes and members, in the order in which they are listed in output.
     pub const ALL: [Self; 14] = [
         Self::Kill,
         Self::Crash,
@@ -53,6 +70,50 @@ impl ProcessAction {
         Self::Transfer,
         Self::Compact,
     ];
+
+    /// Those of hosts, whose settings are a [`HostFault`].
+    pub const OF_HOSTS: [Self; 8] = [
+        Self::PowerFailure,
+        Self::Disk,
+        Self::Damage,
+        Self::Clock,
+        Self::Cpu,
+        Self::Memory,
+        Self::Files,
+        Self::Command,
+    ];
+
+    /// The one with these settings.
+    #[must_use]
+    pub fn of(fault: &HostFault) -> Self {
+        match fault {
+            HostFault::PowerFailure { .. } => Self::PowerFailure,
+            HostFault::Full | HostFault::Io(_) => Self::Disk,
+            HostFault::Damage(_) => Self::Damage,
+            HostFault::Clock(_) => Self::Clock,
+            HostFault::CpuShare(_) | HostFault::CpuPauses { .. } => Self::Cpu,
+            HostFault::Memory(_) => Self::Memory,
+            HostFault::Files(_) => Self::Files,
+            HostFault::Command(_) => Self::Command,
+        }
+    }
+
+    /// All of both kinds.
+    pub fn each() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain(Self::OF_HOSTS)
+    }
+
+    /// Whether the node's host is gone, so that no packet passes until it is started again.
+    #[must_use]
+    pub fn takes_host_down(self) -> bool {
+        matches!(self, Self::Crash | Self::PowerFailure)
+    }
+
+    /// Whether it changes the host of a node that goes on running.
+    #[must_use]
+    pub fn impairs_host(self) -> bool {
+        Self::OF_HOSTS.contains(&self) && self != Self::PowerFailure
+    }
 
     /// Its word in rule files.
     #[must_use]
@@ -72,27 +133,39 @@ impl ProcessAction {
             Self::Replace => "replace",
             Self::Transfer => "transfer",
             Self::Compact => "compact",
+            Self::PowerFailure => "power_failure",
+            Self::Disk => "disk",
+            Self::Damage => "damage",
+            Self::Clock => "clock",
+            Self::Cpu => "cpu",
+            Self::Memory => "memory",
+            Self::Files => "files",
+            Self::Command => "command",
         }
     }
 
     /// The words of all, for messages.
     #[must_use]
     pub fn words() -> String {
-        Self::ALL.map(Self::name).join(", ")
+        Self::each().filter(|it| *it != Self::Damage).map(Self::name).collect::<Vec<_>>().join(", ")
     }
 
     /// Whether no packet to or from a node may pass while it is being done. The silence ends when
     /// it is done; for a crash, when the node has been started again.
     #[must_use]
     pub fn silences(self) -> bool {
-        matches!(self, Self::Kill | Self::Crash | Self::Pause | Self::Restart | Self::Wipe)
+        self.takes_host_down()
+            || matches!(self, Self::Kill | Self::Pause | Self::Restart | Self::Wipe)
     }
 
     /// What undoes it, as text; `None` if it is over at once.
     #[must_use]
     pub fn undone_by(self) -> Option<&'static str> {
         match self {
-            Self::Kill | Self::Crash | Self::Stop => Some("started again"),
+            Self::Kill | Self::Crash | Self::Stop | Self::PowerFailure => Some("started again"),
+            Self::Disk | Self::Clock | Self::Cpu | Self::Memory | Self::Files | Self::Command => {
+                Some("back to normal")
+            }
             Self::Pause => Some("resumed"),
             Self::Remove => Some("added back"),
             _ => None,

@@ -15,7 +15,11 @@ use raftq_common::number::to_u16;
 
 /// Whether an entry is about processes, not packets.
 pub(super) fn is_meant(entry: &RuleEntry) -> bool {
-    entry.node.is_some() || entry.r#do.iter().any(|step| matches!(step.value, Written::Process(_)))
+    entry.node.is_some()
+        || entry
+            .r#do
+            .iter()
+            .any(|step| matches!(step.value, Written::Process(_) | Written::Host(_)))
 }
 
 /// Whether a packet triggers it.
@@ -38,7 +42,7 @@ pub(super) fn trigger(entry: &RuleEntry, rule: Rule, fault: &Fault, index: usize
     let trigger = Trigger {
         fault: to_u16(index),
         nodes: entry.node.as_ref().map_or(0, |_| fault.nodes.iter().fold(0, named)),
-        drops_held: fault.action == ProcessAction::Crash,
+        drops_held: fault.action.takes_host_down(),
     };
     Rule { actions: vec![Action::Trigger(trigger)], ..rule }
 }
@@ -78,14 +82,21 @@ pub(super) fn fault(
     let mut push = |wrong: Diagnostic| sink.push(wrong.rule(name.as_str()));
     let window = fault_window(entry, &name, clock, &mut push);
     let action = match entry.r#do.as_slice() {
-        [step] => match step.value {
-            Written::Process(action) => Some(action),
+        [step] => match &step.value {
+            Written::Process(action) => Some((*action, None)),
+            Written::Host(fault) => Some((ProcessAction::of(fault), Some(fault.clone()))),
             _ => None,
         },
         _ => None,
     };
     let span = entry.r#do.first().map_or(entry.span, |step| step.span);
-    let Some(action) = action else {
+    if entry.r#do.len() > 1 && entry.r#do.iter().any(|step| matches!(step.value, Written::Host(_)))
+    {
+        let wrong = Diagnostic::error("a fault of a host cannot be combined with other actions");
+        push(wrong.at(span).field("do").help("write a rule for each"));
+        return None;
+    }
+    let Some((action, host)) = action else {
         let words = ProcessAction::words();
         let help =
             format!("write one of {words}; packets are for rules with `from`, `to` or `between`");
@@ -106,11 +117,13 @@ pub(super) fn fault(
                 .help("add `node: leader`, or a name; or `from:`, for the sender of a packet"),
         );
     }
-    if !action.silences() && entry.on.is_some() {
+    let is_prompt = action.silences() || host.is_some();
+    if !is_prompt && entry.on.is_some() {
         let message = format!("`{}` cannot follow an event", action.name());
-        let help = "only faults that happen at once can: kill, crash, pause, restart, wipe";
+        let help = "only faults that happen at once can: kill, crash, pause, restart, wipe, and \
+                    those of hosts";
         push(Diagnostic::error(message).at(span).field("do").help(help));
-    } else if !action.silences() && is_triggered(entry) {
+    } else if !is_prompt && is_triggered(entry) {
         let message = format!("`{}` cannot be triggered by a packet", action.name());
         let help = "leave `from`, `to`, `between` and `where` out, and give it a time";
         push(Diagnostic::error(message).at(span).field("do").help(help));
@@ -127,7 +140,7 @@ pub(super) fn fault(
     let nodes = nodes.filter(|_| sink.errors() == before)?;
     let nodes = (0..128).filter(|i| nodes & (1 << i) != 0).map(NodeId).collect();
     let optional = entry.optional.is_some_and(|optional| optional.value);
-    Some(Fault { name, action, nodes, window, words, optional })
+    Some(Fault { name, action, host, nodes, window, words, optional })
 }
 
 /// When a fault is done and undone. For a rule with `on`, relative to the event.

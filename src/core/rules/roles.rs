@@ -79,8 +79,10 @@ impl RoleWord {
                     None => (word.strip_prefix("random ")?, None),
                 };
                 match of {
-                    None => Self::Random(n.parse().ok()?),
-                    Some("followers" | "follower") => Self::RandomFollowers(n.parse().ok()?),
+                    None | Some("of any") => Self::Random(n.parse().ok()?),
+                    Some("followers" | "follower" | "of followers") => {
+                        Self::RandomFollowers(n.parse().ok()?)
+                    }
                     Some(_) => return None,
                 }
             }

@@ -21,6 +21,7 @@ pub use super::random::{ALWAYS, Distribution, Loss};
 pub use super::window::{Activation, Draws, Phase, Window};
 use crate::packet::{Endpoint, LinkId, NodeId};
 use crate::wire::Protocol;
+use raftq_common::host_fault::HostFault;
 use serde::{Deserialize, Serialize};
 
 /// Limit of packets that are held in one queue; longer delays are refused. The kernel keeps at most
@@ -138,6 +139,8 @@ pub struct Fault {
     pub name: String,
     /// The action.
     pub action: ProcessAction,
+    /// Its settings, if it is a fault of the host.
+    pub host: Option<HostFault>,
     /// The nodes; an example if there are `words`.
     pub nodes: Vec<NodeId>,
     /// When; at the end of each activation it is undone.
@@ -146,6 +149,15 @@ pub struct Fault {
     pub words: Option<OpenSet>,
     /// Whether it may be left out: if the system does not support it, or if its time never comes.
     pub optional: bool,
+}
+
+impl Fault {
+    /// Its action with the settings, for people.
+    #[must_use]
+    pub fn does(&self) -> String {
+        let settings = self.host.as_ref().and_then(super::actions::host::shown);
+        self.action.name().to_owned() + &settings.map_or(String::new(), |it| format!(" ({it})"))
+    }
 }
 
 impl Rule {

@@ -30,3 +30,8 @@ macro_rules! words {
 }
 
 pub(super) use words;
+
+/// All words of a type.
+pub(super) fn all_words<T: Word>() -> Vec<&'static str> {
+    T::WORDS.iter().map(|(word, _)| *word).collect()
+}

@@ -2,6 +2,7 @@
 //! (`results/verdict_stored.rs`). `verdict_text.rs` formats it for people.
 
 use crate::experiment::Experiment;
+use crate::experiment::partitions::Partition;
 use crate::nemesis::Happened;
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED, VIOLATED};
 use crate::results::timeline::Timeline;
@@ -45,6 +46,10 @@ pub struct Findings {
     pub program: Program,
     /// Why a host of the fleet was lost, and its node with it.
     pub lost: Option<String>,
+    /// The times in which links were cut, if `progress` is checked.
+    pub partitions: Vec<Partition>,
+    /// Whether even the first write of the run is lost.
+    pub is_gone: bool,
     /// Limits that were reached.
     pub undecided: Vec<String>,
     /// Whether the user ended the run early.
@@ -136,11 +141,18 @@ fn exit_code(network: &Outcome, violated: bool, undecided: bool) -> u8 {
 fn weigh(run: &Experiment, found: &Findings, faults: (u64, u64)) -> Vec<Finding> {
     let mut findings: Vec<Finding> =
         found.loads.iter().flat_map(|load| of_load(run, load)).collect();
+    if found.is_gone {
+        let detail = "all data is gone: no node has even the first write of the run".into();
+        findings
+            .insert(0, Finding { check: "data".into(), verdict: CheckVerdict::Violated, detail });
+    }
     let of_histories = findings.len();
     findings.extend(run.wants(CheckWord::Recovers).then(|| liveness::recovers(found)));
     if run.wants(CheckWord::Available) {
         findings.push(liveness::available(&found.availability, &found.host, faults));
     }
+    findings
+        .extend(run.scenario.progress_within.map(|it| liveness::progress(found, it.0, faults.1)));
     if let Some(why) = &found.lost {
         // The system is not to blame if it accepted no writes without that host.
         for finding in &mut findings[of_histories..] {

@@ -13,6 +13,7 @@ use crate::nemesis::signalled::Signalled;
 use crate::results::folder::PCAP;
 use crate::time::Nanos;
 use raftq_bus::{Bus, Reply};
+use raftq_common::host_fault::{Activation, HostFault};
 use raftq_harness::owner::{Scratch, clean_scratch};
 use std::fs::{self, Permissions};
 use std::io;
@@ -48,7 +49,7 @@ impl Joined {
         Ok(Self {
             uplink,
             attachment: Mutex::new(Some(inboxes)),
-            processes: Arc::new(Signalled::new(None)),
+            processes: Arc::new(Signalled::new(None, &[])),
             attach_only,
             experiment: OnceLock::new(),
             folder,
@@ -93,15 +94,21 @@ impl Joined {
                 answer(reply, &done.map_err(trouble));
             }
             Asked::Capture(from) => answer(reply, &part(&self.folder().join(PCAP), from)),
-            Asked::Prepare { .. } if self.attach_only => {
+            Asked::Prepare { .. }
+            | Asked::Impair { fault: Activation { fault: HostFault::Command(_), .. }, .. }
+                if self.attach_only =>
+            {
                 let way_out = "start it without --attach-only";
-                return Err(Trouble::new("its agent starts no nodes", way_out));
+                return Err(Trouble::new("its agent starts no nodes or commands", way_out));
             }
             Asked::Prepare { adapter, places, node } => {
                 let adapter = adapter.load().map_err(trouble)?;
                 self.experiment
                     .get_or_init(|| Experiment::new(adapter, places, node, self.folder()));
                 answer(reply, &Ok(()));
+            }
+            Asked::Impair { fault, node, undo } => {
+                answer(reply, &self.processes.impair(&fault, node, undo).map_err(trouble));
             }
             Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
         }
@@ -121,6 +128,7 @@ impl Joined {
         self.processes.give_up();
         self.uplink.end();
         lock(&self.attachment).take();
+        self.processes.close();
         if let Some(experiment) = self.experiment.get() {
             experiment.end();
         }

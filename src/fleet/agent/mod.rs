@@ -59,7 +59,7 @@ pub struct Options {
     /// that the NATS server sees]
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
-    /// Refuse `raftq run`, which starts the programs that an adapter names, as root
+    /// Refuse `raftq run` and rules with `command`, which start programs as root
     #[arg(long)]
     attach_only: bool,
 }

@@ -5,6 +5,7 @@ use crate::fleet::messages::Asked;
 use crate::nemesis::found::Found;
 use crate::nemesis::host::{Done, Host};
 use crate::rules::table::ProcessAction;
+use raftq_common::host_fault::Activation;
 use std::sync::{Arc, OnceLock};
 
 /// The processes of a cluster on other hosts.
@@ -16,9 +17,9 @@ pub(super) struct Acting {
 }
 
 impl Acting {
-    fn ask(&self, action: ProcessAction, node: usize, undo: bool) -> Done {
+    fn ask(&self, node: usize, asked: Asked) -> Done {
         let agents = self.agents.get().ok_or("raftq is not attached")?;
-        agents[node].ask(Asked::Act { action, node, undo }, ACT).map_err(|e| e.to_string())
+        agents[node].ask(asked, ACT).map_err(|e| e.to_string())
     }
 }
 
@@ -32,10 +33,14 @@ impl Host for Acting {
     }
 
     fn act(&self, action: ProcessAction, node: usize) -> Done {
-        self.ask(action, node, false)
+        self.ask(node, Asked::Act { action, node, undo: false })
     }
 
     fn undo(&self, action: ProcessAction, node: usize) -> Done {
-        self.ask(action, node, true)
+        self.ask(node, Asked::Act { action, node, undo: true })
+    }
+
+    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+        self.ask(node, Asked::Impair { fault: fault.clone(), node, undo })
     }
 }

@@ -6,6 +6,7 @@ use crate::fleet::lock;
 use crate::fleet::messages::{Asked, Part, Step};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
+use raftq_common::host_fault::Activation;
 use raftq_harness::adapter::{Joining, Program};
 use raftq_harness::cluster::Machine;
 use raftq_harness::{Error, Result};
@@ -64,8 +65,8 @@ impl Remote {
         self.shared.link.ask(Asked::Experiment(step), ACT).map_err(|e| Error::new(e.to_string()))
     }
 
-    /// Ends the node. Its last lines come before raftq's line about that.
-    fn end<T: DeserializeOwned>(&self, step: Step) -> Result<T> {
+    /// The node's lines until then come before raftq's line about this step.
+    fn ask_and_copy<T: DeserializeOwned>(&self, step: Step) -> Result<T> {
         let done = self.ask(step)?;
         self.shared.copy(&mut lock(&self.shared.log));
         Ok(done)
@@ -118,11 +119,11 @@ impl Machine for Remote {
     }
 
     fn kill(&mut self) -> Result<()> {
-        self.end(Step::Kill)
+        self.ask_and_copy(Step::Kill)
     }
 
     fn stop(&mut self) -> Result<Option<String>> {
-        self.end(Step::Stop)
+        self.ask_and_copy(Step::Stop)
     }
 
     fn pause(&mut self) -> Result<()> {
@@ -135,6 +136,14 @@ impl Machine for Remote {
 
     fn wipe(&mut self) -> Result<()> {
         self.ask(Step::Wipe)
+    }
+
+    fn begin(&mut self, fault: &Activation) -> Result<Option<String>> {
+        self.ask(Step::Begin(fault.clone()))
+    }
+
+    fn end(&mut self, rule: &str) -> Result<Option<String>> {
+        self.ask_and_copy(Step::End(rule.to_owned()))
     }
 
     fn ended(&mut self) -> Option<String> {

@@ -19,7 +19,8 @@ rules:
 
 const STALE: &str = "\
 cluster: { adapter: embedded, args: [--bug=stale-reads] }
-load: { workload: register, clients: 6, keys: 1, rate: 60, timeout: 300ms, sticky: true, per_key: 1000 }
+load: { workload: register, clients: 6, keys: 1, rate: 60, timeout: 300ms, sticky: true,
+        per_key: 1000 }
 warm_up: 500ms
 settle: 200ms
 rules: [{ name: cut, between: [leader, rest], do: drop, at: 500ms, for: 6s }]

@@ -10,6 +10,7 @@ mod delay;
 mod drop;
 mod duplicate;
 mod hold;
+pub(super) mod host;
 mod loss;
 mod lot;
 mod mark;
@@ -29,6 +30,7 @@ use super::forms::forms;
 use super::process_action::ProcessAction;
 use super::values::At;
 use crate::time::Nanos;
+use raftq_common::host_fault::HostFault;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
@@ -95,7 +97,7 @@ pub enum Action {
 }
 
 /// How each action is written, in the order of messages.
-const GRAMMAR: [Grammar; 14] = [
+const GRAMMAR: [Grammar; 21] = [
     accept::GRAMMAR,
     reset::GRAMMAR,
     drop::GRAMMAR,
@@ -110,6 +112,13 @@ const GRAMMAR: [Grammar; 14] = [
     mark::GRAMMAR,
     reject::GRAMMAR,
     hold::GRAMMAR,
+    host::disk::POWER,
+    host::disk::GRAMMAR,
+    host::clock::GRAMMAR,
+    host::pressure::CPU,
+    host::pressure::MEMORY,
+    host::pressure::FILES,
+    host::command::GRAMMAR,
 ];
 
 impl Action {
@@ -244,6 +253,7 @@ pub(super) enum Written {
     Delay(delay::DelayFields),
     Hold(hold::HoldFields),
     Process(ProcessAction),
+    Host(HostFault),
 }
 
 /// How an action is written.
@@ -292,6 +302,10 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<At<Writte
 fn step(reader: &mut Reader<'_>, node: &Node) -> Option<At<Written>> {
     let value = match &node.value {
         Value::Scalar { text, .. } => word(reader, node, text)?,
+        // Its settings are next to it.
+        Value::Map(entries) if entries.iter().any(|(key, _)| is_word(&key.text, "command")) => {
+            host::command::read(reader, node)?
+        }
         Value::Map(_) => map(reader, node)?,
         Value::List(_) => {
             let message = "expected an action, found a list";
@@ -381,7 +395,7 @@ pub(super) fn compile(
             Written::Delay(fields) => Action::Delay(delay::compile(fields, collected, push)),
             Written::Hold(fields) => Action::Hold(hold::compile(fields)),
             // `processes.rs` compiles such rules.
-            Written::Process(_) => continue,
+            Written::Process(_) | Written::Host(_) => continue,
         };
         let is_delayed = actions.iter().any(|action| action.properties().delays);
         if matches!(action, Action::Reorder(_)) && !is_delayed {
@@ -425,6 +439,7 @@ forms!(Written, "Action", |generator| {
             "additionalProperties": false,
         }))
     }));
+    forms.push(host::command::schema(generator));
     json_schema!({ "anyOf": forms })
 });
 
@@ -459,7 +474,7 @@ pub(super) mod tests {
 
     /// The keys of each map that can be in an action.
     pub(in crate::rules) fn keys() -> Vec<Vec<&'static str>> {
-        let mut all = Vec::new();
+        let mut all = vec![super::host::command::KEYS.to_vec()];
         for action in &GRAMMAR {
             let Some(value) = &action.value else { continue };
             all.push(vec![action.word]);

@@ -2,9 +2,10 @@
 
 use super::Load;
 use crate::rules::file::At;
-use crate::rules::word::Word;
+use crate::rules::word::{Word, all_words};
 use crate::time::Nanos;
 use clap::ValueEnum;
+use raftq_common::host_fault::FileSystem;
 use raftq_common::workload::{Function, Workload};
 use serde_json::json;
 use std::path::PathBuf;
@@ -25,6 +26,7 @@ pub(super) struct ScenarioFile {
     pub(super) rules: RulesAt,
     pub(super) checks: Vec<CheckWord>,
     pub(super) recovers_within: Option<Duration>,
+    pub(super) progress_within: Option<Nanos>,
     pub(super) available_within: Option<Duration>,
 }
 
@@ -35,6 +37,7 @@ pub(super) struct ClusterFields {
     pub(super) variant: Option<String>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
+    pub(super) disk: Option<FileSystem>,
     pub(super) args: Vec<At<String>>,
 }
 
@@ -73,6 +76,13 @@ pub enum CheckWord {
     Available,
     /// Raft's invariants, as far as they can be checked on the wire.
     Invariants,
+    /// During a partition, nodes that reach a majority accept writes.
+    Progress,
+}
+
+impl Word for FileSystem {
+    const WORDS: &'static [(&'static str, Self)] =
+        &[("own", Self::Own), ("ext4", Self::Ext4), ("xfs", Self::Xfs)];
 }
 
 impl Word for TopologyWord {
@@ -90,6 +100,7 @@ impl Word for CheckWord {
         ("recovers", Self::Recovers),
         ("available", Self::Available),
         ("invariants", Self::Invariants),
+        ("progress", Self::Progress),
     ];
 }
 
@@ -120,10 +131,6 @@ pub(super) fn functions(workload: Workload) -> &'static [(&'static str, Function
     }
 }
 
-fn words<T: Word>() -> Vec<&'static str> {
-    T::WORDS.iter().map(|(word, _)| *word).collect()
-}
-
 /// The JSON schema of scenario files, for editors. `rules` refers to the schema of rule files.
 #[must_use]
 pub fn schema() -> String {
@@ -133,7 +140,7 @@ pub fn schema() -> String {
     let load = json!({
         "type": "object", "additionalProperties": false, "required": ["workload"],
         "properties": {
-            "workload": { "enum": words::<WorkloadWord>() },
+            "workload": { "enum": all_words::<WorkloadWord>() },
             "clients": whole(1), "rate": whole(1), "keys": whole(1), "per_key": whole(1),
             "skew": { "type": "number", "minimum": 0 },
             "mix": { "type": "object", "additionalProperties": whole(0) },
@@ -144,10 +151,18 @@ pub fn schema() -> String {
         "type": "object", "additionalProperties": false, "required": ["adapter"],
         "properties": {
             "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
-            "topology": { "enum": words::<TopologyWord>() },
+            "topology": { "enum": all_words::<TopologyWord>() },
+            "disk": { "enum": all_words::<FileSystem>() },
             "args": { "type": "array", "items": { "type": "string" } },
         },
     });
+    let only = |key: &str, value| {
+        let properties = json!({ key: value });
+        json!({ "type": "object", "additionalProperties": false, "properties": properties })
+    };
+    let progress = only("within", &duration);
+    let check =
+        json!({ "oneOf": [{ "enum": all_words::<CheckWord>() }, only("progress", &progress)] });
     let schema = json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "raftq scenario",
@@ -157,9 +172,10 @@ pub fn schema() -> String {
             "load": { "oneOf": [load, { "type": "array", "items": load, "minItems": 1 }] },
             "warm_up": duration, "lasts": duration, "settle": duration,
             "groups": { "$ref": "../../rules/schema.json#/properties/groups" },
+            "nodes": { "$ref": "../../rules/schema.json#/properties/nodes" },
             "phases": { "$ref": "../../rules/schema.json#/properties/phases" },
             "rules": { "oneOf": [{ "type": "string" }, rules] },
-            "checks": { "type": "array", "items": { "enum": words::<CheckWord>() } },
+            "checks": { "type": "array", "items": check }, "progress": progress,
             "recovers_within": duration, "available_within": duration,
         },
     });

@@ -16,6 +16,7 @@ use super::table::Window;
 use super::{Compiled, Inputs, Report, SetArg, Source, Table, document, fields::Reader, scalar};
 use crate::time::Nanos;
 use file::{RulesAt, ScenarioFile};
+use raftq_common::host_fault::FileSystem;
 use raftq_common::workload::{Function, Workload};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -41,6 +42,8 @@ pub struct Scenario {
     pub nodes: u32,
     /// Where they run.
     pub topology: TopologyWord,
+    /// The file system of each node, if it asks for one of its own.
+    pub disk: Option<FileSystem>,
     /// Further arguments of every node.
     pub args: Vec<String>,
     /// Seed of all random decisions.
@@ -59,6 +62,8 @@ pub struct Scenario {
     pub recovers_within: Nanos,
     /// Limit of the time without a successful write; `None`: measured in the warm-up.
     pub available_within: Option<Nanos>,
+    /// The limit of the check `progress`, if that is asked for.
+    pub progress_within: Option<Nanos>,
     /// The place of the adapter in the file, unless the command line replaces it.
     adapter_at: Option<Span>,
     lasts_at: Option<Span>,
@@ -262,6 +267,8 @@ impl Scenario {
             nodes: replace.nodes.unwrap_or(cluster.nodes),
             topology: replace.topology.unwrap_or(cluster.topology),
             args,
+            disk: cluster.disk,
+            progress_within: file.progress_within,
             seed: replace.seed.unwrap_or(file.seed),
             loads: file.loads,
             warm_up: or(file.warm_up, Nanos::from_secs(1)),

@@ -23,13 +23,15 @@ const KEYS: &[&str] = &[
     "lasts",
     "settle",
     "groups",
+    "nodes",
     "phases",
     "rules",
     "checks",
     "recovers_within",
     "available_within",
+    "progress",
 ];
-const CLUSTER_KEYS: &[&str] = &["adapter", "variant", "nodes", "topology", "args"];
+const CLUSTER_KEYS: &[&str] = &["adapter", "variant", "nodes", "topology", "disk", "args"];
 const LOAD_KEYS: &[&str] = &[
     "workload", "clients", "rate", "keys", "skew", "mix", "think", "timeout", "per_key", "sticky",
 ];
@@ -40,6 +42,9 @@ const PHASE_MAX: Nanos = Nanos::from_secs(24 * 3600);
 /// The shortest limit of a time without a write: two writes of the probe to each node.
 const GAP_MIN: Nanos = Nanos::from_millis(100);
 
+/// The default of `within` in `progress`.
+const PROGRESS: Nanos = Nanos::from_secs(3);
+
 /// Reads a whole scenario. Wrong values are reported and not used.
 pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioFile> {
     let object = reader.object(root, "a scenario", KEYS)?;
@@ -48,7 +53,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
     let cluster = reader.field(&object, "cluster", cluster);
     let loads = reader.field(&object, "load", loads);
     let rules = rules_at(reader, &object);
-    for key in ["groups", "phases"] {
+    for key in ["groups", "nodes", "phases"] {
         let beside = matches!(rules, RulesAt::File(_));
         if let Some(at) = object.key(key).filter(|_| beside) {
             let message = format!("`{key}` cannot be combined with rules in another file");
@@ -57,6 +62,18 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
             reader.report(Diagnostic::error(message).at(at).help(help));
         }
     }
+    let mut progress_within = reader.field(&object, "progress", progress);
+    let check = |reader: &mut Reader<'_>, node: &Node| {
+        if !matches!(node.value, Value::Map(_)) {
+            return Some(reader.word(node)?.value);
+        }
+        let object = reader.object(node, "a check", &["progress"])?;
+        reader.require(&object, "progress", "this check", "write its name without braces");
+        progress_within = Some(reader.field(&object, "progress", progress)?);
+        Some(CheckWord::Progress)
+    };
+    let checks =
+        reader.field(&object, "checks", |r, node| r.one_or_list(node, check)).unwrap_or_default();
     let file = ScenarioFile {
         about: reader.field(&object, "about", Reader::text),
         seed: reader
@@ -65,9 +82,9 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         warm_up: reader.field(&object, "warm_up", phase),
         lasts: reader.field(&object, "lasts", phase),
         settle: reader.field(&object, "settle", phase),
-        checks: reader
-            .field(&object, "checks", |r, node| r.one_or_list(node, Reader::word::<CheckWord>))
-            .map_or_else(Vec::new, |checks| checks.into_iter().map(|at| at.value).collect()),
+        progress_within: progress_within
+            .or(checks.contains(&CheckWord::Progress).then_some(PROGRESS)),
+        checks,
         recovers_within: reader.field(&object, "recovers_within", limit),
         available_within: reader.field(&object, "available_within", gap),
         cluster: cluster?,
@@ -87,7 +104,7 @@ pub(super) fn has_clients(root: &Node) -> bool {
 pub(super) fn rules_here(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
     let object = reader.object(root, "a scenario", KEYS)?;
     Some(RuleFile {
-        groups: reader.field(&object, "groups", parse::groups).unwrap_or_default(),
+        groups: parse::named_sets(reader, &object),
         phases: reader.field(&object, "phases", parse::phases).unwrap_or_default(),
         rules: reader.field(&object, "rules", parse::rules).unwrap_or_default(),
         ..RuleFile::default()
@@ -122,6 +139,11 @@ fn gap(reader: &mut Reader<'_>, node: &Node) -> Option<At<Nanos>> {
         return None;
     }
     Some(length)
+}
+
+fn progress(reader: &mut Reader<'_>, node: &Node) -> Option<Nanos> {
+    let object = reader.object(node, "`progress`", &["within"])?;
+    Some(reader.field(&object, "within", gap).map_or(PROGRESS, |within| within.value))
 }
 
 /// The longest time that something may take; not zero.
@@ -159,6 +181,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         nodes: reader.field(&object, "nodes", nodes).map_or(3, |nodes| to_u32(nodes.value)),
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
+        disk: reader.field(&object, "disk", Reader::word).map(|disk| disk.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };

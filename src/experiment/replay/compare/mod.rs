@@ -168,7 +168,7 @@ fn kind(what: &str) -> Option<&str> {
     let action = |action: &ProcessAction| {
         what.strip_prefix(action.name()).is_some_and(|rest| rest.starts_with(' '))
     };
-    ProcessAction::ALL.iter().find(|it| action(it)).map(|it| it.name())
+    ProcessAction::each().find(action).map(ProcessAction::name)
 }
 
 fn calls(first: &Path, second: &Path) -> Vec<Calls> {

@@ -6,6 +6,7 @@
 //! a violation. See `docs/checks.md`.
 
 use super::{Finding, Findings, Recovery};
+use crate::experiment::partitions::Partition;
 use crate::results::words::CheckVerdict;
 use raftq_harness::clients::{Availability, Limit, LimitFrom, Window};
 use raftq_harness::starvation::{Course, Starved};
@@ -76,6 +77,60 @@ pub(super) fn available(seen: &Availability, host: &Course, faults: (u64, u64)) 
         ),
     };
     Finding { check: "available".into(), verdict, detail }
+}
+
+/// Whether, in each partition, one of the nodes that reach a majority took a write at least every
+/// `within` ns. Not each of them has to: one may be cut off from a leader that has its majority.
+pub(super) fn progress(found: &Findings, within: u64, end: u64) -> Finding {
+    let samples = &found.availability.samples;
+    let judge = |Partition { from, to, able }: &Partition| {
+        let (from, to) = (*from, end.min(*to));
+        if to.saturating_sub(from) <= within {
+            return None;
+        }
+        let Some(able) = able else {
+            let why = "the links of a rule that follows events, or was loaded later, are not known";
+            return Some((CheckVerdict::Undecided, 0, why.to_owned()));
+        };
+        let during = samples[samples.partition_point(|it| it.sent < from)..]
+            .iter()
+            .take_while(|it| it.sent < to);
+        let taken = during.filter(|it| it.ok && able.iter().any(|(node, _)| *node == it.node));
+        let mut times: Vec<u64> = taken.map(|it| it.known.min(to)).chain([from, to]).collect();
+        times.sort_unstable();
+        let names = able.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ");
+        let gap = |pair: &[u64]| {
+            let took = pair[1] - pair[0];
+            let sentence = format!(
+                "nodes that reach a majority ({names}) took no write for {:.2} s; {:.1} s are \
+                 allowed",
+                seconds(took),
+                seconds(within)
+            );
+            if took <= within {
+                return (CheckVerdict::Holds, took, sentence);
+            }
+            let (verdict, detail) =
+                weigh(sentence, took, within, &found.host.within(pair[0], pair[1]));
+            (verdict, took, detail)
+        };
+        times.windows(2).filter(|_| !able.is_empty()).map(gap).max_by_key(severity)
+    };
+    let (verdict, detail) = match found.partitions.iter().filter_map(judge).max_by_key(severity) {
+        _ if found.availability.succeeded == 0 => {
+            (CheckVerdict::Undecided, "no write ever succeeded".into())
+        }
+        Some((verdict, _, detail)) => (verdict, detail),
+        None => (
+            CheckVerdict::Undecided,
+            format!("no partition with a majority lasted longer than {:.1} s", seconds(within)),
+        ),
+    };
+    Finding { check: "progress".into(), verdict, detail }
+}
+
+fn severity((verdict, took, _): &(CheckVerdict, u64, String)) -> (bool, bool, u64) {
+    (*verdict == CheckVerdict::Violated, *verdict == CheckVerdict::Undecided, *took)
 }
 
 /// The verdict on a time without a write, its length in ns, and a description.

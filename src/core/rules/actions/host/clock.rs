@@ -1,0 +1,119 @@
+//! `clock`: the node reads a wrong time.
+
+use super::{period, refuse};
+use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
+use crate::rules::amounts::percent;
+use crate::rules::document::Node;
+use crate::rules::fields::Reader;
+use crate::rules::forms::forms;
+use crate::rules::scalar::{self, Refused, show};
+use crate::rules::word::words;
+use crate::time::Nanos;
+use raftq_common::host_fault::{HostFault, Skew};
+use schemars::json_schema;
+use std::time::Duration;
+
+pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+    word: "clock",
+    alone: Alone::Needs("clock: { jump: +30s }"),
+    value: Some(ValueForm {
+        read,
+        schema: |all| json_schema!({ "anyOf": [{ "const": "strobe" }, schema(all)] }),
+        keys: &[KEYS, STROBE],
+    }),
+};
+
+/// A strobe without settings.
+const FLICKER: (i64, Duration) = (1_000_000_000, Duration::from_millis(10));
+
+fields!(KEYS, schema:
+    "jump": String = "A time that is added, such as `+30s` or `-2h`.",
+    "drift": String = "How much faster the clock runs, such as `5%` or `-50%`.",
+    "strobe": StrobeForm = "A time that is added and taken back by turns.",
+    "which": Which = "The clocks that are wrong. Default: `wall`.",
+);
+fields!(STROBE, strobe_schema:
+    "by": String = "The time, such as `+1s`, which is the default.",
+    "every": Nanos = "The time between two steps. Default: `10ms`.",
+);
+
+/// Represents the forms of `strobe` in the schema.
+struct StrobeForm;
+
+forms!(StrobeForm, "Strobe", |all| json_schema!({
+    "anyOf": [{ "type": "string" }, strobe_schema(all)],
+}));
+
+#[derive(Clone, Copy, PartialEq)]
+enum Which {
+    Wall,
+    Monotonic,
+    Both,
+}
+
+words!(Which: "wall" => Wall, "monotonic" => Monotonic, "both" => Both);
+
+fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    if is_short(node) && reader.text(node)?.value.eq_ignore_ascii_case("strobe") {
+        let skew = Skew { clocks: [true, false], jump: 0, drift: 0, strobe: Some(FLICKER) };
+        return Some(Written::Host(HostFault::Clock(skew)));
+    }
+    let before = reader.sink.errors();
+    let object = reader.object(node, "`clock`", KEYS)?;
+    let which = reader.field(&object, "which", Reader::word).map_or(Which::Wall, |it| it.value);
+    let drift = |reader: &mut Reader<'_>, node: &Node| {
+        signed(reader, node, "a percentage such as 5%", scalar::percentage)
+    };
+    let skew = Skew {
+        clocks: [which != Which::Monotonic, which != Which::Wall],
+        jump: reader.field(&object, "jump", leap).unwrap_or(0),
+        drift: reader.field(&object, "drift", drift).unwrap_or(0),
+        strobe: reader.field(&object, "strobe", strobe),
+    };
+    if reader.sink.errors() == before && (skew.jump, skew.drift, skew.strobe) == (0, 0, None) {
+        return refuse(reader, node, "this changes no clock", "write `jump: +30s`, or `drift: 5%`");
+    }
+    if which != Which::Wall && (skew.jump < 0 || skew.strobe.is_some()) {
+        let help = "slow it down with `drift: -50%`, or leave `which` out";
+        return refuse(reader, node, "the monotonic clock never goes back", help);
+    }
+    Some(Written::Host(HostFault::Clock(skew)))
+}
+
+fn strobe(reader: &mut Reader<'_>, node: &Node) -> Option<(i64, Duration)> {
+    if is_short(node) {
+        return Some((leap(reader, node)?, FLICKER.1));
+    }
+    let object = reader.object(node, "`strobe`", STROBE)?;
+    let by = reader.field(&object, "by", leap).unwrap_or(FLICKER.0);
+    Some((by, reader.field(&object, "every", period).unwrap_or(FLICKER.1)))
+}
+
+fn leap(reader: &mut Reader<'_>, node: &Node) -> Option<i64> {
+    signed(reader, node, "a time such as +30s", |text| scalar::duration(text).map(|time| time.0))
+}
+
+fn signed(
+    reader: &mut Reader<'_>,
+    node: &Node,
+    what: &str,
+    amount: fn(&str) -> Result<u64, Refused>,
+) -> Option<i64> {
+    let read = |text: &str| match text.strip_prefix('-') {
+        Some(rest) => amount(rest.trim_start()).map(|it| -it.cast_signed()),
+        None => amount(text.strip_prefix('+').unwrap_or(text).trim_start()).map(u64::cast_signed),
+    };
+    Some(reader.scalar(node, what, read)?.value)
+}
+
+pub(super) fn shown(&Skew { clocks, jump, drift, strobe }: &Skew) -> String {
+    let sign = |amount: i64| if amount < 0 { '-' } else { '+' };
+    let time = |ns: i64| format!("{}{}", sign(ns), show(Nanos(ns.unsigned_abs())));
+    let parts = [
+        clocks[1].then(|| if clocks[0] { "wall and monotonic" } else { "monotonic" }.to_owned()),
+        (jump != 0).then(|| format!("jump {}", time(jump))),
+        (drift != 0).then(|| format!("drift {}{}", sign(drift), percent(drift.unsigned_abs()))),
+        strobe.map(|(by, every)| format!("strobe {} every {}", time(by), show(every.into()))),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}

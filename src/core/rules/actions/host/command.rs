@@ -1,0 +1,54 @@
+//! `command`: a program of the user as a fault.
+
+use super::period;
+use crate::rules::actions::{Alone, Grammar, Written, is_short};
+use crate::rules::document::Node;
+use crate::rules::fields::Reader;
+use crate::rules::forms::forms;
+use crate::time::Nanos;
+use raftq_common::host_fault::{HostFault, Script};
+use schemars::json_schema;
+use std::time::Duration;
+
+pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+    word: "command",
+    alone: Alone::Needs("command: ./break.sh, undo: ./mend.sh"),
+    value: None,
+};
+
+const SHELL: [&str; 2] = ["sh", "-c"];
+
+fields!(KEYS, schema:
+    "command": Words = "Runs in the network namespace of the node when the rule begins.",
+    "undo": Words = "Runs there when the rule or raftq ends.",
+    "timeout": Nanos = "How long each may take. Default: `10s`.",
+);
+
+/// Represents a command in the schema.
+struct Words;
+
+forms!(Words, "Command", |_all| json_schema!({
+    "description": "A line for sh, or a list of a program and its arguments.",
+    "type": ["string", "array"],
+}));
+
+pub(in crate::rules::actions) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    let object = reader.object(node, "a command", KEYS)?;
+    let [run, undo] = ["command", "undo"].map(|key| reader.field(&object, key, words));
+    let timeout = reader.field(&object, "timeout", period).unwrap_or(Duration::from_secs(10));
+    Some(Written::Host(HostFault::Command(Script { run: run?, undo, timeout })))
+}
+
+fn words(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<String>> {
+    let shell = SHELL.into_iter().filter(|_| is_short(node)).map(str::to_owned);
+    Some(
+        shell
+            .chain(reader.one_or_list(node, Reader::text)?.into_iter().map(|it| it.value))
+            .collect(),
+    )
+}
+
+pub(super) fn shown(script: &Script) -> String {
+    let own = script.run.strip_prefix(&SHELL.map(str::to_owned)).unwrap_or(&script.run);
+    own.join(" ").trim().replace('\n', "; ")
+}

@@ -1,0 +1,237 @@
+//! `power_failure` and `disk`.
+
+use super::refuse;
+use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
+use crate::rules::document::Node;
+use crate::rules::fields::Reader;
+use crate::rules::forms::forms;
+use crate::rules::scalar::{self, show};
+use crate::rules::values::Size;
+use crate::rules::word::{Word, all_words};
+use crate::time::Nanos;
+use raftq_common::host_fault::{Damage, Effect, Harm, HostFault, IoFault, Operation};
+use schemars::json_schema;
+use std::time::Duration;
+
+pub(in crate::rules::actions) const POWER: Grammar = Grammar {
+    word: "power_failure",
+    alone: Alone::Means(
+        || Written::Host(HostFault::PowerFailure { torn: false }),
+        "`power_failure`: a crash after which the node's disk has only what was synced.",
+    ),
+    value: Some(ValueForm { read: power, schema: power_schema, keys: &[TORN] }),
+};
+
+pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+    word: "disk",
+    alone: Alone::Needs("disk: full"),
+    value: Some(ValueForm {
+        read,
+        schema: |all| json_schema!({ "anyOf": [{ "enum": all_words::<Kind>() }, schema(all)] }),
+        keys: &[DISK, SLOW, ERROR, DAMAGE],
+    }),
+};
+
+/// The most bits or pages of a file that are damaged.
+const DAMAGE_MAX: u64 = 100_000;
+
+const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation::Sync];
+
+fields!(TORN, power_schema:
+    "torn": bool = "Whether a part of the unsynced writes is kept, chosen by the seed.",
+);
+fields!(DISK, schema:
+    "slow": SlowForm = "Operations take longer.",
+    "error": ErrorForm = "Operations fail with EIO.",
+    "damage": DamageForm = "Changes stored files, once.",
+);
+fields!(SLOW, slow_schema:
+    "by": Nanos = "The delay of each operation.",
+    "jitter": Nanos = "How much shorter or longer a delay may be.",
+    "rate": String = "Bytes per second, such as `1MB/s`.",
+    "of": Operations = "Which operations. Default: all.",
+    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+);
+fields!(ERROR, error_schema:
+    "of": Operations = "Which operations. Default: all.",
+    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+    "times": u32 = "How many operations fail in each activation. Default: all.",
+);
+fields!(DAMAGE, damage_schema:
+    "how": HarmForm = "Flip bits, overwrite pages, or cut off the end. Default: `flip`.",
+    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+    "count": Size = "Bits, pages or bytes of each file. Default: 1, or a drawn number of bytes.",
+);
+
+// These represent values with several forms in the schema.
+struct SlowForm;
+struct ErrorForm;
+struct DamageForm;
+struct HarmForm;
+struct Operations;
+
+forms!(SlowForm, "SlowDisk", |all| json_schema!({
+    "anyOf": [all.subschema_for::<Nanos>(), slow_schema(all)],
+}));
+forms!(ErrorForm, "DiskError", |all| json_schema!({
+    "anyOf": [{ "enum": all_words::<Operation>() }, error_schema(all)],
+}));
+forms!(DamageForm, "Damage", |all| json_schema!({
+    "anyOf": [all.subschema_for::<HarmForm>(), damage_schema(all)],
+}));
+forms!(HarmForm, "Harm", |_all| json_schema!({ "enum": all_words::<Harm>() }));
+forms!(Operations, "Operations", |_all| {
+    let one = json_schema!({ "enum": all_words::<Operation>() });
+    json_schema!({ "anyOf": [one, { "type": "array", "items": one, "minItems": 1 }] })
+});
+
+/// What `disk` can be without settings.
+#[derive(Clone, Copy)]
+enum Kind {
+    Full,
+    Hang,
+    Error,
+    Damage,
+}
+
+impl Word for Kind {
+    const WORDS: &'static [(&'static str, Self)] = &[
+        ("full", Self::Full),
+        ("hang", Self::Hang),
+        ("error", Self::Error),
+        ("damage", Self::Damage),
+    ];
+}
+
+impl Word for Operation {
+    const WORDS: &'static [(&'static str, Self)] = &[
+        ("read", Self::Read),
+        ("write", Self::Write),
+        ("sync", Self::Sync),
+        ("reads", Self::Read),
+        ("writes", Self::Write),
+        ("syncs", Self::Sync),
+    ];
+}
+
+impl Word for Harm {
+    const WORDS: &'static [(&'static str, Self)] =
+        &[("flip", Self::Flip), ("overwrite", Self::Overwrite), ("truncate", Self::Truncate)];
+}
+
+fn power(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    let object = reader.object(node, "`power_failure`", TORN)?;
+    let torn = reader.field(&object, "torn", Reader::boolean).is_some_and(|torn| torn.value);
+    Some(Written::Host(HostFault::PowerFailure { torn }))
+}
+
+fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    if is_short(node) {
+        if reader.text(node)?.value.eq_ignore_ascii_case("slow") {
+            return refuse(reader, node, "`slow` needs a value", "write { disk: { slow: 20ms } }");
+        }
+        return Some(Written::Host(match reader.word(node)?.value {
+            Kind::Full => HostFault::Full,
+            Kind::Hang => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Hang),
+            Kind::Error => io(None, None, Effect::Error(u64::MAX)),
+            Kind::Damage => HostFault::Damage(Damage { how: Harm::Flip, files: None, count: None }),
+        }));
+    }
+    let before = reader.sink.errors();
+    let object = reader.object(node, "`disk`", DISK)?;
+    let all = [
+        reader.field(&object, "slow", slow),
+        reader.field(&object, "error", error),
+        reader.field(&object, "damage", damage),
+    ];
+    if reader.sink.errors() == before && all.iter().flatten().count() != 1 {
+        return refuse(reader, node, "`disk` takes exactly one fault", "write a rule for each");
+    }
+    all.into_iter().flatten().next().map(Written::Host)
+}
+
+fn slow(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    if is_short(node) {
+        let by = reader.duration(node)?.value.into();
+        return Some(io(None, None, Effect::Slow { by, jitter: Duration::ZERO, rate: None }));
+    }
+    let object = reader.object(node, "`slow`", SLOW)?;
+    if object.get("rate").is_none() {
+        reader.require(&object, "by", "`slow`", "write `by: 20ms`, or `rate: 1MB/s`");
+    }
+    let [by, jitter] = ["by", "jitter"].map(|key| {
+        reader.field(&object, key, Reader::duration).map_or(Duration::ZERO, |it| it.value.into())
+    });
+    let rate = reader.field(&object, "rate", |reader, node| {
+        let size = |text: &str| scalar::size(text.trim_end_matches("/s").trim_end_matches("/S"));
+        Some(reader.scalar(node, "bytes per second, such as 1MB/s", size)?.value)
+    });
+    let of = reader.field(&object, "of", operations);
+    Some(io(of, reader.field(&object, "files", pattern), Effect::Slow { by, jitter, rate }))
+}
+
+fn error(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    if is_short(node) {
+        return Some(io(operations(reader, node), None, Effect::Error(u64::MAX)));
+    }
+    let object = reader.object(node, "`error`", ERROR)?;
+    let times = reader.field(&object, "times", Reader::whole_u32);
+    let effect = Effect::Error(times.map_or(u64::MAX, |times| times.value.into()));
+    let of = reader.field(&object, "of", operations);
+    Some(io(of, reader.field(&object, "files", pattern), effect))
+}
+
+fn damage(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    if is_short(node) {
+        return Some(HostFault::Damage(Damage {
+            how: reader.word(node)?.value,
+            files: None,
+            count: None,
+        }));
+    }
+    let object = reader.object(node, "`damage`", DAMAGE)?;
+    let how = reader.field(&object, "how", Reader::word).map_or(Harm::Flip, |how| how.value);
+    let count = reader.field(&object, "count", |reader, node| match how {
+        Harm::Truncate => Some(reader.size(node)?.value.0),
+        _ => Some(reader.whole(node, 1, DAMAGE_MAX)?.value),
+    });
+    Some(HostFault::Damage(Damage { how, files: reader.field(&object, "files", pattern), count }))
+}
+
+fn io(of: Option<Vec<Operation>>, files: Option<String>, effect: Effect) -> HostFault {
+    HostFault::Io(IoFault { of: of.unwrap_or_else(|| EVERYTHING.into()), files, effect })
+}
+
+fn operations(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Operation>> {
+    reader.one_or_list(node, |reader, node| Some(reader.word(node)?.value))
+}
+
+fn pattern(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
+    Some(reader.text(node)?.value)
+}
+
+pub(super) fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
+    let what = match *effect {
+        Effect::Hang => return "hang".into(),
+        Effect::Error(u64::MAX) => "EIO".into(),
+        Effect::Error(times) => format!("EIO {times}x"),
+        Effect::Slow { by, jitter, rate } => {
+            let time = |word, time: Duration| {
+                (!time.is_zero()).then(|| format!(" {word} {}", show(time.into())))
+            };
+            let parts = [time("by", by), time("±", jitter), rate.map(|it| format!(" at {it} B/s"))];
+            "slow".to_owned() + &parts.map(Option::unwrap_or_default).concat()
+        }
+    };
+    let of: Vec<&str> = of.iter().map(|it| Operation::WORDS[*it as usize].0).collect();
+    format!("{what} for {} of {}", of.join(", "), files.as_deref().unwrap_or("all files"))
+}
+
+pub(super) fn damage_shown(Damage { how, files, count }: &Damage) -> String {
+    let count = count.map_or(String::new(), |count| format!(" {count}x"));
+    format!(
+        "{}{count} in {}",
+        Harm::WORDS[*how as usize].0,
+        files.as_deref().unwrap_or("all files")
+    )
+}

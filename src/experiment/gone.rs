@@ -1,0 +1,75 @@
+//! Finds out whether a cluster has lost all its data, also if it accepts no writes any more.
+//!
+//! The first write of a run with own disks is a marker, which nothing changes later. A log that has
+//! lost its first entry has lost everything that came before the fault.
+
+use raftq_harness::Result;
+use raftq_harness::clients::Sessions;
+use raftq_harness::clock::wait_for;
+use raftq_harness::cluster::Cluster;
+use raftq_harness::system::{Answer, Operation, Promise, Request};
+use std::time::Duration;
+
+const KEY: &str = "probe/first";
+
+/// The time limit of a call, and of all attempts at one.
+const CALL: Duration = Duration::from_secs(1);
+const ATTEMPTS: Duration = Duration::from_secs(5);
+const STEP: Duration = Duration::from_millis(100);
+
+/// Proves that the marker was written, and could be read.
+#[derive(Clone, Copy)]
+pub(super) struct Marker(());
+
+impl Marker {
+    pub(super) fn write(cluster: &Cluster, sessions: &Sessions) -> Result<Option<Self>> {
+        let promises = cluster.adapter().promises();
+        let is_promised = |it| promises.get(it).is_some_and(|promise| *promise != Promise::Nothing);
+        if cluster.adapter().disk().is_none()
+            || ![Operation::Read, Operation::Write].iter().all(is_promised)
+        {
+            return Ok(None);
+        }
+        let write = Request::Write { key: KEY.into(), value: "1".into() };
+        let is_stored = |node| {
+            call(sessions, node, &write) == Some(Answer::Done) && read(sessions, node) == Some(true)
+        };
+        let stored = || (0..cluster.size()).any(is_stored).then_some(Self(()));
+        cluster.clients().inside(|| wait_for("the first write", ATTEMPTS, STEP, stored).ok())
+    }
+
+    /// Whether the nodes that answer agree that the marker is missing. Stale reads get some time.
+    #[expect(clippy::unused_self, reason = "it proves that there was a marker")]
+    pub(super) fn is_gone(self, cluster: &Cluster, sessions: &Sessions) -> Result<bool> {
+        let mut is_gone = false;
+        let found = || {
+            let mut answers = (0..cluster.size()).filter_map(|node| read(sessions, node));
+            answers.find(|exists| {
+                is_gone = !exists;
+                *exists
+            })
+        };
+        cluster.clients().inside(|| drop(wait_for("the first write", ATTEMPTS, STEP, found)))?;
+        Ok(is_gone)
+    }
+}
+
+/// Makes the adapter's `prepare` call again. A cluster that has lost its bucket or its table then
+/// answers the final reads, which show what is missing.
+pub(super) fn prepare_again(cluster: &Cluster) -> Result<()> {
+    let prepare = |node| cluster.adapter().watch(cluster.places(), node).ok()?.status(CALL).ok();
+    let prepared = || (0..cluster.size()).find_map(prepare);
+    cluster.clients().inside(|| drop(wait_for("`prepare`", ATTEMPTS, STEP, prepared)))
+}
+
+/// Whether the marker exists; `None` without an answer.
+fn read(sessions: &Sessions, node: usize) -> Option<bool> {
+    match call(sessions, node, &Request::Read { key: KEY.into() })? {
+        Answer::Value(value) => Some(value.is_some()),
+        _ => None,
+    }
+}
+
+fn call(sessions: &Sessions, node: usize, request: &Request) -> Option<Answer> {
+    sessions(node).ok()?.call(request, CALL).ok()
+}

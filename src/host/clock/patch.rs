@@ -1,0 +1,107 @@
+//! The vDSO of a traced process. Writing to it gives the process a copy of its own.
+
+use super::shift::Shift;
+use elf::ElfBytes;
+use elf::endian::NativeEndian;
+use raftq_kernel::vdso::{FUNCTIONS, SETTINGS, SIZE, code, jump};
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+/// The vDSO of this kernel, and what is changed in it. Positions count from its beginning.
+pub(super) struct Plan {
+    original: Vec<u8>,
+    code: &'static [u8],
+    /// Where the code goes: at the end, after all that programs use.
+    place: u64,
+    jumps: Vec<(u64, Vec<u8>)>,
+}
+
+impl Plan {
+    pub(super) fn new() -> io::Result<Self> {
+        let unfit = io::Error::other;
+        let own = Memory::of(std::process::id())?;
+        let mut original = vec![0; (own.vdso.end - own.vdso.start) as usize];
+        own.file.read_exact_at(&mut original, own.vdso.start)?;
+        let place = (original.len() - SIZE) as u64;
+        let elf = ElfBytes::<NativeEndian>::minimal_parse(&original).map_err(io::Error::other)?;
+        if elf.segments().into_iter().flatten().any(|part| part.p_offset + part.p_filesz > place) {
+            return Err(unfit("the vDSO of this kernel has no room"));
+        }
+        let tables = elf.dynamic_symbol_table().ok().flatten();
+        let (symbols, names) = tables.ok_or_else(|| unfit("the vDSO has no symbols"))?;
+        let replaced = symbols.iter().filter_map(|symbol| {
+            let name = names.get(symbol.st_name as usize).ok()?;
+            let (at, (_, to)) = (symbol.st_value, FUNCTIONS.iter().find(|it| it.0 == name)?);
+            Some((at, jump((place + to - at) as u32, original.get(at as usize..)?)))
+        });
+        let jumps: Vec<_> = replaced.collect();
+        let code = code().filter(|_| !jumps.is_empty());
+        let code = code.ok_or_else(|| unfit("only x86-64 and arm64 are supported"))?;
+        Ok(Self { original, code, place, jumps })
+    }
+}
+
+/// The memory of a process.
+pub(super) struct Memory {
+    pub(super) file: File,
+    pub(super) vdso: Range<u64>,
+}
+
+impl Memory {
+    pub(super) fn of(pid: u32) -> io::Result<Self> {
+        let file = File::options().read(true).write(true).open(format!("/proc/{pid}/mem"))?;
+        let maps = fs::read(format!("/proc/{pid}/maps"))?;
+        let vdso = String::from_utf8_lossy(&maps)
+            .lines()
+            .find(|line| line.ends_with(" [vdso]"))
+            .and_then(|line| {
+                let mut ends = line.split(['-', ' ']).map(|end| u64::from_str_radix(end, 16).ok());
+                Some(ends.next()??..ends.next()??)
+            });
+        Ok(Self { file, vdso: vdso.ok_or_else(|| io::Error::other("it has no vDSO"))? })
+    }
+
+    /// Whether a thread at this address would go on in the middle of a changed instruction.
+    pub(super) fn is_in_the_way(&self, plan: &Plan, address: u64) -> bool {
+        let at = address.wrapping_sub(self.vdso.start);
+        plan.jumps.iter().any(|(from, jump)| (from + 1..from + jump.len() as u64).contains(&at))
+    }
+
+    /// Redirects the clock functions. No thread may run.
+    pub(super) fn patch(&self, plan: &Plan, shifts: [Shift; 2]) -> io::Result<()> {
+        let mut header = [0; 64];
+        self.file.read_exact_at(&mut header, self.vdso.start)?;
+        if !plan.original.starts_with(&header) {
+            return Err(io::Error::other("it is not a 64-bit program of this machine"));
+        }
+        self.write(plan.place, plan.code)?;
+        self.set(plan, shifts)?;
+        plan.jumps.iter().try_for_each(|(at, jump)| self.write(*at, jump))
+    }
+
+    /// Changes the clocks in one step, also while threads run.
+    pub(super) fn set(&self, plan: &Plan, shifts: [Shift; 2]) -> io::Result<()> {
+        let mut used = [0];
+        self.file.read_exact_at(&mut used, self.vdso.start + plan.place)?;
+        let other = SETTINGS[usize::from(used[0] == SETTINGS[0])];
+        let numbers = shifts.iter().flat_map(|shift| [shift.base, shift.rate, shift.offset]);
+        self.write(
+            plan.place + u64::from(other),
+            &numbers.flat_map(i64::to_ne_bytes).collect::<Vec<_>>(),
+        )?;
+        self.write(plan.place, &[other])
+    }
+
+    /// Puts the functions back. No thread may run. The code stays, since one may be in it.
+    pub(super) fn restore(&self, plan: &Plan) -> io::Result<()> {
+        plan.jumps.iter().try_for_each(|(at, jump)| {
+            self.write(*at, &plan.original[*at as usize..][..jump.len()])
+        })
+    }
+
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, self.vdso.start + at)
+    }
+}

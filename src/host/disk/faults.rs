@@ -1,0 +1,113 @@
+//! The faults of the FUSE layer: each operation passes them before it is carried out.
+
+use super::files::matches;
+use super::unsynced::Unsynced;
+use crate::lock;
+use fastrand::Rng;
+use nix::errno::Errno;
+use raftq_common::clock::now;
+use raftq_common::host_fault::{Effect, IoFault, Operation};
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+#[derive(Default)]
+pub(crate) struct Faults {
+    state: Mutex<State>,
+    changed: Condvar,
+    unsynced: Mutex<Unsynced>,
+}
+
+#[derive(Default)]
+struct State {
+    active: BTreeMap<String, Active>,
+    /// Whether the node is being killed. It cannot end while an operation waits.
+    is_released: bool,
+}
+
+struct Active {
+    fault: IoFault,
+    rng: Rng,
+    hits: u64,
+    /// With a rate: when the operations so far are through.
+    busy_until: Duration,
+}
+
+impl Faults {
+    pub(super) fn begin(&self, rule: &str, fault: &IoFault, seed: u64) {
+        let active =
+            Active { fault: fault.clone(), rng: Rng::with_seed(seed), hits: 0, busy_until: now() };
+        lock(&self.state).active.insert(rule.to_owned(), active);
+    }
+
+    /// Returns how many operations it has affected.
+    pub(crate) fn end(&self, rule: &str) -> u64 {
+        let ended = lock(&self.state).active.remove(rule);
+        self.changed.notify_all();
+        ended.map_or(0, |active| active.hits)
+    }
+
+    pub(crate) fn set_released(&self, is_released: bool) {
+        lock(&self.state).is_released = is_released;
+        self.changed.notify_all();
+    }
+
+    pub(super) fn unsynced(&self) -> MutexGuard<'_, Unsynced> {
+        lock(&self.unsynced)
+    }
+
+    pub(super) fn may_sync_fail(&self) -> bool {
+        lock(&self.state).active.values().any(|Active { fault, hits, .. }| {
+            fault.of.contains(&Operation::Sync)
+                && matches!(fault.effect, Effect::Error(times) if *hits < times)
+        })
+    }
+
+    /// Returns when an operation may be carried out. Fails with EIO, or with EINTR if the node is
+    /// killed while it waits.
+    pub(super) fn pass(
+        &self,
+        operation: Operation,
+        bytes: usize,
+        path: impl FnOnce() -> PathBuf,
+    ) -> io::Result<()> {
+        let (mut state, path) = (lock(&self.state), LazyCell::new(path));
+        let (mut delays, mut fails) = (Vec::new(), false);
+        for (rule, active) in &mut state.active {
+            let IoFault { of, files, effect } = &active.fault;
+            if !of.contains(&operation) || files.as_ref().is_some_and(|it| !matches(it, &path)) {
+                continue;
+            }
+            match *effect {
+                Effect::Error(times) if active.hits >= times => continue,
+                Effect::Error(_) => fails = true,
+                Effect::Hang => delays.push((rule.clone(), Duration::MAX)),
+                Effect::Slow { by, jitter, rate } => {
+                    let drawn =
+                        (by + jitter.mul_f64(2.0 * active.rng.f64())).saturating_sub(jitter);
+                    let transfer = rate.map_or(0.0, |rate| bytes as f64 / rate as f64);
+                    active.busy_until =
+                        active.busy_until.max(now()) + Duration::from_secs_f64(transfer);
+                    delays.push((rule.clone(), drawn + active.busy_until.saturating_sub(now())));
+                }
+            }
+            active.hits += 1;
+        }
+        for (rule, delay) in delays {
+            let lasts = |state: &mut State| !state.is_released && state.active.contains_key(&rule);
+            state = self
+                .changed
+                .wait_timeout_while(state, delay, lasts)
+                .unwrap_or_else(PoisonError::into_inner)
+                .0;
+            // What a killed node has changed in mapped memory is still written, as without a layer.
+            if state.is_released && operation != Operation::Write {
+                return Err(Errno::EINTR.into());
+            }
+        }
+        if fails { Err(Errno::EIO.into()) } else { Ok(()) }
+    }
+}

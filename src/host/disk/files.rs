@@ -1,0 +1,104 @@
+//! Finds the files of a disk and their data, and damages them.
+
+use super::PAGE;
+use fastrand::Rng;
+use raftq_common::host_fault::{Damage, Harm};
+use rustix::fs::{SeekFrom, seek};
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use wildmatch::WildMatch;
+
+/// The most places of damage that are named.
+const SHOWN_MAX: usize = 8;
+
+/// Whether a pattern matches the name of a file, or its path from the data folder.
+pub(super) fn matches(pattern: &str, path: &Path) -> bool {
+    let both = [path.as_os_str(), path.file_name().unwrap_or_default()];
+    both.iter().any(|text| WildMatch::new(pattern).matches(&text.to_string_lossy()))
+}
+
+/// Calls `visit` for each regular file with its path from `root`, in the order of their paths.
+pub(super) fn each(
+    root: &Path,
+    mut visit: impl FnMut(&Path, &File) -> io::Result<()>,
+) -> io::Result<()> {
+    let (mut folders, mut files) = (vec![PathBuf::new()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        // A running node may remove things meanwhile.
+        for entry in fs::read_dir(root.join(&folder)).into_iter().flatten().flatten() {
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => folders.push(folder.join(entry.file_name())),
+                Ok(kind) if kind.is_file() => files.push(folder.join(entry.file_name())),
+                _ => {}
+            }
+        }
+    }
+    files.sort();
+    files.iter().try_for_each(|path| {
+        match File::options().read(true).write(true).open(root.join(path)) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+            file => visit(path, &file?),
+        }
+    })
+}
+
+/// Calls `visit` for each page of a file that is not a hole, with its position.
+pub(super) fn pages(file: &File, mut visit: impl FnMut(u64, &[u8])) -> io::Result<()> {
+    // Pages that were read ahead would count as data.
+    rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random)?;
+    let (mut page, mut next) = ([0; PAGE], 0);
+    while let Ok(at) = seek(file, SeekFrom::Data(next)) {
+        let read = file.read_at(&mut page, at)?;
+        visit(at, &page[..read]);
+        next = at + PAGE as u64;
+    }
+    Ok(())
+}
+
+/// Damages each file that matches. Returns the places, if there are any.
+pub(crate) fn damage(root: &Path, damage: &Damage, seed: u64) -> io::Result<Option<String>> {
+    let (mut rng, mut places) = (Rng::with_seed(seed), Vec::new());
+    each(root, |path, file| {
+        if damage.files.as_ref().is_none_or(|pattern| matches(pattern, path)) {
+            let at = harm(file, damage, &mut rng)?;
+            places.extend(at.iter().map(|at| format!("{} at byte {at}", path.display())));
+            file.sync_data()?;
+        }
+        Ok(())
+    })?;
+    if let Some(more @ 1..) = places.len().checked_sub(SHOWN_MAX) {
+        places.truncate(SHOWN_MAX);
+        places.push(format!("{more} more"));
+    }
+    Ok((!places.is_empty()).then(|| places.join(", ")))
+}
+
+fn harm(file: &File, damage: &Damage, rng: &mut Rng) -> io::Result<Vec<u64>> {
+    // Logs are often much longer than their data, and damage to the zeros would test little.
+    let mut used = Vec::new();
+    pages(file, |at, page| {
+        if page != &[0; PAGE][..page.len()] {
+            used.extend(page.iter().rposition(|byte| *byte != 0).map(|last| (at, last + 1)));
+        }
+    })?;
+    let Some(end) = used.last().map(|(at, len)| at + *len as u64) else { return Ok(Vec::new()) };
+    if damage.how == Harm::Truncate {
+        let left = damage.count.map_or_else(|| rng.u64(..end), |count| end.saturating_sub(count));
+        return file.set_len(left).map(|()| vec![left]);
+    }
+    let once = |_| {
+        let (mut at, len) = used[rng.usize(..used.len())];
+        let mut bytes = vec![0; if damage.how == Harm::Flip { 1 } else { len }];
+        if damage.how == Harm::Flip {
+            at += rng.u64(..len as u64);
+            file.read_exact_at(&mut bytes, at)?;
+            bytes[0] ^= 1 << rng.u8(..8);
+        } else {
+            rng.fill(&mut bytes);
+        }
+        file.write_all_at(&bytes, at).map(|()| at)
+    };
+    (0..damage.count.unwrap_or(1)).map(once).collect()
+}

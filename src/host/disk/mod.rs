@@ -1,0 +1,235 @@
+//! The disk of a node.
+//!
+//! ```text
+//! node -> FUSE layer, if a rule needs it -> ext4 or XFS -> loop device -> an image without a name
+//!
+//! files.rs      the files on it, and damage to them
+//! torn.rs       parts of unsynced writes that survive a power failure
+//! layer.rs      passes operations on to the file system below (inodes.rs)
+//! faults.rs     delays them, or lets them fail
+//! unsynced.rs   pages that a failed sync has not written
+//! ```
+
+mod faults;
+mod files;
+mod inodes;
+mod layer;
+mod torn;
+mod unsynced;
+
+pub(crate) use files::damage;
+
+use faults::Faults;
+use fuser::BackgroundSession;
+use nix::libc::O_TMPFILE;
+use nix::mount::{MntFlags, MsFlags, mount, umount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use raftq_common::clock::wait_for;
+use raftq_common::error::{Context, Error, Result};
+use raftq_common::host_fault::{DiskPlan, FileSystem, IoFault};
+use raftq_common::process::{self, Signal};
+use raftq_kernel::block;
+use rustix::fs::{FallocateFlags, fallocate, syncfs};
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The size of a disk. Only what is written takes space.
+const SIZE: u64 = 2 << 30;
+
+/// The size of a block, and of the pages that faults are about.
+const PAGE: usize = 4096;
+
+pub(crate) struct Disk {
+    pub(crate) faults: Arc<Faults>,
+    folder: PathBuf,
+    plan: DiskPlan,
+    device: (File, PathBuf),
+    /// The file system below the layer, while it is mounted.
+    root: Option<File>,
+    layer: Option<BackgroundSession>,
+    /// A file without a name that takes all free space.
+    filler: Option<File>,
+    is_full: bool,
+}
+
+impl Disk {
+    /// Mounts an empty disk at `folder`, in a new mount namespace of this process.
+    pub(crate) fn new(folder: PathBuf, plan: DiskPlan) -> Result<Self> {
+        let attach = || {
+            unshare(CloneFlags::CLONE_NEWNS)?;
+            let none = None::<&str>;
+            mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
+            let image = nameless(&folder)?;
+            image.set_len(SIZE)?;
+            block::attach(&image)
+        };
+        let device = attach()
+            .context(|| "a disk of its own needs root, loop devices and Linux 5.8".into())?;
+        let mut disk = Self {
+            faults: Arc::default(),
+            folder,
+            plan,
+            device,
+            root: None,
+            layer: None,
+            filler: None,
+            is_full: false,
+        };
+        disk.format().map(|()| disk)
+    }
+
+    /// Removes everything.
+    pub(crate) fn format(&mut self) -> Result<()> {
+        self.unmount()?;
+        self.faults.unsynced().clear();
+        let (program, package, options) = match self.plan.kind {
+            FileSystem::Xfs => ("mkfs.xfs", "xfsprogs", "-qf"),
+            _ => ("mkfs.ext4", "e2fsprogs", "-qF -b4096 -m0 -Jsize=16 -Elazy_itable_init=1"),
+        };
+        let path = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
+        let made = Command::new(program)
+            .env("PATH", path)
+            .args(options.split(' '))
+            .arg(&self.device.1)
+            .output();
+        let made = made.context(|| format!("{program} of the package {package} is needed"))?;
+        if !made.status.success() {
+            return Err(Error::new(format!(
+                "{program}: {}",
+                String::from_utf8_lossy(&made.stderr).trim()
+            )));
+        }
+        // Some systems refuse a data folder that is not empty.
+        self.mount(|root| fs::remove_dir(root.join("lost+found")).or(Ok(())))
+    }
+
+    /// The folder of the file system below the layer.
+    pub(crate) fn root(&self) -> Result<PathBuf> {
+        self.root.as_ref().map(path_of).ok_or_else(|| Error::new("its disk is not mounted"))
+    }
+
+    /// Gets ready for a start of the node, which needs these files.
+    pub(crate) fn prepare(&self, files: &[(PathBuf, String)]) -> io::Result<()> {
+        let root = self.root().map_err(io::Error::other)?;
+        self.faults.set_released(false);
+        for (path, text) in files {
+            let path = root.join(path.strip_prefix(&self.folder).unwrap_or(path));
+            // The disk may be full by now.
+            if !fs::read(&path).is_ok_and(|there| there == text.as_bytes()) {
+                fs::create_dir_all(path.parent().unwrap_or(&root))?;
+                fs::write(&path, text)?;
+                File::open(&path)?.sync_all()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
+    pub(crate) fn lose_power(&mut self, torn: Option<u64>) -> Result<Option<String>> {
+        let (root, failed) = (self.root()?, || "cutting the power".to_owned());
+        let cached =
+            torn.map(|seed| torn::Cached::read(&root, seed)).transpose().context(failed)?;
+        block::shut_down(&File::open(&root).context(failed)?, &self.device.0).context(failed)?;
+        self.unmount()?;
+        let unsynced = std::mem::take(&mut *self.faults.unsynced());
+        self.mount(|root| {
+            let kept = cached.map(|cached| cached.keep_parts(root)).transpose()?;
+            unsynced.revert(root).map(|()| kept)
+        })
+    }
+
+    pub(crate) fn set_full(&mut self, is_full: bool) -> Result<()> {
+        (self.is_full, self.filler) = (is_full, None);
+        if is_full {
+            let filler = nameless(&self.root()?).context(|| "filling the disk".into())?;
+            let (mut size, mut step) = (0, SIZE);
+            while step >= PAGE as u64 {
+                match fallocate(&filler, FallocateFlags::empty(), size, step) {
+                    Ok(()) => size += step,
+                    Err(rustix::io::Errno::NOSPC) => step /= 2,
+                    Err(e) => return Err(e).context(|| "filling the disk".into()),
+                }
+            }
+            self.filler = Some(filler);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn disturb(&self, rule: &str, fault: &IoFault, seed: u64) -> Result<()> {
+        if !self.plan.layer {
+            return Err(Error::new(
+                "the scenario needs such a rule from its start, for instance with `at: switch`",
+            ));
+        }
+        self.faults.begin(rule, fault, seed);
+        Ok(())
+    }
+
+    /// Mounts the disk. `change` is called before the node can see it.
+    fn mount<T>(&mut self, change: impl FnOnce(&Path) -> io::Result<T>) -> Result<T> {
+        let (kind, options) = match self.plan.kind {
+            FileSystem::Xfs => ("xfs", ""),
+            // By default ext4 makes up for a missing sync before a rename, unlike other systems.
+            _ => ("ext4", "noauto_da_alloc,noinit_itable"),
+        };
+        let failed = || format!("mounting {kind}");
+        mount(Some(&self.device.1), &self.folder, Some(kind), MsFlags::MS_NOATIME, Some(options))
+            .context(failed)?;
+        let root = self.root.insert(File::open(&self.folder).context(failed)?);
+        let changed = change(&path_of(root)).context(failed)?;
+        syncfs(&*root).context(failed)?;
+        if self.plan.layer {
+            let layer = layer::mount(&self.folder, Arc::clone(&self.faults));
+            self.layer = Some(layer.context(|| "this disk fault needs FUSE".into())?);
+        }
+        self.set_full(self.is_full).map(|()| changed)
+    }
+
+    fn unmount(&mut self) -> Result<()> {
+        self.faults.set_released(true);
+        if let Some(layer) = self.layer.take() {
+            umount2(&self.folder, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH)
+                .context(|| "removing the FUSE layer".into())?;
+            // An error here is about the connection that was just cut.
+            let _ = layer.join();
+        }
+        self.filler = None;
+        if self.root.take().is_none() {
+            return Ok(());
+        }
+        // The kernel closes the files of a killed process a little later.
+        let (limit, step) = (Duration::from_secs(3), Duration::from_millis(2));
+        wait_for("all files on its disk to be closed", limit, step, || umount(&self.folder).ok())
+    }
+}
+
+impl Drop for Disk {
+    /// Ends what is left of the node, which would keep the namespace and its mounts.
+    fn drop(&mut self) {
+        let space = |pid: u32| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
+        let own = std::process::id();
+        let Some(ours) = space(own) else { return };
+        let is_inside = |pid: &u32| *pid != own && space(*pid).as_ref() == Some(&ours);
+        for pid in process::all().filter(is_inside) {
+            // Checked again, because the pid may have been used again before it was opened.
+            if let Some(pidfd) = process::open(pid).ok().filter(|_| is_inside(&pid)) {
+                let _ = process::send(&pidfd, Signal::KILL);
+            }
+        }
+    }
+}
+
+/// A path that leads to an open file, whatever its name is and whatever is mounted above it.
+fn path_of(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+fn nameless(folder: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).mode(0o600).custom_flags(O_TMPFILE).open(folder)
+}

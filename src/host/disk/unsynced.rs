@@ -1,0 +1,84 @@
+//! What a failed sync leaves behind.
+//!
+//! Linux marks the pages as clean although they were not written. So reads see the new data, and
+//! the next sync succeeds, but a power failure brings the old data back, unless the page was
+//! changed again. The layer imitates this for writes that were made while syncs were to fail.
+
+use super::{PAGE, files};
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
+
+/// Pages by inode and position.
+#[derive(Default)]
+pub(super) struct Unsynced(BTreeMap<u64, BTreeMap<u64, Page>>);
+
+struct Page {
+    /// What the disk has.
+    stored: Vec<u8>,
+    /// Whether no sync will write it.
+    is_lost: bool,
+}
+
+impl Unsynced {
+    /// Called before a write. `may_fail` is whether the next sync may.
+    pub(super) fn write(
+        &mut self,
+        inode: u64,
+        file: &File,
+        at: u64,
+        len: usize,
+        may_fail: bool,
+    ) -> io::Result<()> {
+        if !may_fail && !self.0.contains_key(&inode) {
+            return Ok(());
+        }
+        let pages = self.0.entry(inode).or_default();
+        for at in (at - at % PAGE as u64..at + len as u64).step_by(PAGE) {
+            match pages.entry(at) {
+                Entry::Occupied(page) => page.into_mut().is_lost = false,
+                Entry::Vacant(place) if may_fail => {
+                    let mut stored = vec![0; PAGE];
+                    file.read_at(&mut stored, at)?;
+                    place.insert(Page { stored, is_lost: false });
+                }
+                Entry::Vacant(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync(&mut self, inode: u64, has_failed: bool) {
+        if let Some(pages) = self.0.get_mut(&inode) {
+            pages.retain(|_, page| {
+                page.is_lost |= has_failed;
+                page.is_lost
+            });
+        }
+    }
+
+    /// A file was cut to this size, or is new.
+    pub(super) fn truncate(&mut self, inode: u64, size: u64) {
+        if let Some(pages) = self.0.get_mut(&inode) {
+            pages.retain(|at, _| at + PAGE as u64 <= size);
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    /// After a power failure, puts the old data back.
+    pub(super) fn revert(&self, root: &Path) -> io::Result<()> {
+        files::each(root, |_, file| {
+            let about = file.metadata()?;
+            let pages = self.0.get(&about.ino()).into_iter().flatten();
+            pages.filter(|(_, page)| page.is_lost).try_for_each(|(at, page)| {
+                let len = about.len().saturating_sub(*at).min(PAGE as u64);
+                file.write_all_at(&page.stored[..len as usize], *at)
+            })
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! `raftq host`: a helper process for one node, which applies faults of power, disk, clock and
+//! resources to it.
+//!
+//! raftq writes requests to its standard input (`common/host_fault.rs`). When that is closed, also
+//! because raftq was killed, the helper undoes everything. Its mounts are in a namespace of its
+//! own, so the kernel removes them even if the helper is killed, too.
+//!
+//! ```text
+//! helper.rs     the active faults of the node
+//! enter.rs      starts a program in the node's namespaces
+//! disk/         a file system on a loop device, and a FUSE layer above it
+//! clock/        wrong clocks
+//! pressure.rs   limits of processor time, memory and files (cgroup.rs)
+//! command.rs    programs of the user
+//! ```
+
+mod cgroup;
+mod clock;
+mod command;
+mod disk;
+mod enter;
+mod helper;
+mod pressure;
+
+use nix::sys::signal::{SigSet, Signal};
+use raftq_common::error::{Context, Result};
+use raftq_common::host_fault::Response;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The commands of `raftq host`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Args {
+    /// Serve requests
+    Serve {
+        /// The network namespace of the node
+        net: PathBuf,
+    },
+    /// Start a program
+    Enter(enter::Enter),
+}
+
+/// The entry of the process, which has no other thread yet.
+#[must_use]
+pub fn main(args: &Args) -> ExitCode {
+    let done = match args {
+        Args::Serve { net } => serve(net),
+        Args::Enter(enter) => enter.exec(),
+    };
+    let Err(e) = done else { return ExitCode::SUCCESS };
+    let _ = writeln!(io::stderr(), "raftq: {e}");
+    ExitCode::FAILURE
+}
+
+fn serve(net: &std::path::Path) -> Result<()> {
+    // raftq decides when the helper ends. SIGCHLD is read by the thread that traces.
+    let blocked =
+        [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT, Signal::SIGCHLD];
+    SigSet::from_iter(blocked).thread_block().context(|| "blocking signals".into())?;
+    let mut helper = helper::Helper::new(net);
+    for line in io::stdin().lines().map_while(io::Result::ok) {
+        let request = serde_json::from_str(&line).context(|| "a request".into());
+        let response: Response = request.and_then(|it| helper.serve(it)).map_err(|e| e.to_string());
+        // If raftq is gone, so is the input.
+        let _ = writeln!(io::stdout(), "{}", serde_json::json!(response));
+    }
+    Ok(())
+}
+
+/// Ignores lock poisoning: after a panic, faults still have to be undone.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A number in `/proc/PID/status`.
+fn status(pid: u32, key: &str) -> Option<u64> {
+    number_after(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?, key)
+}
+
+/// The number after the word that begins a line.
+fn number_after(text: &str, key: &str) -> Option<u64> {
+    let mut lines = text.lines().map(str::split_whitespace);
+    lines.find_map(|mut words| {
+        words.next().filter(|word| *word == key).and(words.next()?.parse().ok())
+    })
+}

@@ -1,0 +1,96 @@
+//! Hands faults over to the threads that do them, and records their results.
+
+use super::host::{Done, Job, Worker};
+use super::{Disturb, binding};
+use crate::kernel::{clock, poll};
+use crate::results::facts::Fact;
+use crate::rules::table::{Fault, ProcessAction};
+use crate::time::Nanos;
+use raftq_common::host_fault::Activation;
+
+/// The longest that the end of a run waits for ordered jobs.
+const SETTLING: Nanos = Nanos::from_secs(10);
+
+impl Disturb<'_> {
+    /// Has the fault with index `i` done to these nodes, or undone.
+    pub(super) fn order(&mut self, i: usize, nodes: &[usize], undo: bool) {
+        let Fault { name, action, host, optional, .. } = &self.faults[i];
+        let choice = self.choice(name, self.under_way[i].times);
+        let job = |&node: &usize| {
+            let (rule, seed) = (name.clone(), binding::choice(&self.names[node], choice, 0));
+            let host =
+                host.clone().map(|fault| Activation { rule, fault, seed, optional: *optional });
+            Job { fault: i, action: *action, host, node, undo }
+        };
+        let jobs: Vec<Job> = nodes.iter().map(job).collect();
+        // A node that is back by another action than the end of its crash is not silent any more.
+        for job in jobs.iter().filter(|job| job.revives()) {
+            (0..self.faults.len()).for_each(|fault| self.end_silence(fault, job.node));
+        }
+        if let Some(worker) = &mut self.worker {
+            worker.order(&jobs);
+        }
+    }
+
+    /// Reads the results of jobs, and ends each silence that only had to last until then.
+    pub(super) fn receive(&mut self, t: Nanos) {
+        while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
+            // A node that crashed is silent until it is started again.
+            let lasts = job.action.takes_host_down() && !job.undo && result.is_ok();
+            let done = result.is_ok();
+            self.note_done(t, &job, result);
+            if done {
+                self.forget_leader(&job);
+            }
+            if !lasts {
+                self.end_silence(job.fault, job.node);
+            }
+        }
+    }
+
+    /// A node whose process is gone does not lead any more.
+    fn forget_leader(&mut self, job: &Job) {
+        use ProcessAction::{Pause, Resume, Start, Transfer};
+        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer)
+            || job.undo
+            || job.action.impairs_host();
+        self.seen.take_if(|(node, _)| *node == job.node && !goes_on);
+    }
+
+    fn note_done(&mut self, t: Nanos, job: &Job, result: Done) {
+        let rule = self.faults[job.fault].name.clone();
+        let node = self.names[job.node].clone();
+        let undone = job.action.undone_by().unwrap_or("undone");
+        let what = match (&result, job.undo) {
+            (Err(why), _) => format!("{node}: {why}"),
+            (Ok(Some(remark)), true) if job.host.is_some() => format!("{node} {undone}: {remark}"),
+            (Ok(_), true) => format!("{node} {undone}"),
+            (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
+            (Ok(None), false) => format!("{node} {} done", job.action.name()),
+        };
+        if result.is_ok() && (job.undo || job.action.undone_by().is_none()) {
+            self.undone = Some(t);
+        }
+        let (action, failed) = (job.action.name().to_owned(), result.is_err());
+        if let Err(why) = result {
+            let how = if job.host.is_some() { "failed on" } else { "was not done to" };
+            self.failures.push(format!("`{rule}` {how} {node}: {why}"));
+        }
+        let fact = Fact::Done { action, undo: job.undo, failed };
+        self.note_fact(t, &rule, &what, vec![node], fact);
+    }
+
+    pub(super) fn wait_for_jobs(&mut self, t: Nanos) {
+        let limit = clock::now() + SETTLING;
+        while clock::now() < limit {
+            while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
+                self.note_done(t, &job, result);
+            }
+            if self.worker.as_ref().is_none_or(Worker::is_idle) {
+                return;
+            }
+            poll::pause(Nanos::from_millis(1));
+        }
+        self.failures.push("a fault was not finished at the end of the run".into());
+    }
+}
