@@ -3,7 +3,8 @@
 # scenario that provokes it, at most three times with different seeds. Prints a table row for each
 # bug: bug, scenario, the check that caught it, and the run. WITNESS is the required evidence: the
 # clients' histories (`clients`), or only the messages between nodes (`wire`). A node that died, or
-# a cluster that did not recover, does not count. Fails if a bug is not caught, or if a scenario
+# a cluster that did not recover, does not count, unless the list says `processes`: no client can
+# notice more if no node starts again. Fails if a bug is not caught, or if a scenario
 # reports a violation or no result for a healthy cluster.
 set -eu
 raftq=$1 out=$2 witness=$3
@@ -32,11 +33,11 @@ verdict() {
     "$raftq" run "$scenario" --quiet --seed "$seed" --out "$folder" "$@" \
         >"$folder.txt" 2>&1 || code=$?
     checks=$(sed -n 's/^  violated  *\(.\{12\}\).*/\1/p' "$folder.txt" | sed 's/ *$//' |
-        grep -vxE "$others" | sort -u | paste -sd, -)
+        grep -vxE "${others#"${counts:-}|"}" | sort -u | paste -sd, -)
 }
 
 row bug scenario 'caught by' run
-while IFS='	' read -r bug scenario; do
+while IFS='	' read -r bug scenario counts; do
     case " $* " in "  " | *" $bug "*) ;; *) continue ;; esac
     for seed in 1 2 3; do
         verdict "$bug" "$scenario" "$seed" "--node-arg=--bug=$bug" </dev/null

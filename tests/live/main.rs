@@ -56,6 +56,7 @@ mod firewall;
 mod fleet;
 mod heal;
 mod hold;
+mod host;
 mod inject;
 mod inputs;
 mod lock_held;

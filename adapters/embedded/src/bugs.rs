@@ -7,11 +7,12 @@
 //! committed entries, or a leader that counts on entries that are gone. A buggy system would
 //! continue with its wrong state; [`Bugs::before_step`] makes the node do the same.
 
+use crate::clock;
 use crate::storage::Log;
 use raft::RawNode;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// One deliberate bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, clap::ValueEnum)]
@@ -40,6 +41,14 @@ pub enum Bug {
     StaleWithoutPrevote,
     /// A compare-and-set is decided on the value in the called node
     StaleCas,
+    /// The log is written before a node answers, but synced only once a second
+    AckBeforeSync,
+    /// A node goes on when a sync of its log has failed
+    IgnoreFailedSync,
+    /// A leader answers reads alone during a lease, which it measures by the wall clock
+    WallClockLease,
+    /// A new snapshot replaces the old one without being synced
+    RenameBeforeSync,
 }
 
 /// The number of entries that `lose-tail` removes.
@@ -57,8 +66,11 @@ const SKIPPED: usize = 8;
 /// How long a node must be silent before `small-quorum` answers for it.
 const SILENT: Duration = Duration::from_millis(150);
 
-/// The interval at which `lose-unsynced` flushes.
+/// The interval at which `lose-unsynced` flushes, and `ack-before-sync` syncs.
 pub(crate) const FLUSH_EVERY: Duration = Duration::from_secs(1);
+
+/// The lease of `wall-clock-lease`. With a right clock it ends before the next election.
+const LEASE: Duration = Duration::from_millis(250);
 
 /// The bugs of one node, with their state.
 #[derive(Debug, Default)]
@@ -67,6 +79,8 @@ pub(crate) struct Bugs {
     recent: Vec<Entry>,
     to_skip: usize,
     last_message: HashMap<u64, Duration>,
+    /// Until when each follower has promised to elect no other leader.
+    leases: HashMap<u64, SystemTime>,
 }
 
 impl Bugs {
@@ -142,6 +156,13 @@ impl Bugs {
             return None;
         }
         self.last_message.insert(message.from, now);
+        if self.has(Bug::WallClockLease)
+            && message.get_msg_type() == MessageType::MsgHeartbeatResponse
+            && node.raft.commit_to_current_term()
+        {
+            let until = self.leases.entry(message.from).or_insert(SystemTime::UNIX_EPOCH);
+            *until = (clock::day() + LEASE).max(*until);
+        }
         let vote = matches!(
             message.get_msg_type(),
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
@@ -157,11 +178,19 @@ impl Bugs {
         contradiction(node, message)
     }
 
+    /// Whether `wall-clock-lease` takes this node for the only leader of so many members.
+    pub(crate) fn has_lease(&self, members: usize) -> bool {
+        self.has(Bug::WallClockLease)
+            && self.leases.values().filter(|until| clock::day() < **until).count() >= members / 2
+    }
+
     /// Whether a chosen bug breaks the guarantees between logs.
     fn breaks_logs(&self) -> bool {
         use Bug::{ForgetTerm, ForgetVote, LoseTail, LoseUnsynced, SmallQuorum, VoteForBehind};
         let breaking = [LoseTail, LoseUnsynced, SmallQuorum, VoteForBehind, ForgetTerm, ForgetVote];
-        self.chosen.iter().any(|bug| breaking.contains(bug))
+        self.chosen.iter().any(|bug| {
+            breaking.contains(bug) || matches!(bug, Bug::AckBeforeSync | Bug::IgnoreFailedSync)
+        })
     }
 
     /// The response that `small-quorum` invents for one outgoing message.

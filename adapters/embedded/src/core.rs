@@ -62,12 +62,13 @@ impl Core {
     pub(crate) fn new(
         args: &NodeArgs,
         id: u64,
-        disk: Disk,
+        mut disk: Disk,
         found: Found,
         peers: Peers,
         life: u64,
     ) -> Result<Self, String> {
         let mut bugs = Bugs::new(&args.bugs);
+        disk.syncs_snapshots = !bugs.has(Bug::RenameBeforeSync);
         let Found { snapshot, mut log, is_new } = found;
         let metadata = snapshot.get_metadata();
         let base = (metadata.index, metadata.term);
@@ -215,6 +216,7 @@ impl Core {
         let leads = self.node.raft.state == StateRole::Leader;
         let local = stale
             || self.bugs.has(Bug::StaleReads)
+            || self.bugs.has_lease(self.node.store().voters().voters.len())
             || (leads && self.bugs.has(Bug::StaleWithoutPrevote));
         if local {
             return reply.send(query.answer(&self.machine));
@@ -267,7 +269,8 @@ impl Core {
         if due || self.applied >= self.snapshot_index() + self.args.snapshot_every {
             self.snapshot(KEPT_BEHIND.min(self.args.snapshot_every))?;
         }
-        if self.bugs.has(Bug::LoseUnsynced) && self.last_flush.elapsed() >= FLUSH_EVERY {
+        let is_lazy = self.bugs.has(Bug::LoseUnsynced) || self.bugs.has(Bug::AckBeforeSync);
+        if is_lazy && self.last_flush.elapsed() >= FLUSH_EVERY {
             self.flush()?;
         }
         Ok(())

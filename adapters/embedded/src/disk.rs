@@ -16,6 +16,8 @@ pub(crate) struct Disk {
     pub(crate) identity: Identity,
     /// The log.
     pub(crate) wal: Wal,
+    /// False only with a deliberate bug.
+    pub(crate) syncs_snapshots: bool,
 }
 
 /// The node that a folder belongs to. Two members on one folder, or a member of another cluster,
@@ -60,7 +62,10 @@ impl Disk {
         let (wal, mut log) = Wal::open(&folder.join("wal"))?;
         let covered = snapshot.get_metadata().index;
         log.entries.retain(|entry| entry.index > covered);
-        Ok((Self { folder: folder.to_owned(), identity, wal }, Found { snapshot, log, is_new }))
+        Ok((
+            Self { folder: folder.to_owned(), identity, wal, syncs_snapshots: true },
+            Found { snapshot, log, is_new },
+        ))
     }
 
     /// Replaces the snapshot atomically.
@@ -68,7 +73,7 @@ impl Disk {
         let body = snapshot.write_to_bytes()?;
         let mut bytes = crc32fast::hash(&body).to_le_bytes().to_vec();
         bytes.extend(body);
-        replace(&self.folder.join("snapshot"), &bytes)
+        replace(&self.folder.join("snapshot"), &bytes, self.syncs_snapshots)
     }
 
     /// Stores the id under which the node is a member from now on.
@@ -80,7 +85,7 @@ impl Disk {
 
 impl Identity {
     fn save(&self, path: &Path) -> io::Result<()> {
-        replace(path, &serde_json::to_vec(self)?)
+        replace(path, &serde_json::to_vec(self)?, true)
     }
 }
 
@@ -123,11 +128,13 @@ fn read_snapshot(path: &Path) -> io::Result<Snapshot> {
     Snapshot::parse_from_bytes(body).map_err(|_| damaged())
 }
 
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn replace(path: &Path, bytes: &[u8], syncs: bool) -> io::Result<()> {
     let part = path.with_extension("part");
     let mut file = fs::File::create(&part)?;
     file.write_all(bytes)?;
-    file.sync_all()?;
+    if syncs {
+        file.sync_all()?;
+    }
     fs::rename(&part, path)?;
     sync_folder(path)
 }

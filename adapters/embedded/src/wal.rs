@@ -15,7 +15,7 @@
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, HardState};
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 const MAGIC: u32 = 0x7172_6177;
@@ -55,11 +55,13 @@ impl Wal {
             io::Error::new(io::ErrorKind::InvalidData, format!("{}: {why}", path.display()))
         })?;
         replayed.torn = (bytes.len() - good) as u64;
-        if replayed.torn > 0 {
-            file.set_len(good as u64)?;
-            file.sync_all()?;
-        }
-        file.seek(SeekFrom::Start(good as u64))?;
+        // The last process may have ended before a sync, or because one failed. After a failed sync
+        // Linux writes a page only if it is changed again.
+        file.set_len(good as u64)?;
+        file.rewind()?;
+        file.write_all(&bytes[..good])?;
+        file.sync_all()?;
+        sync_folder(path)?;
         Ok((Self { path: path.to_owned(), file }, replayed))
     }
 
@@ -74,8 +76,21 @@ impl Wal {
         if !must_last {
             return Ok(());
         }
-        let frame = frame(entries, hard_state)?;
-        self.file.write_all(&frame)?;
+        self.write(entries, hard_state)?;
+        self.sync()
+    }
+
+    /// The first half of [`Wal::append`].
+    pub(crate) fn write(
+        &mut self,
+        entries: &[Entry],
+        hard_state: Option<&HardState>,
+    ) -> io::Result<()> {
+        self.file.write_all(&frame(entries, hard_state)?)
+    }
+
+    /// Its second half.
+    pub(crate) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 

@@ -19,6 +19,11 @@ impl Core {
         }
         if self.bugs.has(Bug::LoseUnsynced) {
             self.unflushed.push((entries.to_vec(), state.cloned()));
+        } else if sync && self.bugs.has(Bug::AckBeforeSync) {
+            self.disk.wal.write(entries, state)?;
+        } else if sync && self.bugs.has(Bug::IgnoreFailedSync) {
+            self.disk.wal.write(entries, state)?;
+            self.disk.wal.sync().unwrap_or_else(|e| log::warn!("a sync has failed: {e}"));
         } else {
             self.disk.wal.append(entries, state, sync)?;
         }
@@ -30,13 +35,13 @@ impl Core {
         Ok(())
     }
 
-    /// Writes what `lose-unsynced` held back; does nothing in a healthy node.
+    /// Writes what a deliberate bug held back; does nothing in a healthy node.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         self.last_flush = clock::now();
         for (entries, state) in std::mem::take(&mut self.unflushed) {
             self.disk.wal.append(&entries, state.as_ref(), true)?;
         }
-        Ok(())
+        if self.bugs.has(Bug::AckBeforeSync) { self.disk.wal.sync() } else { Ok(()) }
     }
 
     pub(super) fn snapshot_index(&self) -> u64 {

@@ -1,0 +1,137 @@
+//! Faults of hosts. An ordinary Python program takes the place of the node, and measures what each
+//! fault does to it. `runs.rs` has whole experiments.
+
+mod clocks;
+mod disks;
+mod limits;
+mod runs;
+
+use crate::live_lab::{LIMIT, RAFTQ, STEP};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use raftq_common::host_fault::{Activation, DiskPlan, FileSystem, Request, Response};
+use raftq_common::process::Stat;
+use raftq_harness::clock::wait_for;
+use raftq_harness::owner::Scratch;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+/// A process that answers each line with a line of JSON.
+struct Dialogue(Child, BufReader<ChildStdout>);
+
+impl Dialogue {
+    fn start(command: &mut Command) -> Self {
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+        let answers = BufReader::new(child.stdout.take().expect("a pipe"));
+        Self(child, answers)
+    }
+
+    fn send(&mut self, line: &str) {
+        writeln!(self.0.stdin.as_ref().expect("a pipe"), "{line}").expect("it reads");
+    }
+
+    /// Null if it has ended.
+    fn receive(&mut self) -> Value {
+        let mut line = String::new();
+        self.1.read_line(&mut line).expect("text");
+        serde_json::from_str(&line).unwrap_or_default()
+    }
+
+    fn ask(&mut self, line: &str) -> Value {
+        self.send(line);
+        self.receive()
+    }
+
+    fn number(&mut self, line: &str) -> f64 {
+        let answer = self.ask(line);
+        answer.as_f64().unwrap_or_else(|| panic!("{line}: {answer}"))
+    }
+}
+
+/// A helper, with the program as its node.
+struct Host {
+    helper: Dialogue,
+    node: Dialogue,
+    folder: Scratch,
+    seed: u64,
+}
+
+impl Host {
+    fn new(disk: Option<DiskPlan>) -> Self {
+        let folder = Scratch::new("rqunit").expect("a folder");
+        let mut helper =
+            Dialogue::start(Command::new(RAFTQ).args(["host", "serve", "/proc/self/ns/net"]));
+        if let Some(plan) = disk {
+            request(&mut helper, &Request::Format(folder.path().into(), plan)).expect("a disk");
+        }
+        Self { node: start(&mut helper, &folder), helper, folder, seed: 1 }
+    }
+
+    fn with_layer() -> Self {
+        Self::new(Some(DiskPlan { kind: FileSystem::Ext4, layer: true }))
+    }
+
+    /// Begins the fault that a rule with this `do` has.
+    fn try_begin(&mut self, action: &str) -> Response {
+        let text = format!(
+            "cluster: {{ nodes: {{ a: 10.0.0.1:1 }} }}\nrules: [{{ node: a, do: {action} }}]"
+        );
+        let compiled = raftq::rules::compile("rules", &text, &[]);
+        let mut table = compiled.unwrap_or_else(|report| panic!("{}", report.render(false))).table;
+        let fault = table.faults.remove(0).host.expect("a fault of a host");
+        let activation = Activation { rule: "it".into(), fault, seed: self.seed, optional: false };
+        request(&mut self.helper, &Request::Begin(activation))
+    }
+
+    fn begin(&mut self, action: &str) -> String {
+        self.try_begin(action).expect(action).unwrap_or_default()
+    }
+
+    fn try_end(&mut self) -> Response {
+        request(&mut self.helper, &Request::End("it".into()))
+    }
+
+    fn end(&mut self) -> String {
+        self.try_end().expect("it is undone").unwrap_or_default()
+    }
+
+    /// Kills the node, begins a fault if one is given, and starts the node again.
+    fn restart(&mut self, action: Option<&str>) {
+        self.node.0.kill().expect("a child");
+        request(&mut self.helper, &Request::Release).expect("it is released");
+        self.node.0.wait().expect("it ends");
+        if let Some(action) = action {
+            self.begin(action);
+        }
+        self.node = start(&mut self.helper, &self.folder);
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        let _ = (self.node.0.kill(), self.helper.0.wait(), self.node.0.wait());
+    }
+}
+
+fn request(helper: &mut Dialogue, request: &Request) -> Response {
+    serde_json::from_value(helper.ask(&json!(request).to_string())).expect("a response")
+}
+
+/// Starts the program as raftq starts a node.
+fn start(helper: &mut Dialogue, folder: &Scratch) -> Dialogue {
+    // Refused without a disk.
+    let _ = request(helper, &Request::Write(Vec::new()));
+    let mounts = format!("--namespace=/proc/{}/ns/mnt", helper.0.id());
+    let words =
+        ["host", "enter", "--stop", &mounts, "--", "python3", "-c", include_str!("node.py")];
+    let mut node = Dialogue::start(Command::new(RAFTQ).args(words).current_dir(folder.path()));
+    let pid = node.0.id();
+    wait_for("its stop", LIMIT, STEP, || Stat::of(pid).filter(|it| it.is_stopped()))
+        .expect("it stops");
+    request(helper, &Request::Adopt(vec![pid])).expect("it is adopted");
+    kill(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).expect("it goes on");
+    assert_eq!(node.ask("1"), 1);
+    node
+}

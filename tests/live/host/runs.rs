@@ -1,0 +1,151 @@
+//! Faults of hosts in experiments, and on a cluster that raftq did not start.
+
+use crate::fleet_lab::Fleet;
+use crate::live_lab::{Family, LIMIT, Net, Raftq, STEP, Shape};
+use crate::run_lab::{Ran, clean, run, run_text, start_text};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use raftq_harness::clock::wait_for;
+use std::fs;
+
+fn scenario(cluster: &str, rest: &str) -> String {
+    format!(
+        "cluster: {{ {cluster} }}\nload: {{ workload: register, clients: 2, rate: 50 }}\n\
+         warm_up: 300ms\nsettle: 300ms\n{rest}\n"
+    )
+}
+
+fn must_end(ran: &Ran, code: i32, words: &str) {
+    assert!(ran.code == Some(code) && ran.said().contains(words), "{words}: {}", ran.said());
+}
+
+#[test]
+fn only_a_node_that_ignores_a_failed_sync_loses_writes() {
+    must_end(&run("bugs/unsynced.yaml", &[]), 0, "exited during `syncs fail`, which is allowed");
+    let ran = run("bugs/unsynced.yaml", &["--node-arg=--bug=ignore-failed-sync"]);
+    assert_eq!(ran.code, Some(1), "{}", ran.said());
+}
+
+#[test]
+fn etcd_runs_on_the_layer_and_starts_with_a_wrong_clock() {
+    let rules = "rules:
+  - { node: n1, do: { clock: { jump: +8760h } } }
+  - { node: n1, do: { disk: { slow: 1ms } } }
+  - { node: n1, do: power_failure, at: 500ms, for: 100ms }
+checks: [linearizable, durable, recovers]
+lasts: 3s";
+    let ran = run_text(&scenario("adapter: 'etcd:v3.5', nodes: 1", rules), &[]);
+    must_end(&ran, 0, "n1 disk done");
+    assert!(ran.events().contains("operations affected"), "{}", ran.events());
+    let log = fs::read_to_string(ran.out.join("nodes/n1.log")).expect("a log");
+    let month = |log: &str| log.split_once(r#""ts":""#).expect("a time").1[..7].to_owned();
+    let again = log.split_once("raftq: start 2").expect("a restart").1;
+    assert!(month(again) > month(&log), "its very first line is a year ahead: {log}");
+}
+
+#[test]
+fn an_oom_kill_on_another_host_is_in_the_report() {
+    let rules = "rules: [{ name: tight, node: n1, do: { memory: 100kB }, for: 3s }]
+checks: [linearizable, durable, recovers]";
+    let fleet = Fleet::new(1);
+    let ran = fleet.run(&scenario("adapter: etcd, nodes: 1", rules), &[]).ends();
+    must_end(&ran, 0, "n1 exited during `tight`");
+    assert!(
+        fs::read_to_string(ran.out.join("report.html")).expect("a page").contains("OOM killer")
+    );
+}
+
+#[test]
+fn the_loss_of_all_data_is_a_finding_of_its_own() {
+    let rules = "rules: [{ node: any, do: wipe, at: 200ms }]";
+    let ran = run_text(&scenario("adapter: embedded, nodes: 1, disk: xfs", rules), &[]);
+    must_end(&ran, 1, "all data is gone");
+}
+
+#[test]
+fn progress_needs_writes_on_a_node_that_reaches_a_majority() {
+    let ran = |within: &str, lasts: &str| {
+        let rules = format!(
+            "nodes: {{ bridge: random 1 of followers }}
+checks: [{{ progress: {{ within: {within} }} }}]
+rules:
+  - {{ between: [leader, bridge], do: accept, at: 200ms, for: {lasts} }}
+  - {{ between: [leader, rest], do: drop, at: 200ms, for: {lasts} }}"
+        );
+        run_text(&scenario("adapter: embedded, nodes: 4", &rules), &[])
+    };
+    must_end(&ran("6s", "7s"), 0, "nodes that reach a majority");
+    // An election takes longer. On a busy host that is undecided.
+    let slow = ran("200ms", "2s");
+    assert!(
+        slow.check("progress") != "holds" && slow.stdout.contains("took no write"),
+        "{}",
+        slow.said()
+    );
+    must_end(&ran("3s", "500ms"), 2, "no partition with a majority lasted longer");
+}
+
+#[test]
+fn no_loop_device_is_left_even_if_the_helper_is_killed_too() {
+    let rules = "rules: [{ node: n1, do: { disk: hang }, for: 1h }]";
+    for helper_too in [false, true] {
+        let mut run = start_text(&scenario("adapter: embedded, nodes: 1", rules), &[]);
+        run.await_word("n1 disk done");
+        let pid = run.process.pid();
+        let own = format!(
+            "rqdata-{pid}-{}-",
+            raftq_common::process::Stat::of(pid).expect("it runs").start_time
+        );
+        let devices = || {
+            let all = fs::read_dir("/sys/block").expect("devices").flatten();
+            let images =
+                all.filter_map(|it| fs::read_to_string(it.path().join("loop/backing_file")).ok());
+            images.filter(|image| image.contains(&own)).count()
+        };
+        assert_eq!(devices(), 1);
+        assert!(!fs::read_to_string("/proc/mounts").expect("mounts").contains(&own));
+        for pid in if helper_too { run.processes() } else { vec![pid] }.into_iter().rev() {
+            let _ = kill(Pid::from_raw(pid.cast_signed()), Signal::SIGKILL);
+        }
+        let gone = || (devices() == 0 && run.processes().is_empty()).then_some(());
+        wait_for("the loop device to go", LIMIT, STEP, gone).expect("it goes by itself");
+        let _ = clean();
+        run.nothing_is_left();
+    }
+}
+
+#[test]
+fn a_killed_raftq_leaves_a_running_cluster_as_it_was() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let _server = net.serve(0, "tcp", Family::V4);
+    let _asker = net.talk("ask", ("tcp", Family::V4), (1, 0), crate::switch_lab::ASK);
+    let pid = raftq_harness::process::inside_namespace(&net.node(0).path())[0];
+    let state = || {
+        let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).expect("it runs");
+        let is_traced = !read("status").contains("TracerPid:\t0");
+        let routes = net.node(0).run("ip", &["route"]).expect("routes").stdout;
+        [
+            is_traced.to_string(),
+            read("cgroup"),
+            read("limits"),
+            String::from_utf8(routes).expect("text"),
+        ]
+    };
+    let before = state();
+    let rules = "rules:
+  - { node: n1, from: n2, do: { clock: { jump: +1h } }, for: 1h }
+  - { node: n1, do: { cpu: 50% } }
+  - { node: n1, do: { files: 99 } }
+  - { node: n1, do: { command: ip r add blackhole 10.9.9.9, undo: ip r del 10.9.9.9 } }
+";
+    assert!(Raftq::start(&net, rules, &[]).end().stderr.contains("--allow-process-faults"));
+    let mut raftq = Raftq::attach(&net, rules, &["--allow-process-faults", "--for=1h"]);
+    raftq.await_nth(" done", 3);
+    assert!(state().iter().zip(&before).all(|(now, before)| now != before), "{:?}", state());
+    let load = "rules: [{ node: n1, do: { command: id } }]";
+    let (status, said) =
+        crate::api_lab::call(&crate::switch_lab::socket(&raftq), "PUT", "/v1/rules", Some(load));
+    assert!(status == 409 && said.to_string().contains("has a command"), "{said}");
+    raftq.kill();
+    assert_eq!(state(), before);
+}
