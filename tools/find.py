@@ -20,7 +20,7 @@ from pathlib import Path
 TRIES = 3
 
 # The checks that judge the clients' histories.
-CHECKS = {"linearizable", "durable", "set"}
+CHECKS = {"linearizable", "durable", "set", "data"}
 
 # The number of lines printed of a violation's evidence; the report of the run has all of them.
 LINES = 12
@@ -45,6 +45,11 @@ FINDS = {
         "etcd issue 13766: a killed node never applies an acknowledged write",
         ("etcd 3.5.1", "bug.yaml", "etcd:v3.5:compares"),
         ("etcd 3.5.16, in which it is fixed", "bug.yaml", "etcd:v3.5.16:compares"),
+    ),
+    "nats-7564": Find(
+        "NATS issue 7564: a power failure of all nodes takes the bucket",
+        ("NATS 2.12.1 with its default settings", "bug.yaml", "nats:v2.12.1"),
+        ("NATS 2.12.1 with sync_interval: always", "bug.yaml", "nats:v2.12.1:synced"),
     ),
     "pysyncobj-201": Find(
         "PySyncObj issue 201: terms are forgotten, and committed writes are overwritten",
