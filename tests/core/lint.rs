@@ -38,6 +38,7 @@ fixtures! {
     a_bottleneck_is_held_to_the_queue,
     a_reorder_needs_something_to_overtake,
     a_table_of_delays_must_be_there,
+    bad_host_faults,
     bad_mark,
     bad_rate,
     bad_slot,

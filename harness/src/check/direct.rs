@@ -325,3 +325,32 @@ fn lost_at_the_end<'o>(object: &'o Object<'o>) -> Wrong<'o> {
         })
     })
 }
+
+/// A final read that may be stale still shows a former state. If it has an element, it must have
+/// all that were acknowledged before that one was sent. `None` unless this is violated, since such
+/// a read cannot prove that nothing is lost.
+pub(super) fn lost_despite_stale_reads(objects: &[Object<'_>]) -> Option<Check> {
+    let found = check("durable", objects, |object| {
+        let mut finals = object.operations.iter().filter(|o| o.call.is_final && !o.judged);
+        finals.find_map(|read| gap(object, read))
+    });
+    (found.verdict != Verdict::Holds).then_some(found)
+}
+
+fn gap<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Wrong<'o> {
+    let (Action::ReadSet(there) | Action::ReadList(there)) = &read.action else { return None };
+    let there: HashSet<u32> = there.iter().copied().collect();
+    let added = object.operations.iter().filter_map(|o| match o.action {
+        Action::Put(element) | Action::Append(element) => Some((element, o)),
+        _ => None,
+    });
+    let missing = added.clone().filter(|(element, _)| !there.contains(element));
+    let (end, lost) = missing.filter_map(|(_, o)| Some((o.end?, o))).min_by_key(|it| it.0)?;
+    // An element may be there because of the first call that added it.
+    let mut seen = HashSet::new();
+    let mut firsts = added.filter(|(element, _)| there.contains(element) && seen.insert(*element));
+    let (_, later) = firsts.find(|(_, o)| end < o.begin)?;
+    let what = "an acknowledged element is missing at the end; a later one is there, so a stale \
+                read does not explain it";
+    Some((what.into(), vec![lost, later, read]))
+}

@@ -32,6 +32,7 @@ mod zones;
 
 use crate::Result;
 use crate::history::{self, Calls, Model, Workload};
+use crate::system::{Operation as Asked, Promise};
 use meter::{Meter, Spent};
 use operation::Object;
 use schemars::JsonSchema;
@@ -151,7 +152,11 @@ pub fn judge_calls(
         Workload::Register | Workload::Files => None,
     });
     if model == Model::Workload {
-        checks.extend(direct::durable(calls.header.workload, &objects));
+        let is_ordered = [Asked::Write, Asked::Cas].iter().all(|change| {
+            calls.header.promises.get(change).is_none_or(|it| *it == Promise::Linearizable)
+        });
+        let lost = is_ordered.then(|| direct::lost_despite_stale_reads(&objects)).flatten();
+        checks.extend(lost.or_else(|| direct::durable(calls.header.workload, &objects)));
     }
     let mut verdict = plain_reason(&checks, &objects)
         .unwrap_or_else(|| linearizable(&objects, calls.initial.is_some(), budget, watch));

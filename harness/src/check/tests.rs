@@ -419,3 +419,19 @@ fn a_budget_that_ends_leaves_it_undecided() {
     let all: Vec<&Operation<'_>> = operations.iter().collect();
     assert_eq!(within(1000, |meter| search(&all, &State::Sum(0), meter)), Err(Spent));
 }
+
+#[test]
+fn a_stale_final_read_may_be_old_but_may_have_no_gap() {
+    let is_lost = |there: &[u32]| {
+        let added = [(1, 0, Some(5)), (2, 4, None), (3, 6, Some(7)), (2, 8, None)];
+        let mut operations =
+            added.map(|(e, from, to)| operation(0, Action::Put(e), from, to)).to_vec();
+        let read = operation(1, Action::ReadSet(there.into()), 10, Some(11));
+        let call = Call { is_final: true, ..read.call.clone() };
+        operations.push(Operation { judged: false, call: &call, ..read });
+        let object = Object { name: "it".into(), initial: State::Set(Vec::new()), operations };
+        direct::lost_despite_stale_reads(&[object]).is_some()
+    };
+    assert!(![&[][..], &[1], &[2], &[1, 3], &[1, 2, 3]].into_iter().any(is_lost));
+    assert!(is_lost(&[3]) && is_lost(&[2, 3]));
+}
