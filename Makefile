@@ -4,13 +4,14 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 
 PREFIX ?= /usr/local
 
-FINDS := hashicorp-raft etcd-13766 pysyncobj-201
+FINDS := hashicorp-raft etcd-13766 pysyncobj-201 nats-7564
 
-SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm
+SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
+	power disk clock pressure bridge
 
 .PHONY: help setup setup-host setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test tests-built test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-healthy test-deaths test-fleet bench-fleet \
+	test-healthy test-deaths test-fleet bench-fleet bench-disk \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web page pictures clean-host
 
@@ -38,6 +39,7 @@ help:
 	@echo 'make bench       compare with a plain queue and with none'
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'
 	@echo 'make bench-fleet what 3, 10 and 30 agents cost, and how soon they adopt rules'
+	@echo 'make bench-disk  the speed of the disk of a node, with and without the layer for faults'
 	@echo 'make bench-check how long raftq check takes for a million calls, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -138,6 +140,9 @@ bench-clients: setup build
 
 bench-fleet: setup build
 	@tools/run.sh root tools/sandbox.sh bench/fleet $(abspath $(TARGET))/release/raftq $(HOSTS)
+
+bench-disk: setup build
+	@tools/run.sh root tools/sandbox.sh bench/disk $(abspath $(TARGET))/release/raftq $(ROUNDS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

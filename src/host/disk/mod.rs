@@ -176,7 +176,8 @@ impl Disk {
         let (kind, options) = match self.plan.kind {
             FileSystem::Xfs => ("xfs", ""),
             // By default ext4 makes up for a missing sync before a rename, unlike other systems.
-            _ => ("ext4", "noauto_da_alloc,noinit_itable"),
+            // The image does not outlive the run, so barriers would sync it for nothing.
+            _ => ("ext4", "noauto_da_alloc,nobarrier,dioread_lock,noinit_itable"),
         };
         let failed = || format!("mounting {kind}");
         mount(Some(&self.device.1), &self.folder, Some(kind), MsFlags::MS_NOATIME, Some(options))
