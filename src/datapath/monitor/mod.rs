@@ -237,16 +237,15 @@ impl std::fmt::Debug for Copy<'_> {
 }
 
 /// A watcher of messages that were read on other hosts. `None` if the table names no protocol.
+/// The [`Ear`] only takes the start of the rules' clock.
 pub fn follow(
     table: &Table,
     file: Option<&Path>,
-    start: Nanos,
-) -> io::Result<Option<(Sender<Event>, Watcher)>> {
+) -> io::Result<Option<(Ear, Sender<Event>, Watcher)>> {
     let copy = file.map(Copy::File);
     let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
-    ear.start(start);
     let (sender, heard) = bounded(RING);
-    Ok(Some((sender, watcher.start(move || watch.follow(&heard))?)))
+    Ok(Some((ear, sender, watcher.start(move || watch.follow(&heard))?)))
 }
 
 /// Opens both ends for a table that names a protocol. `None` if it does not.

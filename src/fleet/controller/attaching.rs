@@ -43,8 +43,6 @@ impl Fleet {
         let first = Versioned { run: self.run.clone(), version: 0, table: Table::clone(&table) };
         self.bucket.put(TABLE, encode(&first)).map_err(trouble)?;
         let there = attach_all(&mut hosts, options)?;
-        let (start, warnings) = start_clocks(&mut hosts)?;
-        self.capture.set(capture.map(|(file, max)| (file, max, start + clock::since_1970())));
         let described =
             |host: &Host| format!("{} on {}", host.nodes(&table).join(" and "), host.link.host);
         let reason = hosts.iter().map(described).collect::<Vec<_>>().join(", ");
@@ -57,10 +55,14 @@ impl Fleet {
             Some(monitor::Copy::File(path)) => Some(path),
             _ => None,
         };
-        let followed = monitor::follow(&table, path, start).map_err(|e| {
+        let followed = monitor::follow(&table, path).map_err(|e| {
             Trouble::new(format!("cannot log Raft messages ({e})"), "name another file with --wire")
-        });
-        let (to, watcher) = followed?.unzip();
+        })?;
+        // Not earlier: memory for the channels above can take seconds in a virtual machine.
+        let (start, warnings) = start_clocks(&mut hosts)?;
+        self.capture.set(capture.map(|(file, max)| (file, max, start + clock::since_1970())));
+        let followed = followed.inspect(|(ear, ..)| ear.start(start));
+        let (to, watcher) = followed.map(|(_, to, watcher)| (to, watcher)).unzip();
         let wiring = Wiring {
             bus: Arc::clone(&self.bus),
             bucket: self.bucket.clone(),
