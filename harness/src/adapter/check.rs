@@ -266,7 +266,7 @@ impl<'t> Checker<'t> {
     fn text(&mut self, tree: &Tree, text: &str, schema: &Value, path: &str) {
         let read = match schema["format"].as_str() {
             Some("template") => self.template(text),
-            Some("expression") => self.templates.check_expression(text),
+            Some("expression") => Templates::check_expression(text),
             Some("duration") if Length::parse(text).is_none() => {
                 Err(Error::new(format!("`{text}` is not a duration such as 20s or 500ms")))
             }

@@ -41,6 +41,9 @@ impl Connection {
             .proxy(None)
             .max_idle_connections(1)
             .max_idle_connections_per_host(1)
+            // A client opens a new connection after each failure, and both buffers are zeroed.
+            .input_buffer_size(32 << 10)
+            .output_buffer_size(32 << 10)
             .tls_config(tls.clone())
             .build()
             .into();

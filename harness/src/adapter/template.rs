@@ -5,10 +5,12 @@ use super::wrong;
 use crate::Result;
 use crate::system::Failure;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use minijinja::{Environment, UndefinedBehavior, Value};
+use minijinja::{AutoEscape, Environment, Expression, UndefinedBehavior, Value};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use std::collections::HashMap;
 use std::fmt;
 use std::path::Path;
+use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 /// The template library (with its `tojson`) and our additions: the filters `b64encode`, `b64decode`
 /// and `percent`, the functions `entries`, `beside` and `tool`, and the global `raftq`.
@@ -16,30 +18,36 @@ use std::path::Path;
 pub(super) struct Templates {
     /// For texts: an undefined name is an error.
     strict: Environment<'static>,
-    /// For answers: a field that an answer does not have is undefined, not an error.
-    lenient: Environment<'static>,
+    /// The expressions that were compiled so far.
+    expressions: Arc<RwLock<HashMap<String, Expression<'static, 'static>>>>,
+}
+
+/// For answers: a field that an answer does not have is undefined, not an error.
+static LENIENT: LazyLock<Environment<'static>> =
+    LazyLock::new(|| library(UndefinedBehavior::Chainable));
+
+fn library(undefined: UndefinedBehavior) -> Environment<'static> {
+    let mut library = Environment::new();
+    library.set_undefined_behavior(undefined);
+    library.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
+    library.add_filter("b64decode", decode);
+    library.add_filter("percent", |text: &str| {
+        utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+    });
+    library.add_function("entries", entries);
+    library.add_function("tool", |name: &str| super::find::tool(name));
+    library.add_function("beside", |name: &str| super::find::beside(name));
+    library.add_global("raftq", super::find::raftq());
+    library
 }
 
 impl Templates {
     pub(super) fn new() -> Self {
-        let make = |undefined| {
-            let mut library = Environment::new();
-            library.set_undefined_behavior(undefined);
-            library.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
-            library.add_filter("b64decode", decode);
-            library.add_filter("percent", |text: &str| {
-                utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
-            });
-            library.add_function("entries", entries);
-            library.add_function("tool", |name: &str| super::find::tool(name));
-            library.add_function("beside", |name: &str| super::find::beside(name));
-            library.add_global("raftq", super::find::raftq());
-            library
-        };
-        Self {
-            strict: make(UndefinedBehavior::Strict),
-            lenient: make(UndefinedBehavior::Chainable),
-        }
+        let mut strict = library(UndefinedBehavior::Strict);
+        // The name of a template is its text, so that the library compiles each only once.
+        strict.set_loader(|text| Ok(Some(text.to_owned())));
+        strict.set_auto_escape_callback(|_| AutoEscape::None);
+        Self { strict, expressions: Arc::default() }
     }
 
     /// Makes the secrets and the folder of the adapter file available to templates.
@@ -60,13 +68,15 @@ impl Templates {
     }
 
     /// Checks that a text is a valid expression.
-    pub(super) fn check_expression(&self, text: &str) -> Result<()> {
-        self.lenient.compile_expression(text).map(drop).map_err(|e| explain(text, &e))
+    pub(super) fn check_expression(text: &str) -> Result<()> {
+        LENIENT.compile_expression(text).map(drop).map_err(|e| explain(text, &e))
     }
 
     /// Fills in a template.
     pub(super) fn fill(&self, text: &str, context: &Value) -> Result<String> {
-        self.strict.render_str(text, context).map_err(|e| explain(text, &e))
+        let filled = self.strict.get_template(text).and_then(|template| template.render(context));
+        // Once more, for an error that does not have the whole text as the template's name.
+        filled.or_else(|_| self.strict.render_str(text, context)).map_err(|e| explain(text, &e))
     }
 
     /// Evaluates an expression about an answer. The call was already made, so if the expression
@@ -76,7 +86,14 @@ impl Templates {
         text: &str,
         context: &Value,
     ) -> std::result::Result<Value, Failure> {
-        let value = self.lenient.compile_expression(text).and_then(|it| it.eval(context));
+        let known = self.expressions.read().unwrap_or_else(PoisonError::into_inner);
+        let value = known.get(text).map(|expression| expression.eval(context));
+        drop(known);
+        let value = value.unwrap_or_else(|| {
+            let expression = LENIENT.compile_expression_owned(text.to_owned())?;
+            let mut known = self.expressions.write().unwrap_or_else(PoisonError::into_inner);
+            known.entry(text.to_owned()).or_insert(expression).eval(context)
+        });
         value.map_err(|e| Failure::Unknown(explain(text, &e).to_string()))
     }
 }
