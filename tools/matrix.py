@@ -43,6 +43,12 @@ PROOFS = [
     ),
 ]
 
+# Violations that are real, by scenario and adapter.
+KNOWN = {
+    ("power", "nats"): "NATS syncs every two minutes by default (see [finds](finds.md))",
+    ("power", "pysyncobj"): "PySyncObj cannot start with a journal whose last write is torn",
+}
+
 
 class Cell:
     """One run: its exit code, its summary if there is one, and what it printed."""
@@ -137,7 +143,8 @@ def main():
         for adapter in ADAPTERS:
             cell = run(raftq, out, f"tests/scenarios/{name}.yaml", adapter)
             columns[adapter].append(cell)
-            note(f"{name} on {adapter}", cell, cell.is_right())
+            is_known = (name, adapter) in KNOWN and cell.code == 1
+            note(f"{name} on {adapter}", cell, cell.is_right() or is_known)
     proofs = []
     for scenario, adapter, code, shows in PROOFS:
         cell = run(raftq, out, scenario, adapter)
@@ -150,7 +157,9 @@ def main():
         f"{os.cpu_count()} cores, seed 1. A time is the longest in which no write succeeded on any "
         "node.\nChecks judge by what the reads of a column promise: a stale read is no violation if "
         "the system promises only stale reads.\n\n"
-        f"{table(names, columns)}\n\nThese runs show that the checks detect violations:\n\n"
+        f"{table(names, columns)}\n\n"
+        + "".join(f"- `{name}` on {adapter}: {why}.\n" for (name, adapter), why in KNOWN.items())
+        + "\nThese runs show that the checks detect violations:\n\n"
         + "\n".join(proofs) + "\n"
     )
     runs = len(names) * len(ADAPTERS) + len(PROOFS)
