@@ -37,14 +37,20 @@ class Store(SyncObjConsumer):
         super().__init__()
         self.keys = {}
 
+    def local_read(self, key):
+        return {"done": True, "value": self.keys.get(key)}
+
+    def local_list(self, prefix):
+        found = sorted(item for item in self.keys.copy().items() if item[0].startswith(prefix))
+        return {"done": True, "keys": [{"key": key, "value": value} for key, value in found]}
+
     @replicated
     def read(self, key):
-        return {"done": True, "value": self.keys.get(key)}
+        return self.local_read(key)
 
     @replicated
     def list(self, prefix):
-        found = sorted(item for item in self.keys.items() if item[0].startswith(prefix))
-        return {"done": True, "keys": [{"key": key, "value": value} for key, value in found]}
+        return self.local_list(prefix)
 
     @replicated
     def write(self, key, value):
@@ -96,6 +102,8 @@ def wait(function, *args):
 
 def call(asked):
     do, key = asked["do"], asked["key"]
+    if do in ("read", "list") and asked.get("local"):
+        return getattr(store, f"local_{do}")(key)
     if do in ("read", "list", "remove"):
         return wait(getattr(store, do), key)
     if do in ("write", "create"):

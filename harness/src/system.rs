@@ -4,7 +4,9 @@
 //! and adapters implement the protocol. If an adapter cannot be certain of a result, it returns
 //! [`Failure::Unknown`]: a write that timed out is never "not done".
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::time::Duration;
 
 /// One call of a client. Keys and values are text. A key is absent if it was never written, or was
@@ -49,21 +51,96 @@ pub enum Request {
         /// The prefix of the keys.
         prefix: String,
     },
+    /// A call that only some systems have, with a map of its arguments.
+    Extra(Extra, Value),
 }
 
-/// A [`Request`] without its arguments. Adapters define calls and promises for each.
+/// The calls in `extras` of an adapter.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Extra {
+    /// Performs the `steps` of a transaction.
+    Txn,
+    /// Reads a `key` from the data of the called node.
+    LocalRead,
+    /// Lists a `prefix` from the data of the called node.
+    LocalList,
+    /// Summarizes the data of the called node.
+    Digest,
+    /// Sets a `key` to a `value`, or removes it, and returns the revision.
+    Change,
+    /// Reads a `key` at a `revision`.
+    ReadAt,
+    /// Discards what is older than a `revision`.
+    CompactAt,
+    /// Returns the changes of a `prefix`, `from` a revision on.
+    Watch,
+    /// Creates a `lease` for `ttl_ms`.
+    Grant,
+    /// Takes the lock `key` for a `lease`, if it is free.
+    Lock,
+    /// Extends a `lease`.
+    Renew,
+    /// Ends a `lease`.
+    Revoke,
+}
+
+impl Extra {
+    /// Its word in adapter files.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Txn => "txn",
+            Self::LocalRead => "local_read",
+            Self::LocalList => "local_list",
+            Self::Digest => "digest",
+            Self::Change => "change",
+            Self::ReadAt => "read_at",
+            Self::CompactAt => "compact_at",
+            Self::Watch => "watch",
+            Self::Grant => "grant",
+            Self::Lock => "lock",
+            Self::Renew => "renew",
+            Self::Revoke => "revoke",
+        }
+    }
+}
+
+/// What a system promises for transactions, from the weakest promise to the strongest.
 #[derive(
     Debug,
     Clone,
     Copy,
     PartialEq,
     Eq,
-    Hash,
     PartialOrd,
     Ord,
     Serialize,
     Deserialize,
-    schemars::JsonSchema,
+    JsonSchema,
+    clap::ValueEnum,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Isolation {
+    /// No G0
+    ReadUncommitted,
+    /// Nor G1a, G1b or G1c
+    ReadCommitted,
+    /// Nor lost updates, G-single or G-nonadjacent
+    SnapshotIsolation,
+    /// Nor G2
+    Serializable,
+    /// Serializable in the order of each client
+    StrongSessionSerializable,
+    /// Serializable in the order of real time
+    StrictSerializable,
+}
+
+/// A [`Request`] without its arguments. Adapters define calls and promises for each.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Operation {
@@ -97,17 +174,32 @@ impl Operation {
 }
 
 impl Request {
-    /// The operation of this request.
+    /// Whether the request changes nothing.
     #[must_use]
-    pub fn operation(&self) -> Operation {
+    pub fn only_reads(&self) -> bool {
         match self {
+            Self::Read { .. }
+            | Self::List { .. }
+            | Self::Extra(Extra::ReadAt | Extra::Watch, _) => true,
+            Self::Extra(Extra::Txn, asked) => {
+                asked["steps"].as_array().into_iter().flatten().all(|step| step["f"] == "read")
+            }
+            _ => false,
+        }
+    }
+
+    /// The operation of this request, unless it is an extra.
+    #[must_use]
+    pub fn operation(&self) -> Option<Operation> {
+        Some(match self {
             Self::Read { .. } => Operation::Read,
             Self::Write { .. } => Operation::Write,
             Self::Cas { .. } => Operation::Cas,
             Self::Create { .. } => Operation::Create,
             Self::Remove { .. } => Operation::Remove,
             Self::List { .. } => Operation::List,
-        }
+            Self::Extra(..) => return None,
+        })
     }
 }
 
@@ -118,6 +210,8 @@ pub enum Answer {
     Value(Option<String>),
     /// To a list: full keys with their values, sorted by key.
     Listing(Vec<(String, String)>),
+    /// To a transaction, a change or a watch.
+    Data(Value),
     /// To a write, cas, create or remove: the call took effect.
     Done,
     /// The condition was not met, and nothing was changed: a cas whose key had another value, a
@@ -136,7 +230,7 @@ pub enum Failure {
 }
 
 /// What a system promises for an operation. The checks test these promises.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
     /// The operation takes effect at one moment between call and response.

@@ -13,6 +13,7 @@ use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
 use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch, judge_calls};
 use raftq_harness::history;
+use raftq_harness::system::Isolation;
 use raftq_harness::text::shown;
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -34,6 +35,10 @@ pub(super) struct CheckArgs {
     /// Initial value of registers, such as 0 or "a" [default: none; in Jepsen's files unknown]
     #[arg(long, value_name = "VALUE", value_parser = history::value)]
     initial: Option<Value>,
+    /// What the system promises for transactions [default: as in the history, or
+    /// strict-serializable]
+    #[arg(long, value_name = "LEVEL", ignore_case = true)]
+    isolation: Option<Isolation>,
     /// Print the result as one JSON document on stdout
     #[arg(long)]
     json: bool,
@@ -121,9 +126,11 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
         ended.get()
     };
     let (file, initial, budget) = (path.to_owned(), args.initial.clone(), args.budget.into());
+    let isolation = args.isolation;
     let work = move |watch: Watch<'_>| {
         let (mut calls, model) = history::read(&file)?;
         calls.initial = initial.or(calls.initial);
+        calls.header.isolation = isolation.or(calls.header.isolation);
         judge_calls(&calls, model, budget, watch)
     };
     let judged = judge(path, &mut Status::new(args.quiet), interrupted, work);

@@ -2,7 +2,7 @@
 //! so a run continues for it, within limits.
 
 use crate::rules::Table;
-use crate::rules::table::Rule;
+use crate::rules::table::{Event, Rule};
 use crate::time::Nanos;
 use std::collections::HashMap;
 
@@ -25,6 +25,14 @@ impl Awaited {
     pub(crate) fn is_used_up(&self, rule: &Rule) -> bool {
         let starts = self.reported.get(&rule.name).map_or(0, |reported| reported.0);
         rule.on.and_then(|on| on.times).is_some_and(|times| starts >= times)
+    }
+
+    /// The events that may still start a rule after `t`.
+    pub(crate) fn events(&self, table: &Table, t: Nanos) -> impl Iterator<Item = Event> {
+        let waits = move |rule: &&Rule| {
+            rule.on.is_some() && t < rule.window.until && !self.is_used_up(rule)
+        };
+        table.rules.iter().filter(waits).filter_map(|rule| Some(rule.on?.event))
     }
 
     /// Whether one of these rules is active, or has still to become active for the first time.

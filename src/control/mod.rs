@@ -31,6 +31,7 @@ use crate::control::healing::Healing;
 use crate::control::remote::{Command, Controller};
 use crate::control::status::Status;
 use crate::control::wishes::{Behind, Wishes};
+use crate::datapath::mailbox::Order;
 use crate::kernel::clock;
 use crate::kernel::door::{Door, Listen};
 use crate::kernel::heart::hurry::Hurry;
@@ -259,6 +260,10 @@ impl Control<'_> {
         if let Some(controller) = self.run.controller {
             poller.add(controller.bell()).map_err(unable)?;
         }
+        let calls = self.run.host.as_ref().and_then(|hosted| hosted.host.calls());
+        if let Some(calls) = calls {
+            poller.add(calls.bell()).map_err(unable)?;
+        }
         loop {
             let now = clock::now();
             if self.is_over(now) {
@@ -284,6 +289,10 @@ impl Control<'_> {
                     Wish::Reload => self.reload(),
                     Wish::Stop => self.stop()?,
                 }
+            }
+            let awaited = self.awaited.events(&self.attached.table, self.t());
+            for (event, node) in calls.map(|calls| calls.take(awaited)).unwrap_or_default() {
+                self.attached.order(Order::Called(event, node))?;
             }
             self.read_reports();
             self.report_alarms();

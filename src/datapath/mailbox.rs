@@ -9,6 +9,7 @@ use super::monitor::Ear;
 use crate::engine::{Edge, Prepared, Question, Silenced, SocketOwner, Turned};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, NodeId};
+use crate::rules::table::Event;
 use crate::rules::table::NodeBits;
 use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
@@ -51,6 +52,8 @@ pub enum Order {
     QueueAll(Nanos),
     /// Another host has observed this change.
     Hear(Turned),
+    /// A client has called this node, or was answered.
+    Called(Event, NodeId),
     /// Let nothing to or from these nodes pass, for the fault with this index. If the last field is
     /// true, also drop the packets that are held for them.
     Silence(u16, NodeBits, bool),

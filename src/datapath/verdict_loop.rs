@@ -396,6 +396,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     self.engine.know_leaders(leaders);
                 }
                 Order::QueueAll(_) => {}
+                Order::Called(event, node) => self.engine.called(now, event, node),
                 Order::Hear(turned) => self.engine.hear(now, &turned),
                 Order::Silence(fault, nodes, drops_held) => {
                     if !self.engine.silence(now, fault, nodes, drops_held) {

@@ -7,8 +7,8 @@ use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::{self, Counts, HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::history::{Function, Header, VERSION, Workload};
-use raftq_harness::system::Operation;
-use raftq_harness::workload::default_mix;
+use raftq_harness::system::{Extra, Operation};
+use raftq_harness::workload::{self, Keys, default_mix};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,6 +32,7 @@ pub(crate) struct Loads {
 struct Running {
     workload: Workload,
     load: Load,
+    value_size: usize,
     writer: HistoryWriter,
     path: PathBuf,
 }
@@ -41,6 +42,7 @@ pub(crate) struct LoadResults {
     pub(crate) workload: Workload,
     pub(crate) counts: Counts,
     pub(crate) history: PathBuf,
+    pub(crate) keys: Arc<Keys>,
     /// Why the final reads are incomplete, if they are.
     pub(crate) unread: Option<String>,
 }
@@ -74,13 +76,15 @@ impl Loads {
                 raftq_history: VERSION,
                 workload: spec.workload,
                 promises: run.adapter.promises(),
+                isolation: run.adapter.isolation().filter(|_| spec.workload == Workload::Txn),
                 seed: run.scenario.seed,
             };
             let writer = HistoryWriter::create(&path, &header)?;
             let seed = run.scenario.seed.wrapping_add(i as u64);
             let plan = plan(spec, cluster, seed, epoch);
-            let load = Load::start(plan, Arc::clone(sessions), writer.recorder())?;
-            running.push(Running { workload: spec.workload, load, writer, path });
+            let value_size = spec.value_size as usize;
+            let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
+            running.push(Running { workload: spec.workload, load, value_size, writer, path });
         }
         Ok(Self { running, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })
     }
@@ -120,7 +124,8 @@ impl Loads {
         let netns = cluster.clients().path();
         let from = clients::From { netns: Some(&netns), nodes: &names, epoch };
         let mut ended = Vec::new();
-        for Running { workload, load, writer, path } in self.running {
+        for Running { workload, load, value_size, writer, path } in self.running {
+            let sessions = &clients::padded(sessions, value_size);
             let stopped = load.stop();
             let recorder = writer.recorder();
             let (keys, process) = (&stopped.keys, stopped.process);
@@ -132,22 +137,39 @@ impl Loads {
             drop(recorder);
             writer.finish()?;
             let unread = read.err().map(|e| e.to_string());
-            ended.push(LoadResults { workload, counts: stopped.counts, history: path, unread });
+            ended.push(LoadResults {
+                workload,
+                counts: stopped.counts,
+                keys: stopped.keys,
+                history: path,
+                unread,
+            });
         }
         Ok(ended)
     }
 }
 
-/// The operation weights of a load. If the scenario sets none and the system has no
-/// compare-and-set, a register is only read and written.
+/// The weights of a load. If the scenario sets none, calls that the system does not have are left
+/// out.
 fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
-    let offers = adapter.promises();
-    let has_cas = [Operation::Cas, Operation::Create].iter().all(|one| offers.contains_key(one));
-    if spec.workload != Workload::Register || !spec.mix.is_empty() || has_cas {
+    if !spec.mix.is_empty() {
         return spec.mix.clone();
     }
-    let own = default_mix(Workload::Register).into_iter();
-    own.filter(|(function, _)| *function != Function::Cas).collect()
+    let own = default_mix(spec.workload).into_iter();
+    own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
+}
+
+/// The calls that a workload needs, and the adapter does not have.
+pub(crate) fn missing(
+    adapter: &Adapter,
+    workload: Workload,
+    mix: &[(Function, u32)],
+) -> Vec<&'static str> {
+    let offers = adapter.promises();
+    let operations =
+        workload::needs(workload, mix).into_iter().filter(|one| !offers.contains_key(one));
+    let extras = workload::extras(workload, mix).into_iter().filter(|one| !adapter.has(*one));
+    operations.map(Operation::word).chain(extras.map(Extra::word)).collect()
 }
 
 fn plan(spec: &Spec, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
@@ -160,6 +182,8 @@ fn plan(spec: &Spec, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
         mix: mix(spec, cluster.adapter()),
         think: spec.think.into(),
         timeout: spec.timeout.into(),
+        txn_size: spec.txn_size,
+        watchers: (spec.watchers as usize, spec.watch_for.into()),
         sticky: spec.sticky,
         per_key: u64::from(spec.per_key),
         seed,

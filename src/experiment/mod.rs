@@ -16,6 +16,7 @@ pub(crate) mod progress;
 mod recording;
 pub mod repeat;
 pub mod replay;
+mod replicas;
 pub mod verdict;
 pub mod verdict_text;
 
@@ -46,7 +47,6 @@ use raftq_harness::check::{Budget, Watch, judge_watched};
 use raftq_harness::clients::Probe;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{self, Cluster, Death, Topology};
-use raftq_harness::workload;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -129,14 +129,12 @@ impl From<Trouble> for Failure {
 impl Experiment {
     /// Refuses a scenario that needs more than the system offers, before anything is started.
     pub fn check(&self) -> Result<(), Report> {
-        let offers = self.adapter.promises();
+        let upgraded = self.adapter.clone().with_upgrade(self.scenario.upgrade_to.as_deref());
+        upgraded.map_err(|e| {
+            self.scenario.refuse_rule(&e.to_string(), "`upgrade_to` names a variant")
+        })?;
         for load in &self.scenario.loads {
-            let needs = workload::needs(load.workload, &load.mix);
-            let missing: Vec<String> = needs
-                .iter()
-                .filter(|operation| !offers.contains_key(operation))
-                .map(|operation| format!("{operation:?}").to_lowercase())
-                .collect();
+            let missing = loads::missing(&self.adapter, load.workload, &load.mix);
             if !missing.is_empty() {
                 let why = format!(
                     "the workload {:?} needs {}, which the adapter {} does not offer",
@@ -252,12 +250,17 @@ impl Course<'_> {
         let fleet = run.fleet.clone().map(Fleet::connect).transpose()?;
         let cluster = Arc::new(self.start_cluster(fleet.as_ref())?);
         let program = cluster.program()?;
-        let host = Arc::new(ClusterHost::new(&cluster, &recorder));
+        let host = Arc::new(ClusterHost::new(&cluster, &recorder)?);
         let sampler = recording::sample(&run.folder, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
         let marker = gone::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
-        let loads = Loads::start(run, &cluster, spread.as_ref().unwrap_or(&sessions), epoch)?;
+        let loads = Loads::start(
+            run,
+            &cluster,
+            &host.calls.observe(spread.as_ref().unwrap_or(&sessions)),
+            epoch,
+        )?;
         let netns = cluster.clients().path();
         let probe = Probe::start(cluster.size(), &sessions, Some(&netns), epoch)?;
         let hurry = Hurry(Arc::clone(&cluster));
@@ -295,6 +298,9 @@ impl Course<'_> {
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| findings.host.within(from, to).starved_ns;
         findings.availability = probe.finish((warming, from), within, starved);
+        if findings.recovery.is_some() && !is_stuck {
+            findings.replicas = replicas::check(run, &cluster, &sessions, &ended)?;
+        }
         for Death { name, how, excuse, .. } in cluster.died() {
             match (excuse, how.split(';').next()) {
                 (Some(rule), Some(how)) => outcome
@@ -311,7 +317,7 @@ impl Course<'_> {
         let timeline = recorder.timeline();
         self.phase.set("judging");
         self.say("everything is stopped; judging");
-        for LoadResults { workload, counts, history, unread } in ended {
+        for LoadResults { workload, counts, history, unread, .. } in ended {
             findings.undecided.extend(unread);
             let mut status = self.status.borrow_mut();
             let (file, budget) = (history.clone(), run.budget);
@@ -338,7 +344,9 @@ impl Course<'_> {
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.folder);
         let faults = scenario.rehearse(adapter.protocol()).map_err(Failure::Input)?.table.faults;
         let faults: Vec<_> = faults.into_iter().filter_map(|fault| fault.host).collect();
-        let adapter = adapter.with_disk(scenario.disk, &faults);
+        let adapter = adapter
+            .with_disk(scenario.disk, &faults)
+            .with_upgrade(scenario.upgrade_to.as_deref())?;
         self.say(&format!("starting {} nodes of {}", scenario.nodes, run.adapter.name()));
         let options = cluster::Options {
             nodes: scenario.nodes as usize,

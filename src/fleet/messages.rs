@@ -18,6 +18,7 @@ use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::rules::Table;
+use crate::rules::table::Event;
 use crate::rules::table::{Node, NodeBits, ProcessAction};
 use crate::time::Nanos;
 use flate2::Compression;
@@ -195,6 +196,8 @@ pub(super) enum Ordered {
     Hear { turned: Turned, by: String },
     /// Queue all links until this time of the rules' clock.
     QueueAll(Nanos),
+    /// A client has called this node, or was answered.
+    Called(Event, NodeId),
     /// Detach.
     End,
 }

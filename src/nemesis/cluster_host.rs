@@ -1,11 +1,13 @@
 //! The cluster that an experiment started, as rules see it: runs their actions on its nodes, checks
 //! what its system offers for them, and records deaths that no rule ordered.
 
+use super::calls::Calls;
 use super::host::{Done, Host};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
 use crate::kernel::capabilities::Capability;
 use crate::kernel::terminal;
+use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeIs};
 use crate::results::recorder::{PROCESSES, Recorder};
@@ -20,12 +22,13 @@ use std::sync::Arc;
 /// The cluster that the experiment started.
 pub(crate) struct ClusterHost {
     cluster: Arc<Cluster>,
+    pub(crate) calls: Calls,
 }
 
 impl ClusterHost {
     /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
     /// of the nodes' processes are written to the events.
-    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Self {
+    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Trouble> {
         let deaths = Arc::clone(recorder);
         cluster.on_death(move |death| {
             let what = format!("{} exited by itself: {}", death.name, death.how);
@@ -36,7 +39,9 @@ impl ClusterHost {
         let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
-        Self { cluster: Arc::clone(cluster) }
+        let calls =
+            Calls::new().map_err(|e| Trouble::new(format!("cannot open a channel ({e})"), ""))?;
+        Ok(Self { cluster: Arc::clone(cluster), calls })
     }
 }
 
@@ -58,6 +63,10 @@ impl Host for ClusterHost {
     /// Nodes that are started again get the capabilities that they had at first.
     fn capabilities(&self) -> Option<&'static [Capability]> {
         None
+    }
+
+    fn calls(&self) -> Option<&Calls> {
+        Some(&self.calls)
     }
 
     fn leader(&self) -> Option<usize> {
@@ -87,6 +96,15 @@ impl Host for ClusterHost {
             ProcessAction::Replace => cluster.replace(node),
             ProcessAction::Transfer => cluster.transfer(node).map(nothing_to_say),
             ProcessAction::Compact => cluster.compact(node).map(nothing_to_say),
+            ProcessAction::Defragment => {
+                cluster.administer(Admin::Defragment, node).map(nothing_to_say)
+            }
+            ProcessAction::AddLearner => {
+                cluster.add_by(Admin::AddLearner, node).map(nothing_to_say)
+            }
+            ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
+            ProcessAction::Upgrade => cluster.upgrade(node, true),
+            ProcessAction::Downgrade => cluster.upgrade(node, false),
             _ => unreachable!("faults of hosts have settings, and go to `impair`"),
         };
         done.map_err(|e| e.to_string())
@@ -134,6 +152,9 @@ fn needs(fault: &Fault) -> &'static [Admin] {
         ProcessAction::Remove | ProcessAction::Replace => &[Admin::Remove, Admin::Add],
         ProcessAction::Transfer => &[Admin::Transfer],
         ProcessAction::Compact => &[Admin::Compact],
+        ProcessAction::Defragment => &[Admin::Defragment],
+        ProcessAction::AddLearner => &[Admin::AddLearner],
+        ProcessAction::Promote => &[Admin::Promote],
         _ => &[],
     }
 }

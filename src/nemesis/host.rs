@@ -3,6 +3,7 @@
 //! All of it may be slow, so it runs on threads of its own. The main thread hands over jobs and
 //! reads their results later. The verdict loop is not involved.
 
+use super::calls::Calls;
 use crate::attach::attached::Attached;
 use crate::kernel::capabilities::{self, Capability, limit_thread};
 use crate::kernel::record;
@@ -32,6 +33,10 @@ pub trait Host: Send + Sync {
     }
     /// Gives up everything that is still under way.
     fn give_up(&self) {}
+    /// The calls of the clients, if raftq drives them.
+    fn calls(&self) -> Option<&Calls> {
+        None
+    }
     /// Whether the leader can be found out at all.
     fn knows_leader(&self) -> bool {
         true
@@ -81,8 +86,8 @@ impl Job {
     /// Whether it brings back a node that was down, other than by undoing.
     #[must_use]
     pub fn revives(&self) -> bool {
-        use ProcessAction::{Add, Replace, Start};
-        !self.undo && matches!(self.action, Start | Add | Replace)
+        use ProcessAction::{Add, AddLearner, Replace, Start};
+        !self.undo && matches!(self.action, Start | Add | AddLearner | Replace)
     }
 
     /// Whether it waits for the cluster, or for a node that may be slow.
@@ -285,8 +290,20 @@ mod tests {
         let slow = |action: &ProcessAction| job(*action).is_slow();
         let slow: Vec<&str> =
             ProcessAction::ALL.iter().filter(|one| slow(one)).map(|one| one.name()).collect();
-        let expected =
-            ["stop", "rolling restart", "replace", "add", "remove", "transfer", "compact"];
+        let expected = [
+            "stop",
+            "rolling restart",
+            "replace",
+            "add",
+            "remove",
+            "transfer",
+            "compact",
+            "defragment",
+            "add learner",
+            "promote",
+            "upgrade",
+            "downgrade",
+        ];
         assert_eq!(slow, expected);
     }
 }

@@ -50,8 +50,8 @@ impl Disturb<'_> {
 
     /// A node whose process is gone does not lead any more.
     fn forget_leader(&mut self, job: &Job) {
-        use ProcessAction::{Pause, Resume, Start, Transfer};
-        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer)
+        use ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
+        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer | Defragment)
             || job.undo
             || job.action.impairs_host();
         self.seen.take_if(|(node, _)| *node == job.node && !goes_on);

@@ -13,6 +13,7 @@
 
 pub mod binding;
 mod by_name;
+pub mod calls;
 pub(crate) mod cluster_host;
 pub mod found;
 pub mod host;
@@ -136,6 +137,16 @@ impl<'a> Disturb<'a> {
     fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Trouble> {
         let schedule = Schedule::new(table);
         hosted.map_or(Reach::Nothing, |hosted| hosted.reach).check(&table.faults)?;
+        let follows_client =
+            table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));
+        if let Some(rule) =
+            follows_client.filter(|_| hosted.and_then(|it| it.host.calls()).is_none())
+        {
+            return Err(Trouble::new(
+                format!("the rule `{}` waits for a client, and raftq sees only its own", rule.name),
+                "write a scenario, and let `raftq run` drive the clients",
+            ));
+        }
         let is_heard = table.protocol.is_some();
         let is_known = is_heard || hosted.is_some_and(|hosted| hosted.host.knows_leader());
         if !is_known && schedule.needs_roles() {

@@ -40,11 +40,12 @@ fn sources() -> Vec<(PathBuf, String)> {
 }
 
 /// The folders of `src/` and `src/core/`, from the top. Each may import only from those after it.
-const LAYERS: [&str; 25] = [
+const LAYERS: [&str; 26] = [
     "lib",
     "main",
     "bin",
     "cli",
+    "search",
     "report",
     "watch",
     "simulate",

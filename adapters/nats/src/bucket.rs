@@ -11,13 +11,15 @@
 
 use crate::line::{Hello, Outcome, Request};
 use crate::name::{decode, encode, filter};
-use async_nats::jetstream::consumer::{DeliverPolicy, push::OrderedConfig};
+use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, push, push::OrderedConfig};
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::stream::{Config, DirectGetErrorKind, DiscardPolicy, Stream};
 use async_nats::jetstream::{self, Context};
 use async_nats::{HeaderMap, Subject};
 use futures_util::StreamExt;
+use serde_json::{Value, json};
 use std::error::Error;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The header that marks a removed key.
@@ -56,8 +58,26 @@ impl Bucket {
     }
 
     /// Performs a request.
-    pub(crate) async fn perform(&self, request: &Request) -> Outcome {
+    pub(crate) async fn perform(&self, request: &Request, limit: Duration) -> Outcome {
         match request {
+            Request::Change { key, value } => {
+                // The bucket keeps one message for each subject, and a watch needs all of them.
+                let key = format!("{key}/{}", self.context.client().new_inbox());
+                let stored = self.publish(&key, value.as_ref(), None).await;
+                stored
+                    .map_or_else(|error| failed(&error), |revision| Outcome::Data(revision.into()))
+            }
+            Request::Watch { prefix, from, until } => {
+                let mut events = Vec::new();
+                let watch = self.watch(prefix, *from..=until.unwrap_or(u64::MAX), &mut events);
+                match tokio::time::timeout(limit * 4 / 5, watch).await {
+                    Ok(Err(error)) if events.is_empty() => Outcome::not_done(chain(&*error)),
+                    _ => Outcome::Data(events.into()),
+                }
+            }
+            Request::Scan { prefix } => {
+                self.scan(prefix).await.map_or_else(Outcome::not_done, Outcome::Listing)
+            }
             Request::Prepare => self.prepare().await,
             Request::Read { key } => self
                 .find(key)
@@ -134,6 +154,18 @@ impl Bucket {
 
     /// Sets or removes a key, if its latest revision is the expected one (when one is given).
     async fn change(&self, key: &str, value: Option<&String>, expected: Option<u64>) -> Outcome {
+        self.publish(key, value, expected)
+            .await
+            .map_or_else(|error| failed(&error), |_| Outcome::Done)
+    }
+
+    /// Returns the revision of the change.
+    async fn publish(
+        &self,
+        key: &str,
+        value: Option<&String>,
+        expected: Option<u64>,
+    ) -> Result<u64, PublishError> {
         let mut headers = HeaderMap::new();
         if value.is_none() {
             headers.insert(OPERATION, "DEL");
@@ -143,10 +175,49 @@ impl Bucket {
         }
         let payload = value.cloned().unwrap_or_default().into();
         let subject = self.subject(&encode(key));
-        match self.context.publish_with_headers(subject, headers, payload).await {
-            Ok(stored) => stored.await.map_or_else(|error| failed(&error), |_| Outcome::Done),
-            Err(error) => failed(&error),
+        Ok(self.context.publish_with_headers(subject, headers, payload).await?.await?.sequence)
+    }
+
+    /// Collects changes as a consumer delivers them. The library's own watch would repair gaps, and
+    /// so hide those of the server.
+    async fn watch(
+        &self,
+        prefix: &str,
+        revisions: RangeInclusive<u64>,
+        events: &mut Vec<Value>,
+    ) -> Result<(), async_nats::Error> {
+        let config = push::Config {
+            deliver_subject: self.context.client().new_inbox(),
+            filter_subject: self.subject(&filter(prefix)),
+            deliver_policy: DeliverPolicy::ByStartSequence { start_sequence: *revisions.start() },
+            ack_policy: AckPolicy::None,
+            memory_storage: true,
+            num_replicas: 1,
+            ..push::Config::default()
+        };
+        let consumer = self.stream().await?.create_consumer(config).await?;
+        if consumer.cached_info().delivered.stream_sequence + 1 < *revisions.start() {
+            return Err("NATS starts a watch of the future at the present".into());
         }
+        let mut messages = consumer.messages().await?;
+        while let Some(message) = messages.next().await.transpose()? {
+            let info = message.info()?;
+            // Delivery is at most once: a client has to notice this, and start again.
+            if info.consumer_sequence != events.len() as u64 + 1 {
+                return Err("a delivery was lost".into());
+            }
+            let key = self.key_of(&message.subject).unwrap_or_default();
+            let value = value_of(&message.headers.clone().unwrap_or_default(), &message.payload)?;
+            events.push(json!([
+                info.stream_sequence,
+                key.rsplit_once('/').unwrap_or_default().0,
+                value
+            ]));
+            if info.stream_sequence >= *revisions.end() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Lists the keys with a prefix, one after the other: it is no snapshot.
@@ -176,6 +247,21 @@ impl Bucket {
             left = message.info().map_err(|e| e.to_string())?.pending;
         }
         Ok(pairs)
+    }
+
+    /// The same by direct reads. A consumer may be on any node.
+    async fn scan(&self, prefix: &str) -> Result<Vec<(String, String)>, String> {
+        let (stream, subject) = (self.stream().await?, self.subject(&filter(prefix)));
+        let (mut pairs, mut next) = (Vec::new(), 1);
+        loop {
+            let message = match stream.direct_get_next_for_subject(&subject, Some(next)).await {
+                Err(error) if error.kind() == DirectGetErrorKind::NotFound => return Ok(pairs),
+                found => found.map_err(|e| chain(&e))?,
+            };
+            let key = self.key_of(&message.subject).filter(|key| key.starts_with(prefix));
+            pairs.extend(key.zip(value_of(&message.headers, &message.payload)?));
+            next = message.sequence + 1;
+        }
     }
 
     async fn stream(&self) -> Result<Stream<()>, String> {

@@ -51,6 +51,9 @@ pub(crate) enum Request {
     Create { key: String, value: String },
     Remove { key: String },
     List { prefix: String },
+    Scan { prefix: String },
+    Change { key: String, value: Option<String> },
+    Watch { prefix: String, from: u64, until: Option<u64> },
 }
 
 /// The outcome of a request.
@@ -59,6 +62,7 @@ pub(crate) enum Outcome {
     Done,
     Value(Option<String>),
     Listing(Vec<(String, String)>),
+    Data(Value),
     NotDone(String),
     Unknown(String),
 }
@@ -81,6 +85,7 @@ impl Outcome {
                 let pairs = pairs.iter().map(|(key, value)| json!({ "key": key, "value": value }));
                 json!({ "id": id, "listing": pairs.collect::<Vec<_>>() })
             }
+            Self::Data(data) => json!({ "id": id, "data": data }),
             Self::NotDone(why) => json!({ "id": id, "is": "not done", "why": why }),
             Self::Unknown(why) => json!({ "id": id, "is": "unknown", "why": why }),
         }

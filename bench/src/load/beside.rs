@@ -93,6 +93,8 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         mix: Vec::new(),
         think: Duration::ZERO,
         timeout: Duration::from_secs(1),
+        txn_size: 1,
+        watchers: (0, Duration::ZERO),
         sticky: false,
         per_key: 200,
         seed: 1,
@@ -101,7 +103,13 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         nodes: vec!["map".into()],
     };
     let workload = plan.workload;
-    let header = Header { raftq_history: VERSION, workload, promises: BTreeMap::new(), seed: 1 };
+    let header = Header {
+        isolation: None,
+        raftq_history: VERSION,
+        workload,
+        promises: BTreeMap::new(),
+        seed: 1,
+    };
     let writer = HistoryWriter::create(&options.history, &header)?;
     let map = Arc::new(Mutex::new(HashMap::new()));
     let sessions: Sessions = Arc::new(move |_| Ok(Box::new(Map(Arc::clone(&map)))));
@@ -130,7 +138,7 @@ impl Session for Map {
                 map.insert(key.clone(), to.clone());
                 Answer::Done
             }
-            Request::Create { .. } | Request::Cas { .. } => Answer::Refused,
+            Request::Create { .. } | Request::Cas { .. } | Request::Extra(..) => Answer::Refused,
             Request::Remove { .. } | Request::List { .. } => {
                 return Err(Failure::NotDone("this map has no such call".into()));
             }

@@ -29,13 +29,15 @@ pub struct Joining {
     pub members: Vec<usize>,
     /// Whether the node was added to a running cluster.
     pub joined: bool,
+    /// Whether it runs the release to which the cluster is upgraded.
+    pub upgraded: bool,
 }
 
 impl Joining {
     /// A new cluster of this size.
     #[must_use]
     pub fn new(nodes: usize) -> Self {
-        Self { members: (0..nodes).collect(), joined: false }
+        Self { members: (0..nodes).collect(), joined: false, upgraded: false }
     }
 }
 
@@ -67,8 +69,8 @@ impl Adapter {
         let mut session =
             NodeSession::new(self, nodes, subject.asked)?.about(target(nodes, subject));
         // For drivers, which do not use templates.
-        let name = ("target", nodes[subject.target].name.as_str());
-        let member = subject.member.map(|member| ("member", member));
+        let name = ("target", nodes[subject.target].name.as_str().into());
+        let member = subject.member.map(|member| ("member", member.into()));
         let arguments: Vec<_> = std::iter::once(name).chain(member).collect();
         Ok(session.asked(&call.ask, &call.answers, &arguments, limit))
     }

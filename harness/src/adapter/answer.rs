@@ -97,6 +97,8 @@ impl Answered {
                 Answer::Value(text_of(&ask(value)?))
             } else if let Some(listing) = &meaning.listing {
                 Answer::Listing(listing_of(&ask(listing)?).ok_or_else(|| self.unknown())?)
+            } else if let Some(data) = &meaning.data {
+                Answer::Data(Templates::data(&data.0, &context)?)
             } else {
                 self.word(meaning.is.unwrap_or(Word::Unknown))?
             };
@@ -117,6 +119,8 @@ impl Answered {
         } else if let Some(listing) = line.get("listing") {
             let listing = listing_of(&Value::from_serialize(listing));
             Answer::Listing(listing.ok_or_else(|| self.unknown())?)
+        } else if let Some(data) = line.get("data") {
+            Answer::Data(data.clone())
         } else {
             let word = line.get("is").and_then(|word| serde_json::from_value(word.clone()).ok());
             self.word(word.unwrap_or(Word::Unknown))?

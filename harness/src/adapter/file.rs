@@ -5,7 +5,7 @@
 
 use super::secret::SecretFields;
 use super::tls::TlsFields;
-use crate::system::{Operation, Promise};
+use crate::system::{Extra, Isolation, Operation, Promise};
 use raftq_common::host_fault::FileSystem;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer};
@@ -40,7 +40,7 @@ pub(super) struct AdapterFile {
     pub(super) driver: Option<DriverFields>,
     /// A call that is repeated through each node until it succeeds. Only then is a node accepted as
     /// the leader.
-    pub(super) prepare: Option<Prepare>,
+    pub(super) prepare: Option<PlainCall>,
     /// How to read the state of a node.
     pub(super) status: StatusFields,
     /// How to read the list of all members from any one of them.
@@ -50,9 +50,20 @@ pub(super) struct AdapterFile {
         "enum": ["read", "write", "cas", "create", "remove", "list"]
     }))]
     pub(super) operations: BTreeMap<Operation, Call>,
+    /// Calls for transactions, watches, locks, and the comparison of replicas.
+    #[serde(default)]
+    #[schemars(extend("propertyNames" = { "enum": [
+        "txn", "local_read", "local_list", "digest", "change", "read_at", "compact_at", "watch",
+        "grant", "lock", "renew", "revoke"
+    ] }))]
+    pub(super) extras: BTreeMap<Extra, PlainCall>,
+    /// What the system promises for `txn`. Default: strict-serializable.
+    pub(super) isolation: Option<Isolation>,
     /// Calls about the cluster itself.
     #[serde(default)]
-    #[schemars(extend("propertyNames" = { "enum": ["add", "remove", "transfer", "compact"] }))]
+    #[schemars(extend("propertyNames" = {
+        "enum": ["add", "remove", "transfer", "compact", "defragment", "add_learner", "promote"]
+    }))]
     pub(super) admin: BTreeMap<Admin, AdminCall>,
     /// Named variants, each with its changes to the keys above.
     #[serde(default)]
@@ -174,9 +185,9 @@ pub(super) struct Ask {
     pub(super) driver: Option<String>,
 }
 
-/// A call that prepares a cluster for use.
+/// A call, and what its responses mean.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(super) struct Prepare {
+pub(super) struct PlainCall {
     /// The call.
     #[serde(flatten)]
     pub(super) ask: Ask,
@@ -258,7 +269,8 @@ pub(super) struct AdminCall {
 /// What a response means if the condition is true. The first entry that matches counts.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[schemars(extend("oneOf" = [
-    { "required": ["is"] }, { "required": ["value"] }, { "required": ["listing"] }
+    { "required": ["is"] }, { "required": ["value"] }, { "required": ["listing"] },
+    { "required": ["data"] }
 ]))]
 pub(super) struct Meaning {
     /// The condition for this entry. Without it, the entry always matches.
@@ -269,6 +281,8 @@ pub(super) struct Meaning {
     pub(super) value: Option<Expression>,
     /// The listing: a list of maps with `key` and `value`.
     pub(super) listing: Option<Expression>,
+    /// The result of `txn`, `change` or `watch`, as a template that gives JSON.
+    pub(super) data: Option<Template>,
     /// What the system promises for this response, if that differs from the promise for the
     /// operation.
     pub(super) promise: Option<Promise>,
@@ -383,13 +397,20 @@ impl AdapterFile {
             .map(|(operation, call)| (vec!["operations", operation.word()], &call.ask));
         let prepare = self.prepare.iter().map(|prepare| (vec!["prepare"], &prepare.ask));
         let admin = self.admin.iter().map(|(what, call)| (vec!["admin", what.word()], &call.ask));
-        operations.chain(admin).chain(prepare).chain([(vec!["status"], &self.status.ask)]).collect()
+        let extras =
+            self.extras.iter().map(|(what, call)| (vec!["extras", what.word()], &call.ask));
+        operations
+            .chain(extras)
+            .chain(admin)
+            .chain(prepare)
+            .chain([(vec!["status"], &self.status.ask)])
+            .collect()
     }
 }
 
 /// The calls about the cluster itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum Admin {
     /// Adds a node to the cluster.
     Add,
@@ -399,6 +420,12 @@ pub enum Admin {
     Transfer,
     /// Makes a node take a snapshot and drop its log.
     Compact,
+    /// Makes a node rewrite its database.
+    Defragment,
+    /// Adds a node that does not vote.
+    AddLearner,
+    /// Gives such a node its vote.
+    Promote,
 }
 
 impl Admin {
@@ -410,6 +437,9 @@ impl Admin {
             Self::Remove => "remove",
             Self::Transfer => "transfer",
             Self::Compact => "compact",
+            Self::Defragment => "defragment",
+            Self::AddLearner => "add_learner",
+            Self::Promote => "promote",
         }
     }
 }

@@ -5,7 +5,7 @@
 //! answer.
 
 use super::answer::{Answered, Silent};
-use std::io::ErrorKind;
+use std::io::{BufRead, BufReader, ErrorKind};
 use std::time::Duration;
 use ureq::http::header::CONTENT_TYPE;
 use ureq::http::request::Builder;
@@ -16,6 +16,9 @@ use ureq::{AsSendBody, Body};
 /// The size limit of an answer. Answers are small, so a port that sends more belongs to another
 /// program.
 const ANSWER_MAX_BYTES: u64 = 16 << 20;
+
+/// A watch ends after this many bytes.
+const STREAM_MAX_BYTES: u64 = 256 << 20;
 
 /// An HTTP call to make.
 #[derive(Debug)]
@@ -51,6 +54,27 @@ impl Connection {
     }
 
     pub(super) fn call(&self, asked: HttpCall<'_>, limit: Duration) -> Result<Answered, Silent> {
+        let mut answer = self.open(asked, limit)?;
+        let status = answer.status().as_u16();
+        let body = answer.body_mut().with_config().limit(ANSWER_MAX_BYTES).read_to_string();
+        let text = body.map_err(|error| Silent::Unknown(error.to_string()))?;
+        Ok(Answered::Http { status, text })
+    }
+
+    /// Returns each whole line of the response as an answer, until it ends or the time is over.
+    pub(super) fn stream(
+        &self,
+        asked: HttpCall<'_>,
+        limit: Duration,
+    ) -> Result<impl Iterator<Item = Answered> + use<>, Silent> {
+        let answer = self.open(asked, limit)?;
+        let status = answer.status().as_u16();
+        let body = answer.into_body().into_with_config().limit(STREAM_MAX_BYTES).reader();
+        let lines = BufReader::new(body).lines().map_while(Result::ok);
+        Ok(lines.filter(|text| !text.is_empty()).map(move |text| Answered::Http { status, text }))
+    }
+
+    fn open(&self, asked: HttpCall<'_>, limit: Duration) -> Result<Response<Body>, Silent> {
         let HttpCall { method, url, mut headers, body } = asked;
         if body.is_some() && !headers.contains_key(CONTENT_TYPE) {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -59,14 +83,10 @@ impl Connection {
         if let Some(own) = request.headers_mut() {
             *own = headers;
         }
-        let mut answer = match body {
+        match body {
             Some(body) => self.send(request, body, limit),
             None => self.send(request, (), limit),
-        }?;
-        let status = answer.status().as_u16();
-        let body = answer.body_mut().with_config().limit(ANSWER_MAX_BYTES).read_to_string();
-        let text = body.map_err(|error| Silent::Unknown(error.to_string()))?;
-        Ok(Answered::Http { status, text })
+        }
     }
 
     fn send(

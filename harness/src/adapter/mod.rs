@@ -51,7 +51,7 @@ mod url;
 mod variant;
 
 use crate::error::Context as _;
-use crate::system::{Failure, NodeStatus, Operation, Promise, Session};
+use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
 use raftq_common::host_fault::{DiskPlan, FileSystem, HostFault};
@@ -115,6 +115,8 @@ pub struct Adapter {
     extra: Vec<String>,
     disk: Option<DiskPlan>,
     logs: Option<PathBuf>,
+    /// The same with one more variant, which upgraded nodes are started with.
+    upgrade: Option<Arc<Inner>>,
 }
 
 /// An adapter as it is sent to another host. That host finds programs, secrets and certificates
@@ -127,6 +129,7 @@ pub struct Portable {
     variants: Vec<String>,
     extra: Vec<String>,
     disk: Option<DiskPlan>,
+    upgrade: Option<String>,
 }
 
 impl Portable {
@@ -134,6 +137,7 @@ impl Portable {
     pub fn load(&self) -> Result<Adapter> {
         let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
         let adapter = Adapter::read(&self.text, &self.origin, &self.name, &variants)?;
+        let adapter = adapter.with_upgrade(self.upgrade.as_deref())?;
         Ok(Adapter { disk: self.disk, ..adapter.with_extra(&self.extra) })
     }
 }
@@ -182,6 +186,7 @@ impl Adapter {
                 variants: variants.iter().map(ToString::to_string).collect(),
                 extra: Vec::new(),
                 disk: None,
+                upgrade: None,
             },
             file: checked.file,
             templates,
@@ -190,7 +195,13 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
         };
-        Ok(Self { inner: Arc::new(inner), extra: Vec::new(), disk: None, logs: None })
+        Ok(Self {
+            inner: Arc::new(inner),
+            extra: Vec::new(),
+            disk: None,
+            logs: None,
+            upgrade: None,
+        })
     }
 
     /// Copies the adapter for another run. Files are not read again, and the count of unmatched
@@ -207,13 +218,19 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
         };
-        Self { inner: Arc::new(inner), extra: Vec::new(), disk: None, logs: None }
+        Self { inner: Arc::new(inner), extra: Vec::new(), disk: None, logs: None, upgrade: None }
     }
 
     /// The adapter, to be sent to another host.
     #[must_use]
     pub fn portable(&self) -> Portable {
-        Portable { extra: self.extra.clone(), disk: self.disk, ..self.inner.source.clone() }
+        let upgrade = self.upgrade.as_ref().and_then(|it| it.source.variants.last().cloned());
+        Portable {
+            upgrade,
+            extra: self.extra.clone(),
+            disk: self.disk,
+            ..self.inner.source.clone()
+        }
     }
 
     /// Adds arguments to the command line of every node.
@@ -221,6 +238,35 @@ impl Adapter {
     pub fn with_extra(mut self, args: &[String]) -> Self {
         self.extra.extend_from_slice(args);
         self
+    }
+
+    /// Sets the variant that upgraded nodes are started with.
+    pub fn with_upgrade(mut self, variant: Option<&str>) -> Result<Self> {
+        if let Some(variant) = variant {
+            let mut source = self.inner.source.clone();
+            source.name = format!("{}:{variant}", source.name);
+            source.variants.push(variant.to_owned());
+            self.upgrade = Some(source.load()?.inner);
+        }
+        Ok(self)
+    }
+
+    /// Whether nodes can be upgraded.
+    #[must_use]
+    pub fn has_upgrade(&self) -> bool {
+        self.upgrade.is_some()
+    }
+
+    /// Whether the adapter defines this call.
+    #[must_use]
+    pub fn has(&self, extra: Extra) -> bool {
+        self.inner.file.extras.contains_key(&extra)
+    }
+
+    /// What the system promises for transactions, if the adapter says so.
+    #[must_use]
+    pub fn isolation(&self) -> Option<Isolation> {
+        self.inner.file.isolation
     }
 
     /// Gives each node a disk of its own, if `asked`, the adapter or one of these faults needs it.
@@ -315,6 +361,9 @@ impl Adapter {
 
     /// Returns what to start for node `i`.
     pub fn launch(&self, nodes: &[NodePlace], i: usize, joining: &Joining) -> Result<NodeLaunch> {
+        if let Some(inner) = self.upgrade.clone().filter(|_| joining.upgraded) {
+            return Self { inner, upgrade: None, ..self.clone() }.launch(nodes, i, joining);
+        }
         let node = &self.inner.file.node;
         let members: Vec<_> = joining.members.iter().map(|&i| about(nodes, i)).collect();
         let context = minijinja::context! { node => about(nodes, i), nodes => all(nodes), members };

@@ -9,13 +9,16 @@ use super::{Adapter, Inner, NodePlace, Watch, about, all, bracketed, find, url};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context;
-use crate::system::{Answer, Failure, NodeStatus, Promise, Request, Session};
+use crate::system::{Answer, Extra, Failure, NodeStatus, Promise, Request, Session};
 use minijinja::{Value, context};
 use serde_json::{Map, json};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
+
+/// The arguments of a call, by name.
+type Arguments<'a> = [(&'a str, serde_json::Value)];
 
 /// A session with one node.
 #[derive(Debug)]
@@ -85,7 +88,7 @@ impl NodeSession {
         &mut self,
         ask: &Ask,
         answers: &[Meaning],
-        arguments: &[(&str, &str)],
+        arguments: &Arguments<'_>,
         limit: Duration,
     ) -> std::result::Result<Answer, Failure> {
         let worth = self.ask(ask, arguments, limit).and_then(|answered| {
@@ -99,7 +102,7 @@ impl NodeSession {
         &self,
         answered: &Answered,
         answers: &[Meaning],
-        arguments: &[(&str, &str)],
+        arguments: &Arguments<'_>,
     ) -> std::result::Result<Option<Worth>, Failure> {
         answered.worth(answers, &self.fields(arguments), &self.adapter.templates)
     }
@@ -111,20 +114,40 @@ impl NodeSession {
         limit: Duration,
     ) -> std::result::Result<Worth, Failure> {
         let adapter = Arc::clone(&self.adapter);
-        let operation = request.operation();
-        let Some(call) = adapter.file.operations.get(&operation) else {
+        let file = &adapter.file;
+        let call = match request {
+            Request::Extra(extra, _) => {
+                file.extras.get(extra).map(|call| (extra.word(), &call.ask, &call.answers))
+            }
+            _ => request.operation().and_then(|operation| {
+                file.operations
+                    .get(&operation)
+                    .map(|call| (operation.word(), &call.ask, &call.answers))
+            }),
+        };
+        let Some((word, ask, answers)) = call else {
             return Err(Failure::NotDone("the adapter does not offer this operation".into()));
         };
         let arguments = arguments(request);
-        let answered = self.ask(&call.ask, &arguments, limit)?;
-        let Some(worth) = self.worth(&answered, &call.answers, &arguments)? else {
-            adapter.unmatched.add(operation.word(), &answered, &adapter.secrets);
-            return Err(answered.unknown());
+        let fields = self.fields(&arguments);
+        let interpret = |answered: Answered| {
+            answered.worth(answers, &fields, &adapter.templates)?.ok_or_else(|| {
+                adapter.unmatched.add(word, &answered, &adapter.secrets);
+                answered.unknown()
+            })
+        };
+        let worth = match request {
+            Request::Extra(Extra::Watch, asked) if ask.line().is_some() => {
+                let lines = self.connection.stream(self.http(ask, &fields)?, limit)?;
+                events(lines.map(interpret), asked["until"].as_u64())?
+            }
+            _ => interpret(self.ask(ask, &arguments, limit)?)?,
         };
         let shows = |text: &str| adapter.secrets.is_in(text);
         let shows_secret = match &worth.answer {
             Answer::Value(Some(value)) => shows(value),
             Answer::Listing(pairs) => pairs.iter().any(|(key, value)| shows(key) || shows(value)),
+            Answer::Data(data) => shows(&data.to_string()),
             _ => false,
         };
         if shows_secret {
@@ -149,36 +172,44 @@ impl NodeSession {
     fn ask(
         &mut self,
         ask: &Ask,
-        arguments: &[(&str, &str)],
+        arguments: &Arguments<'_>,
         limit: Duration,
     ) -> std::result::Result<Answered, Failure> {
         if let Some(op) = &ask.driver {
             return self.ask_driver(op, arguments, limit);
         }
         let fields = self.fields(arguments);
-        let templates = &self.adapter.templates;
-        let unsaid = |e: crate::Error| Failure::NotDone(e.to_string());
-        let fill = |text: &Template| templates.fill(&text.0, &fields).map_err(unsaid);
+        let fill = |text| self.fill(text, &fields);
         if let Some(words) = &ask.command {
             let words: Vec<String> =
                 words.iter().map(fill).collect::<std::result::Result<_, _>>()?;
             let stdin = ask.stdin.as_ref().map(fill).transpose()?;
             let (program, args) = words.split_first().expect("checked when it was read");
-            let program = find::program(program).map_err(unsaid)?;
+            let program = find::program(program).map_err(|e| not_sent(&e))?;
             let args = args.iter().map(Into::into);
             return Ok(command::run(&program, args, stdin.as_deref(), limit)?);
         }
+        Ok(self.connection.call(self.http(ask, &fields)?, limit)?)
+    }
+
+    fn fill(&self, text: &Template, fields: &Value) -> std::result::Result<String, Failure> {
+        self.adapter.templates.fill(&text.0, fields).map_err(|e| not_sent(&e))
+    }
+
+    fn http(&self, ask: &Ask, fields: &Value) -> std::result::Result<HttpCall<'static>, Failure> {
+        let fill = |text| self.fill(text, fields);
         let (method, path) = ask.line().expect("checked when it was read");
-        let url = format!("{}{}", self.base, fill(path)?);
+        let is_whole = path.0.starts_with("http://") || path.0.starts_with("https://");
+        let url = format!("{}{}", if is_whole { "" } else { &self.base }, fill(path)?);
         let body = ask.body.as_ref().map(fill).transpose()?;
-        let headers = self.adapter.headers(&ask.headers, &fields).map_err(unsaid)?;
-        Ok(self.connection.call(HttpCall { method, url, headers, body }, limit)?)
+        let headers = self.adapter.headers(&ask.headers, fields).map_err(|e| not_sent(&e))?;
+        Ok(HttpCall { method, url, headers, body })
     }
 
     fn ask_driver(
         &mut self,
         op: &str,
-        arguments: &[(&str, &str)],
+        arguments: &Arguments<'_>,
         limit: Duration,
     ) -> std::result::Result<Answered, Failure> {
         let deadline = Deadline::after(limit);
@@ -246,8 +277,9 @@ impl NodeSession {
     }
 
     /// The fields that templates can use.
-    fn fields(&self, arguments: &[(&str, &str)]) -> Value {
-        let asked: Value = arguments.iter().copied().collect();
+    fn fields(&self, arguments: &Arguments<'_>) -> Value {
+        let asked: Value =
+            arguments.iter().map(|(name, value)| (*name, Value::from_serialize(value))).collect();
         context! { node => self.node, nodes => self.nodes, target => self.target, ..asked }
     }
 
@@ -295,15 +327,44 @@ impl Session for NodeSession {
     }
 }
 
-fn arguments(request: &Request) -> Vec<(&'static str, &str)> {
-    match request {
+fn not_sent(error: &crate::Error) -> Failure {
+    Failure::NotDone(error.to_string())
+}
+
+/// Joins the events in the lines of a watch, up to the revision `until` or the first failure.
+fn events(
+    lines: impl Iterator<Item = std::result::Result<Worth, Failure>>,
+    until: Option<u64>,
+) -> std::result::Result<Worth, Failure> {
+    let mut all = Vec::new();
+    for line in lines {
+        match line.map(|worth| worth.answer) {
+            Ok(Answer::Data(serde_json::Value::Array(more))) => all.extend(more),
+            Ok(_) => return Err(Failure::Unknown("`data` of a watch has to be a list".into())),
+            Err(failure) if all.is_empty() => return Err(failure),
+            Err(_) => break,
+        }
+        if until.is_some() && all.last().and_then(|event| event[0].as_u64()) >= until {
+            break;
+        }
+    }
+    Ok(Worth { answer: Answer::Data(all.into()), promise: None })
+}
+
+fn arguments(request: &Request) -> Vec<(&str, serde_json::Value)> {
+    let texts = match request {
+        Request::Extra(_, asked) => {
+            let named = asked.as_object().into_iter().flatten();
+            return named.map(|(name, value)| (name.as_str(), value.clone())).collect();
+        }
         Request::Read { key } | Request::Remove { key } => vec![("key", key)],
         Request::Write { key, value } | Request::Create { key, value } => {
             vec![("key", key), ("value", value)]
         }
         Request::Cas { key, from, to } => vec![("key", key), ("from", from), ("to", to)],
         Request::List { prefix } => vec![("prefix", prefix)],
-    }
+    };
+    texts.into_iter().map(|(name, text)| (name, json!(text))).collect()
 }
 
 /// Queries the state of a node. Before the first query it makes the `prepare` call until that

@@ -29,6 +29,9 @@ static LENIENT: LazyLock<Environment<'static>> =
 fn library(undefined: UndefinedBehavior) -> Environment<'static> {
     let mut library = Environment::new();
     library.set_undefined_behavior(undefined);
+    // The name of a template is its text, so that the library compiles each only once.
+    library.set_loader(|text| Ok(Some(text.to_owned())));
+    library.set_auto_escape_callback(|_| AutoEscape::None);
     library.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
     library.add_filter("b64decode", decode);
     library.add_filter("percent", |text: &str| {
@@ -43,10 +46,7 @@ fn library(undefined: UndefinedBehavior) -> Environment<'static> {
 
 impl Templates {
     pub(super) fn new() -> Self {
-        let mut strict = library(UndefinedBehavior::Strict);
-        // The name of a template is its text, so that the library compiles each only once.
-        strict.set_loader(|text| Ok(Some(text.to_owned())));
-        strict.set_auto_escape_callback(|_| AutoEscape::None);
+        let strict = library(UndefinedBehavior::Strict);
         Self { strict, expressions: Arc::default() }
     }
 
@@ -77,6 +77,18 @@ impl Templates {
         let filled = self.strict.get_template(text).and_then(|template| template.render(context));
         // Once more, for an error that does not have the whole text as the template's name.
         filled.or_else(|_| self.strict.render_str(text, context)).map_err(|e| explain(text, &e))
+    }
+
+    /// Fills in a template about an answer, and reads the result as JSON.
+    pub(super) fn data(
+        text: &str,
+        context: &Value,
+    ) -> std::result::Result<serde_json::Value, Failure> {
+        let filled = LENIENT.get_template(text).and_then(|template| template.render(context));
+        let filled =
+            filled.map_err(|e| Failure::Unknown(format!("`data` of the adapter: {}", e.kind())))?;
+        serde_json::from_str(&filled)
+            .map_err(|e| Failure::Unknown(format!("`data` of the adapter is not JSON: {e}")))
     }
 
     /// Evaluates an expression about an answer. The call was already made, so if the expression

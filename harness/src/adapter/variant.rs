@@ -30,7 +30,7 @@ pub(super) fn merge(file: &mut Tree, variant: &Tree) {
 
 /// Whether a section of the file is a call or contains named calls.
 fn has_calls(section: &str) -> bool {
-    matches!(section, "status" | "prepare" | "members" | "operations" | "admin")
+    matches!(section, "status" | "prepare" | "members" | "operations" | "extras" | "admin")
 }
 
 /// The key that defines how a call is made.

@@ -10,7 +10,8 @@ use super::meter::{Budget, Meter, Spent};
 use super::operation::{Object, Operation};
 use super::search::{decide, without_unseen};
 use super::state::{Action, State};
-use crate::history::{Call, Function};
+use crate::history::shape::{self, Change, Step};
+use crate::history::{Call, Function, Kind};
 use crate::number::to_usize;
 use crate::text::{is_hidden, shown};
 use schemars::JsonSchema;
@@ -53,6 +54,27 @@ pub struct Line {
     pub end: Option<u64>,
     /// Whether this is the call that fits into no order.
     pub blamed: bool,
+}
+
+impl Evidence {
+    /// Shows these calls, and marks the last one.
+    pub(super) fn of_calls(object: &str, summary: &str, calls: &[&Call]) -> Self {
+        let line = |(i, call): (usize, &&Call)| Line {
+            process: call.process,
+            node: call.node.as_deref().map(|node| shown(node).into_owned()),
+            text: match call.kind {
+                Kind::Fail => text(call, true) + " (failed)",
+                kind => text(call, kind == Kind::Ok),
+            },
+            begin: call.begin,
+            end: call.end,
+            blamed: i == 0,
+        };
+        let mut lines: Vec<Line> = calls.iter().rev().take(SHOWN).enumerate().map(line).collect();
+        lines.sort_by_key(|line| (line.begin, line.process));
+        lines.dedup_by_key(|line| (line.begin, line.process));
+        Self { object: shown(object).into_owned(), summary: shown(summary).into_owned(), lines }
+    }
 }
 
 impl fmt::Display for Evidence {
@@ -366,6 +388,33 @@ pub fn text(call: &Call, answered: bool) -> String {
     let unknown = if answered { "" } else { " (unknown)" };
     let not = |what: &str| if call.done { String::new() } else { format!(": {what}") };
     match call.f {
+        Function::Txn => {
+            let steps = if call.kind == Kind::Ok { &call.answer } else { &call.asked };
+            let step = |Step(f, key, data): &Step| match f {
+                Function::Read if call.kind != Kind::Ok => format!("read {}", value(key)),
+                Function::Read => format!("read {}: {}", value(key), value(data)),
+                Function::Append => format!("{} + {}", value(key), value(data)),
+                _ => format!("{} = {}", value(key), value(data)),
+            };
+            let steps: Vec<Step> = shape::of(steps).unwrap_or_default();
+            steps.iter().map(step).collect::<Vec<_>>().join("; ") + unknown
+        }
+        Function::Watch => {
+            let events: Vec<Change> = shape::of(&call.answer).unwrap_or_default();
+            let revisions: Vec<u64> = events.iter().map(|event| event.0).collect();
+            format!("watch from {}: {}", value(&call.asked["from"]), value(&revisions.into()))
+        }
+        Function::Compact => format!("compact at {}{unknown}", value(&call.asked)),
+        Function::Acquire | Function::Renew | Function::Release => {
+            let (f, lease) = (call.f.word(), value(&call.asked["lease"]));
+            format!("{f}{of}, lease {lease}{}{unknown}", not("refused"))
+        }
+        Function::Enqueue => format!("enqueue{of} + {}{unknown}", value(&call.asked)),
+        Function::Dequeue if call.kind != Kind::Ok => format!("dequeue{of}{unknown}"),
+        Function::Dequeue => format!("dequeue{of}: {}", value(&call.answer)),
+        Function::Read if call.asked["at"].is_u64() => {
+            format!("read{of} at {}: {}", call.asked["at"], value(&call.answer))
+        }
         Function::Read => format!("read{of}: {}", value(&call.answer)),
         Function::List => format!("list{of}: {}", value(&call.answer)),
         Function::Write => format!("write{of} = {}{unknown}", value(&call.asked)),
@@ -383,7 +432,8 @@ pub fn text(call: &Call, answered: bool) -> String {
 }
 
 /// Shortens a long list to its two ends. The whole list is in the history.
-pub(super) fn shortened(text: String) -> String {
+#[must_use]
+pub fn shortened(text: String) -> String {
     const SHOWN: usize = 28;
     let text = if text.chars().any(is_hidden) { shown(&text).into_owned() } else { text };
     let n = text.chars().count();

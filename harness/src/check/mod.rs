@@ -15,19 +15,27 @@
 //! tree       the paths of `files`, and how they are grouped into objects
 //! evidence   the smallest set of operations that is still a contradiction, described in words
 //! direct     sets, lists, counters and durability: checks without a search
+//! txn        transactions: anomalies and cycles of dependencies
+//! watch      revisions, watches, and reads at a revision
+//! lock       locks with leases
+//! queue      queues
 //! unjudged   histories that contain too little to check
 //! ```
 
 mod direct;
 mod evidence;
 mod files;
+mod lock;
 mod meter;
 mod operation;
 mod possible;
+mod queue;
 mod search;
 mod state;
 mod tree;
+mod txn;
 mod unjudged;
+mod watch;
 mod zones;
 
 use crate::Result;
@@ -38,12 +46,13 @@ use operation::Object;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use unjudged::Unjudged;
 
-pub use evidence::{Evidence, Line, text as call_text};
+pub use evidence::{Evidence, Line, shortened, text as call_text};
 pub use meter::{Budget, Progress, Watch};
 
 /// The outcome of one check.
@@ -128,6 +137,45 @@ pub fn judge_calls(
     budget: Budget,
     watch: Watch<'_>,
 ) -> Result<Judgement> {
+    let check = match calls.header.workload {
+        Workload::Txn => return txn::judge(calls, budget, watch),
+        Workload::Watch => watch::check(calls),
+        Workload::Lock => lock::check(calls),
+        Workload::Queue => queue::check(calls),
+        _ => return judge_objects(calls, model, budget, watch),
+    };
+    Ok(Judgement { checks: vec![check], notes: calls.notes.clone() })
+}
+
+impl Check {
+    /// The check of a whole history. `result` is the verdict, unless that is "holds".
+    fn of(name: &'static str, calls: &Calls, result: std::result::Result<(), Verdict>) -> Self {
+        let made = || calls.calls.iter().filter(|call| call.kind != history::Kind::Fail);
+        let keys: HashSet<&str> =
+            made().map(|call| &*call.key).filter(|key| !key.is_empty()).collect();
+        let verdict = result.err().unwrap_or(Verdict::Holds);
+        Self { name: name.into(), verdict, operations: made().count(), objects: keys.len().max(1) }
+    }
+}
+
+impl Verdict {
+    fn undecided(why: impl Into<String>) -> Self {
+        Self::Undecided { why: why.into() }
+    }
+
+    /// A violation that these calls prove. The last of them is marked.
+    fn violated(object: &str, summary: &str, calls: &[&history::Call]) -> Self {
+        Self::Violated { evidence: Evidence::of_calls(object, summary, calls) }
+    }
+}
+
+/// Judges a history whose objects are independent of each other.
+fn judge_objects(
+    calls: &Calls,
+    model: Model,
+    budget: Budget,
+    watch: Watch<'_>,
+) -> Result<Judgement> {
     let objects = operation::objects(calls, model)?;
     let operations = objects.iter().map(|object| object.judged().len()).sum();
     let all = |verdict| Check {
@@ -149,7 +197,7 @@ pub fn judge_calls(
         Workload::Set => Some(direct::set(&objects)),
         Workload::Append => Some(direct::append(&objects)),
         Workload::Counter => Some(direct::counter(&objects)),
-        Workload::Register | Workload::Files => None,
+        _ => None,
     });
     if model == Model::Workload {
         let is_ordered = [Asked::Write, Asked::Cas].iter().all(|change| {

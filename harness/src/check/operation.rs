@@ -106,11 +106,11 @@ fn what(workload: Workload, name: &str) -> String {
 fn initial(workload: Workload, model: Model, beginning: Val) -> State {
     match (model, workload) {
         (Model::Texts, _) => State::Text(String::new()),
-        (_, Workload::Register) => State::Value(beginning),
         (_, Workload::Append) => State::List(Vec::new()),
         (_, Workload::Set) => State::Set(Vec::new()),
         (_, Workload::Counter) => State::Sum(0),
         (_, Workload::Files) => State::Tree(BTreeMap::new()),
+        _ => State::Value(beginning),
     }
 }
 
@@ -165,6 +165,9 @@ impl<'c> Builder<'c> {
         let wrong =
             |e: &str| Error::new(format!("process {} at {}: {e}", call.process, call.begin));
         match self.workload {
+            Workload::Txn | Workload::Watch | Workload::Lock | Workload::Queue => {
+                unreachable!("these have checkers of their own")
+            }
             Workload::Register => Ok(Some(self.register(call, unknown))),
             Workload::Files => Ok(Some(self.files(call, unknown))),
             Workload::Append => match call.f {

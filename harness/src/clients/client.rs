@@ -8,7 +8,6 @@ use crate::history::{Event, Function, Kind};
 use crate::number::to_u32;
 use crate::system::Session;
 use crate::workload::{Call, Generator};
-use serde_json::Value;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::thread::park_timeout;
@@ -32,7 +31,9 @@ pub(super) struct Client<'s> {
 impl<'s> Client<'s> {
     pub(super) fn new(shared: &'s Shared, i: usize) -> Self {
         let plan = &shared.plan;
-        let generator = Generator::new(plan.workload, &plan.mix, &shared.keys, plan.seed, i as u64);
+        let mut generator =
+            Generator::new(plan.workload, &plan.mix, &shared.keys, plan.seed, i as u64);
+        generator.txn_size = plan.txn_size;
         Self {
             shared,
             generator,
@@ -52,8 +53,10 @@ impl<'s> Client<'s> {
         let share = to_u32(self.process).min(to_u32(plan.clients));
         let mut due = now() + period.map_or(Duration::ZERO, |p| p * share / to_u32(plan.clients));
         while self.wait_until(due) {
-            let call = self.generator.call();
-            let answered = self.one(&call);
+            let watches = self.number >= plan.clients as u64;
+            let call = if watches { self.generator.watch() } else { self.generator.call() };
+            // A watch that is answered may have ended at once, too.
+            let answered = self.one(&call) && !watches;
             let rested = now() + plan.think;
             due = match period {
                 // A client that is late continues from now, and does not catch up on missed calls.
@@ -111,15 +114,16 @@ impl<'s> Client<'s> {
             promise: None,
         };
         self.record(line.clone());
-        let outcome = perform(&mut *session, plan.workload, call, plan.timeout);
+        let limit = if call.f == Function::Watch { plan.watchers.1 } else { plan.timeout };
+        let outcome = perform(&mut *session, plan.workload, call, limit);
         let end = now();
         self.session = Some(session);
         if self.tally.call(call.f, &outcome, end.saturating_sub(begin)) {
             shared.answered.fetch_add(1, Ordering::Relaxed);
         }
         let Outcome { kind, value, done, error, promise } = outcome;
-        if kind == Kind::Ok && done {
-            self.learn(call, &value);
+        if kind == Kind::Ok {
+            self.generator.answered(call, &value, done);
         }
         let t = nanos(end.saturating_sub(plan.epoch));
         self.record(Event { t, kind, value, done, error, promise, ..line });
@@ -127,7 +131,7 @@ impl<'s> Client<'s> {
             // The call may still take effect, so the client continues under a new process number.
             self.process = shared.processes.fetch_add(1, Ordering::Relaxed);
         }
-        if kind != Kind::Ok {
+        if kind != Kind::Ok || call.f == Function::Watch {
             self.move_on();
         }
         kind == Kind::Ok
@@ -136,16 +140,6 @@ impl<'s> Client<'s> {
     fn record(&self, line: Event) {
         if !self.shared.recorder.put(line) {
             self.shared.unrecorded.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    fn learn(&mut self, call: &Call, value: &Value) {
-        match call.f {
-            Function::Cas => self.generator.saw(&call.key, &value[1]),
-            Function::Read | Function::Write | Function::Remove => {
-                self.generator.saw(&call.key, value);
-            }
-            _ => {}
         }
     }
 

@@ -74,7 +74,8 @@ impl Tally {
         if let Some(why) = &outcome.error {
             self.error(why, 1);
         }
-        if column == 0 {
+        // A watch lasts as long as its client wants.
+        if column == 0 && f != Function::Watch {
             // Cannot fail in practice: the histogram grows as needed.
             let _ = self.latency.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
         }

@@ -47,6 +47,7 @@ impl Load {
         if plan.clients == 0 {
             return Err(Error::new("there are no clients; ask for at least one"));
         }
+        let threads = plan.clients + plan.watchers.0;
         let keys =
             Arc::new(Keys::new(prefix(plan.workload), plan.keys, Skew(plan.skew), plan.per_key));
         let shared = Arc::new(Shared {
@@ -54,14 +55,14 @@ impl Load {
             sessions,
             recorder,
             stop: AtomicBool::new(false),
-            processes: AtomicU64::new(plan.clients as u64),
+            processes: AtomicU64::new(threads as u64),
             answered: AtomicU64::new(0),
             unrecorded: AtomicU64::new(0),
             tally: Mutex::new(Tally::new()),
             plan,
         });
         let mut load = Self { shared, threads: Vec::new() };
-        for i in 0..load.shared.plan.clients {
+        for i in 0..threads {
             let thread = load.client(i)?;
             load.threads.push(thread);
         }
@@ -134,6 +135,10 @@ fn prefix(workload: Workload) -> &'static str {
         Workload::Set => "s",
         Workload::Counter => "c",
         Workload::Files => "d",
+        Workload::Txn => "t",
+        Workload::Watch => "w",
+        Workload::Lock => "l",
+        Workload::Queue => "q",
     }
 }
 

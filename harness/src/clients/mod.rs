@@ -10,6 +10,8 @@
 //! client    one client: its rate, its calls, its process numbers
 //! counts    counts the results of calls
 //! perform   one logical call: its requests to the system, and its result
+//! layer     sessions that change or observe calls; large values
+//! replicas  compares the data of all nodes at the end
 //! writer    streams history.jsonl
 //! readback  reads everything at the end
 //! probe     checks continuously whether writes succeed, independently of the load
@@ -20,11 +22,13 @@
 mod baseline;
 mod client;
 mod counts;
+mod layer;
 mod load;
 mod perform;
 mod plan;
 mod probe;
 mod readback;
+pub mod replicas;
 #[cfg(test)]
 mod store;
 mod window;
@@ -32,6 +36,7 @@ mod writer;
 
 pub use baseline::{Baseline, FLOOR, Limit, LimitFrom};
 pub use counts::Counts;
+pub use layer::{layered, padded};
 pub use load::{Load, Plan, Sessions, Stopped};
 pub use perform::{Outcome, perform};
 pub use probe::{Availability, Probe};

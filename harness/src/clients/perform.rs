@@ -6,7 +6,10 @@
 //! not be repeated, because a second attempt could apply the change twice. Before that, the call
 //! certainly had no effect.
 
+mod extras;
+
 use crate::clock::{now, since};
+use crate::history::shape::text;
 use crate::history::{Function, Kind, Workload};
 use crate::system::{Answer, Failure, Promise, Request, Session};
 use crate::workload::Call;
@@ -86,16 +89,23 @@ fn requests(
         (Workload::Register, _) => {
             read(session, key(), limit, |value| value.map_or(Value::Null, Value::String))
         }
-        (Workload::Append, Function::Append) => update(session, call, limit, |list| {
-            let mut list = list.map_or(Ok(Vec::new()), |text| parse::<Vec<Value>>(&text))?;
-            list.push(call.value.clone());
-            Ok(json!(list).to_string())
-        }),
+        (Workload::Txn, _) => extras::txn(session, call, limit),
+        (Workload::Watch, Function::Watch) => extras::watch(session, call, limit),
+        (Workload::Watch, _) => extras::versioned(session, call, limit),
+        (Workload::Lock, _) => extras::lock(session, call, limit),
+        (Workload::Queue, Function::Dequeue) => dequeue(session, call, limit),
+        (Workload::Append, Function::Append) | (Workload::Queue, Function::Enqueue) => {
+            update(session, call, limit, |list| {
+                let mut list = list.map_or(Ok(Vec::new()), |text| parse::<Vec<Value>>(&text))?;
+                list.push(call.value.clone());
+                Ok(json!(list).to_string())
+            })
+        }
         (Workload::Counter, Function::Add) => update(session, call, limit, |sum| {
             let sum = sum.map_or(Ok(0), |text| parse::<i64>(&text))?;
             Ok((sum + call.value.as_i64().unwrap_or(0)).to_string())
         }),
-        (Workload::Append, _) => read(session, key(), limit, json_of),
+        (Workload::Append | Workload::Queue, _) => read(session, key(), limit, json_of),
         (Workload::Counter, _) => {
             read(session, key(), limit, |value| value.map_or(json!(0), |text| json_of(Some(text))))
         }
@@ -107,10 +117,6 @@ fn requests(
         (Workload::Set, _) => elements(session, &call.key, limit),
         (Workload::Files, _) => files(session, call, limit),
     }
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 fn json_of(value: Option<String>) -> Value {
@@ -159,7 +165,7 @@ fn update(
     session: &mut dyn Session,
     call: &Call,
     limit: Duration,
-    change: impl Fn(Option<String>) -> Result<String, String>,
+    mut change: impl FnMut(Option<String>) -> Result<String, String>,
 ) -> Outcome {
     let start = now();
     let key = || call.key.clone();
@@ -194,6 +200,17 @@ fn update(
             Err(failure) => return Outcome::failed(&call.value, failure),
         }
     }
+}
+
+/// An empty queue is written again, too, which proves that the read was not stale.
+fn dequeue(session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome {
+    let mut value = Value::Null;
+    let outcome = update(session, call, limit, |list| {
+        let mut list = list.map_or(Ok(Vec::new()), |text| parse::<Vec<Value>>(&text))?.into_iter();
+        value = list.next().unwrap_or_default();
+        Ok(json!(list.as_slice()).to_string())
+    });
+    if outcome.kind == Kind::Ok { Outcome::ok(value) } else { outcome }
 }
 
 fn elements(session: &mut dyn Session, key: &str, limit: Duration) -> Outcome {

@@ -35,6 +35,10 @@ pub struct Plan {
     pub sticky: bool,
     /// The number of calls after which a key is replaced.
     pub per_key: u64,
+    /// The most steps of a transaction.
+    pub txn_size: u32,
+    /// The number of further clients that only watch, and how long each watch lasts.
+    pub watchers: (usize, Duration),
     /// The seed of all random choices.
     pub seed: u64,
     /// The start of the run's clock.

@@ -86,6 +86,7 @@ impl Store {
         }
         let holds = match request {
             Request::Read { .. } | Request::List { .. } | Request::Write { .. } => true,
+            Request::Extra(..) => false,
             Request::Cas { key, from, .. } => map.now.get(key) == Some(from),
             Request::Create { key, .. } => !map.now.contains_key(key),
             Request::Remove { key } => map.now.contains_key(key),
@@ -112,7 +113,7 @@ impl Store {
                 Request::Remove { key } => {
                     map.now.remove(&key);
                 }
-                Request::Read { .. } | Request::List { .. } => {}
+                Request::Read { .. } | Request::List { .. } | Request::Extra(..) => {}
             }
         }
         (Answer::Done, denies)

@@ -57,11 +57,16 @@ impl Cluster {
     /// Adds a node that is not a member. It is started without data. Returns when all nodes follow
     /// the same leader.
     pub fn add(&self, i: usize) -> Result<()> {
+        self.add_by(Admin::Add, i)
+    }
+
+    /// The same by this call, which may add it as a learner.
+    pub fn add_by(&self, call: Admin, i: usize) -> Result<()> {
         if self.is_member(i) {
             return Err(Error::new(format!("{} already belongs to the cluster", self.name(i))));
         }
         self.wipe(i)?;
-        self.administer(Admin::Add, i)?;
+        self.administer(call, i)?;
         {
             let mut node = self.node(i);
             (node.member, node.joined) = (true, true);
@@ -94,13 +99,22 @@ impl Cluster {
         Ok(())
     }
 
+    /// Restarts a node with the release to which the cluster is upgraded, or with the first one.
+    pub fn upgrade(&self, i: usize, upgraded: bool) -> Result<Option<String>> {
+        if !self.adapter.has_upgrade() {
+            return Err(Error::new("`cluster` of the scenario has no `upgrade_to`"));
+        }
+        self.node(i).upgraded = upgraded;
+        self.roll(i)
+    }
+
     /// Makes a node take a snapshot and delete the log before it.
     pub fn compact(&self, i: usize) -> Result<()> {
         self.administer(Admin::Compact, i)
     }
 
     /// Repeats a call about node `target` until it succeeds.
-    fn administer(&self, what: Admin, target: usize) -> Result<()> {
+    pub fn administer(&self, what: Admin, target: usize) -> Result<()> {
         let deadline = Deadline::after(DONE_MAX);
         let name = self.name(target);
         let mut last = "there is no leader to ask".to_owned();
@@ -142,6 +156,8 @@ impl Cluster {
 
     /// The membership that node `i` should be started with.
     pub(super) fn joining(&self, i: usize) -> Joining {
-        Joining { members: self.members(), joined: self.node(i).joined }
+        let members = self.members();
+        let node = self.node(i);
+        Joining { members, joined: node.joined, upgraded: node.upgraded }
     }
 }

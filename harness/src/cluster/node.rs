@@ -57,6 +57,8 @@ pub(super) struct Node {
     pub(super) member: bool,
     /// Whether the node was added to a running cluster.
     pub(super) joined: bool,
+    /// Whether it is started with the release to which the cluster is upgraded.
+    pub(super) upgraded: bool,
     /// Whether the node is being removed. In some systems it then ends by itself.
     pub(super) leaving: bool,
 }
@@ -85,6 +87,7 @@ impl Node {
             output: None,
             member: true,
             joined: false,
+            upgraded: false,
             leaving: false,
         }
     }

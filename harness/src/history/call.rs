@@ -1,6 +1,6 @@
 //! An invocation with its completion.
 
-use super::{Function, Header, Kind};
+use super::{Function, Header, Kind, Workload};
 use crate::system::Promise;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -109,7 +109,7 @@ pub(super) struct Pairing {
 
 impl Pairing {
     /// Adds a line. The error describes what is wrong with it.
-    pub(super) fn take(&mut self, line: Line<'_>) -> Result<(), String> {
+    pub(super) fn take(&mut self, workload: Workload, line: Line<'_>) -> Result<(), String> {
         let key = line.key.unwrap_or_default();
         if line.kind == Kind::Invoke {
             self.open.begin(line.process, self.calls.len()).map_err(|under_way| {
@@ -150,8 +150,7 @@ impl Pairing {
             if line.t < call.begin {
                 return Err(format!("this answer is earlier than its call, at {}", call.begin));
             }
-            // For a change, the value is in the invocation.
-            if matches!(call.f, Function::Read | Function::List) {
+            if workload.has_result(call.f) {
                 call.answer = line.value;
             }
             call.done = line.done;

@@ -4,25 +4,8 @@
 //! pending call. If a call of a process ends unknown, the process never calls again, and its client
 //! continues as a new process. A call without a completion (because raftq died) counts as unknown.
 //!
-//! Values are JSON; `null` is an absent key. What they mean depends on the function:
-//!
-//! | workload | function | value at invocation | value at `ok` |
-//! | --- | --- | --- | --- |
-//! | register | read | null | the value, or null |
-//! | register | write | the value | the same |
-//! | register | cas | `[from, to]` | the same |
-//! | register | remove | null | null; `done` is false if the system reports that it was absent |
-//! | append | append | the element | the same |
-//! | append | read | null | a list of elements in order; null or `[]` if it is empty |
-//! | set | add | the element | the same |
-//! | set | read | null | a list of elements, in any order |
-//! | counter | add | an integer, maybe negative | the same |
-//! | counter | read | null | an integer |
-//! | files | make | null | null; the directory `key` is created if it is absent |
-//! | files | write | the content | the same; the file `key` is written whole |
-//! | files | read | null | the content, or null |
-//! | files | list | null | the names in the directory `key`, sorted; null if it is absent |
-//! | files | remove | null | null; the file `key` is removed |
+//! Values are JSON; `null` is an absent key. `docs/histories.md` lists what they mean for each
+//! function.
 //!
 //! Paths of `files` are relative, with `/` between names. `""` is the root, which always exists.
 //! Directories are created only by `make`. If the system has no tree, an adapter represents
@@ -32,7 +15,7 @@
 //! The lines of one process are in order of time. Those of several processes may be interleaved in
 //! any way.
 
-use crate::system::{Operation, Promise};
+use crate::system::{Isolation, Operation, Promise};
 use raftq_common::workload::{Function, Workload};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,6 +33,9 @@ pub struct Header {
     /// What the system promises for each operation. Default: linearizable.
     #[serde(default)]
     pub promises: BTreeMap<Operation, Promise>,
+    /// What the system promises for transactions. Default: strict serializability.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
     /// The seed of the clients' random choices.
     #[serde(default)]
     pub seed: u64,

@@ -2,7 +2,7 @@
 //! the meaning of the history.
 
 use super::call::{Calls, Line, Pairing};
-use super::{Function, Header, Kind, Place, VERSION, Workload};
+use super::{Function, Header, Kind, Place, VERSION, Workload, shape};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ const EXAMPLE: &str = r#"{"t":1,"process":1,"type":"invoke","f":"read","key":"k"
 /// Where the format is described, for errors.
 const HELP: &str = "docs/histories.md has the format";
 
-const HEADER_KEYS: [&str; 4] = ["raftq_history", "workload", "promises", "seed"];
+const HEADER_KEYS: [&str; 5] = ["raftq_history", "workload", "promises", "isolation", "seed"];
 
 const KEYS: [&str; 12] = [
     "t", "process", "client", "type", "f", "key", "value", "done", "final", "node", "error",
@@ -34,7 +34,7 @@ pub(super) fn read(text: &str) -> Result<Calls, Place> {
         match serde_json::from_str::<Line<'_>>(line) {
             Ok(line) => {
                 fits(header.workload, &line).map_err(wrong)?;
-                pairing.take(line).map_err(wrong)?;
+                pairing.take(header.workload, line).map_err(wrong)?;
             }
             // Only a missing closing bracket or quote proves that the line was cut off.
             Err(e) if e.is_eof() && lines.peek().is_none() && !whole => {
@@ -115,20 +115,15 @@ fn unknown(line: &str, known: &[&str]) -> Option<String> {
 
 /// Checks that the function and value of a line belong to the workload.
 fn fits(workload: Workload, line: &Line<'_>) -> Result<(), String> {
-    use Function::{Add, Append, Cas, List, Make, Read, Remove, Write};
-    let functions: &[Function] = match workload {
-        Workload::Register => &[Read, Write, Cas, Remove],
-        Workload::Append => &[Append, Read],
-        Workload::Set | Workload::Counter => &[Add, Read],
-        Workload::Files => &[Make, Write, Read, List, Remove],
-    };
+    use Function::{Add, Append, Cas, Enqueue, Read, Write};
+    let functions = workload.functions();
     let (f, value) = (line.f.word(), &line.value);
     if !functions.contains(&line.f) {
         let known: Vec<&str> = functions.iter().map(|f| f.word()).collect();
         let known = known.join(", ");
         return Err(format!("`{f}` does not belong to this workload, which has {known}; {HELP}"));
     }
-    let returns_list = matches!(workload, Workload::Set | Workload::Append);
+    let returns_list = matches!(workload, Workload::Set | Workload::Append | Workload::Queue);
     let needs = match (line.kind, line.f) {
         (Kind::Invoke, Cas) if value.as_array().is_none_or(|pair| pair.len() != 2) => "[from, to]",
         (Kind::Invoke, Add) | (Kind::Ok, Read)
@@ -136,9 +131,14 @@ fn fits(workload: Workload, line: &Line<'_>) -> Result<(), String> {
         {
             "an integer"
         }
-        (Kind::Invoke, Add | Append | Write) if value.is_null() => "what is written or added",
+        (Kind::Invoke, Add | Append | Write | Enqueue) if value.is_null() => {
+            "what is written or added"
+        }
         (Kind::Ok, Read) if returns_list && !value.is_null() && !value.is_array() => "a list",
-        _ => return Ok(()),
+        _ => match shape::missing(workload, line) {
+            Some(needs) => needs,
+            None => return Ok(()),
+        },
     };
     Err(format!("a {f} needs \"value\": {needs}, not {value}; {HELP}"))
 }

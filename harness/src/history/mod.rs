@@ -5,6 +5,7 @@
 //! call      an invocation with its completion
 //! file      reads a file as text (gzip, encodings, standard input) and detects its format
 //! lines     converts raftq's own `history.jsonl` to calls
+//! shape     the values of transactions, watches and leases
 //! jepsen    converts histories of Jepsen and Knossos to calls
 //! edn       the notation that Jepsen and Knossos use
 //! ```
@@ -15,6 +16,7 @@ mod event;
 mod file;
 mod jepsen;
 mod lines;
+pub mod shape;
 
 pub use call::{Call, Calls};
 pub use event::{Event, Header, Kind, VERSION};

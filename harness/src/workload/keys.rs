@@ -1,6 +1,7 @@
 //! Chooses keys for clients. A limited number of keys is in use at a time, each for a limited
 //! number of calls, so that clients access the same keys.
 
+use super::revisions::Revisions;
 use fastrand::Rng;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -18,6 +19,8 @@ pub struct Keys {
     per_key: u64,
     /// The cumulative weight up to each place.
     weights: Vec<f64>,
+    /// What the clients know about the revisions of these keys.
+    pub(super) revisions: Revisions,
 }
 
 impl Keys {
@@ -32,7 +35,13 @@ impl Keys {
         };
         let weights = (0..n.max(1)).map(weight).collect();
         let calls = (0..n.max(1)).map(|_| AtomicU64::new(0)).collect();
-        Self { name: name.to_owned(), calls, per_key: per_key.max(1), weights }
+        Self {
+            name: name.to_owned(),
+            calls,
+            per_key: per_key.max(1),
+            weights,
+            revisions: Revisions::default(),
+        }
     }
 
     /// Chooses the key of the next call.

@@ -9,9 +9,11 @@
 //! removed. Files in them are written, read and removed. No call affects two trees.
 
 mod keys;
+mod revisions;
 
+use crate::history::shape::{Lease, Step};
 use crate::history::{Function, Workload};
-use crate::system::Operation;
+use crate::system::{Extra, Operation};
 use fastrand::Rng;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -24,6 +26,9 @@ const FILES: u32 = 3;
 
 /// The directories in each tree of `files`, relative to its root.
 const DIRECTORIES: [&str; 3] = ["", "/s0", "/s0/s1"];
+
+/// The lease of a lock.
+const TTL_MS: u64 = 3000;
 
 /// One call, as recorded in the history.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,7 +48,8 @@ pub fn needs(workload: Workload, mix: &[(Function, u32)]) -> Vec<Operation> {
     let removes = mix.iter().any(|(f, weight)| *f == Function::Remove && *weight > 0);
     let mut needs = match workload {
         Workload::Register => vec![Read, Write, Cas, Create],
-        Workload::Append | Workload::Counter => vec![Read, Cas, Create],
+        Workload::Append | Workload::Counter | Workload::Queue => vec![Read, Cas, Create],
+        Workload::Txn | Workload::Watch | Workload::Lock => Vec::new(),
         Workload::Set => vec![Write, List],
         Workload::Files => vec![Read, Write, Create, List, Remove],
     };
@@ -56,13 +62,34 @@ pub fn needs(workload: Workload, mix: &[(Function, u32)]) -> Vec<Operation> {
     needs
 }
 
+/// The extra calls that a workload needs.
+#[must_use]
+pub fn extras(workload: Workload, mix: &[(Function, u32)]) -> Vec<Extra> {
+    match workload {
+        Workload::Txn => vec![Extra::Txn],
+        Workload::Lock => vec![Extra::Grant, Extra::Lock, Extra::Renew, Extra::Revoke],
+        Workload::Watch => {
+            let mixed = mix.iter().filter_map(|mixed| match mixed {
+                (Function::Read, 1..) => Some(Extra::ReadAt),
+                (Function::Compact, 1..) => Some(Extra::CompactAt),
+                _ => None,
+            });
+            mixed.chain([Extra::Change, Extra::Watch]).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// The default weights of a workload's functions.
 #[must_use]
 pub fn default_mix(workload: Workload) -> Vec<(Function, u32)> {
     use Function::{Add, Append, Cas, List, Make, Read, Remove, Write};
     match workload {
         Workload::Register => vec![(Read, 4), (Write, 4), (Cas, 2)],
-        Workload::Append => vec![(Read, 1), (Append, 1)],
+        Workload::Append | Workload::Txn => vec![(Read, 1), (Append, 1)],
+        Workload::Watch => vec![(Write, 6), (Remove, 2), (Read, 2)],
+        Workload::Lock => vec![(Function::Renew, 3), (Function::Release, 1)],
+        Workload::Queue => vec![(Function::Enqueue, 1), (Function::Dequeue, 1)],
         Workload::Set => vec![(Read, 1), (Add, 9)],
         Workload::Counter => vec![(Read, 1), (Add, 1)],
         Workload::Files => vec![(Make, 1), (Write, 4), (Read, 4), (List, 2), (Remove, 1)],
@@ -80,6 +107,12 @@ pub struct Generator {
     written: u64,
     /// The value that this client last read from each key, for a compare-and-set that can succeed.
     seen: HashMap<String, Value>,
+    /// The most steps of a transaction.
+    pub(crate) txn_size: u32,
+    /// The revision after the last one that this client has watched.
+    next: u64,
+    /// The call by which it has acquired its lock.
+    held: Option<Call>,
 }
 
 impl Generator {
@@ -103,6 +136,9 @@ impl Generator {
             keys: Arc::clone(keys),
             written: 0,
             seen: HashMap::new(),
+            txn_size: 1,
+            next: 0,
+            held: None,
         }
     }
 
@@ -112,8 +148,15 @@ impl Generator {
         let key = self.keys.choose(&mut self.rng);
         match self.workload {
             Workload::Register => self.register(f, key),
-            Workload::Append | Workload::Set => {
-                let value = if f == Function::Read { Value::Null } else { self.unique() };
+            Workload::Txn => self.txn(f, &key),
+            Workload::Watch => self.versioned(f, key),
+            Workload::Lock => self.lock(f, key),
+            Workload::Append | Workload::Set | Workload::Queue => {
+                let value = if matches!(f, Function::Read | Function::Dequeue) {
+                    Value::Null
+                } else {
+                    self.unique()
+                };
                 Call { f, key, value }
             }
             Workload::Counter => {
@@ -127,8 +170,32 @@ impl Generator {
         }
     }
 
+    /// Chooses the next watch.
+    pub fn watch(&mut self) -> Call {
+        let range = self.keys.revisions.watch(self.next, &mut self.rng);
+        Call { f: Function::Watch, key: String::new(), value: json!(range) }
+    }
+
+    /// Takes note of the answer to a call, and whether its condition held.
+    pub fn answered(&mut self, call: &Call, value: &Value, done: bool) {
+        match call.f {
+            Function::Renew if !done => self.held = None,
+            _ if !done => {}
+            Function::Acquire => self.held = Some(call.clone()),
+            Function::Watch => {
+                let last = value.as_array().and_then(|events| events.last()?[0].as_u64());
+                self.next = last.map_or(self.next, |last| last.saturating_add(1));
+            }
+            Function::Write | Function::Remove if self.workload == Workload::Watch => {
+                self.keys.revisions.saw(value.as_u64().unwrap_or(0));
+            }
+            Function::Cas => self.saw(&call.key, &value[1]),
+            _ => self.saw(&call.key, value),
+        }
+    }
+
     /// Records a value that the client has read.
-    pub fn saw(&mut self, key: &str, value: &Value) {
+    fn saw(&mut self, key: &str, value: &Value) {
         if self.workload == Workload::Register {
             // A long run has a few thousand keys at most, and old keys are not used again.
             if self.seen.len() > 10_000 {
@@ -167,6 +234,49 @@ impl Generator {
         Call { f, key, value }
     }
 
+    /// A transaction appends to a key at most once: some systems order changes only by their
+    /// transactions.
+    fn txn(&mut self, f: Function, key: &str) -> Call {
+        let mut chosen = vec![(f, key.to_owned())];
+        for _ in 0..self.rng.u32(0..self.txn_size) {
+            let step = (self.function(), self.keys.choose(&mut self.rng));
+            chosen.push(if chosen.contains(&step) { (Function::Read, step.1) } else { step });
+        }
+        let step = |(f, key): (Function, String)| {
+            json!(Step(
+                f,
+                key.into(),
+                if f == Function::Read { Value::Null } else { self.unique() }
+            ))
+        };
+        Call { f: Function::Txn, key: String::new(), value: chosen.into_iter().map(step).collect() }
+    }
+
+    fn versioned(&mut self, f: Function, key: String) -> Call {
+        let revisions = &self.keys.revisions;
+        match f {
+            Function::Read => {
+                Call { f, key, value: json!({ "at": revisions.recent(&mut self.rng) }) }
+            }
+            Function::Compact => {
+                Call { f, key: String::new(), value: revisions.compact(&mut self.rng).into() }
+            }
+            _ => self.register(f, key),
+        }
+    }
+
+    /// A lease whose release fails is left to expire.
+    fn lock(&mut self, f: Function, key: String) -> Call {
+        let held = if f == Function::Release { self.held.take() } else { self.held.clone() };
+        if let Some(held) = held {
+            return Call { f, ..held };
+        }
+        self.written += 1;
+        let lease =
+            Lease { lease: (self.client + 1) * 1_000_000_000 + self.written, ttl_ms: TTL_MS };
+        Call { f: Function::Acquire, key, value: json!(lease) }
+    }
+
     fn files(&mut self, f: Function, tree: &str) -> Call {
         let directory = format!("{tree}{}", DIRECTORIES[self.rng.usize(0..DIRECTORIES.len())]);
         let file = format!("{directory}/f{}", self.rng.u32(0..FILES));
@@ -193,6 +303,18 @@ pub fn final_calls(workload: Workload, keys: &Keys) -> Vec<Call> {
                 std::iter::once(call(Function::List, directory)).chain(files)
             })
             .collect(),
+        Workload::Txn => {
+            let read = |key: String| json!([Step(Function::Read, key.into(), Value::Null)]);
+            used.into_iter()
+                .map(|key| Call { f: Function::Txn, key: String::new(), value: read(key) })
+                .collect()
+        }
+        Workload::Watch => {
+            let watch =
+                |range| Call { f: Function::Watch, key: String::new(), value: json!(range) };
+            keys.revisions.last_watch().map(watch).into_iter().collect()
+        }
+        Workload::Lock => Vec::new(),
         _ => used.into_iter().map(|key| call(Function::Read, key)).collect(),
     }
 }

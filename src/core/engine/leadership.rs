@@ -170,13 +170,24 @@ impl Engine {
         }
         *acted = turn.term();
         self.end_holds_by(event);
+        self.activate(t, since, event, Meant { leader, candidate, current, choice: 0 }, by);
+    }
+
+    /// Activates the rules that follow the call of a client to this node, or its answer.
+    pub fn called(&mut self, now: Nanos, event: Event, node: NodeId) {
+        let Some(t) = self.start.map(|start| now.saturating_sub(start)) else { return };
+        let leader = self.leader().map(|(node, _)| node);
+        let by = LinkId::new(node, node, self.plan.table.nodes.len());
+        self.activate(t, t, event, Meant { leader, current: leader, ..Meant::default() }, by);
+    }
+
+    fn activate(&mut self, t: Nanos, since: Nanos, event: Event, meant: Meant, by: LinkId) {
         for i in 0..self.plan.eventful.len() {
             let rule = self.plan.eventful[i];
             let (table, layout) = (&self.plan.table, &mut self.plan.layout);
             let name = table.rules[usize::from(rule)].name.as_bytes();
             let seed = table.seed;
             let choice = |n: u32| xxh3_64_with_seed(name, seed ^ u64::from(n));
-            let meant = Meant { leader, candidate, current, choice: 0 };
             let edges = layout.event(rule, event, since, meant, &choice, by);
             for edge in edges.into_iter().flatten() {
                 self.plan.note_edge(Edge { at: t, ..edge });

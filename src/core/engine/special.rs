@@ -190,6 +190,11 @@ impl Special {
         if on.times.is_some_and(|times| self.starts >= times) || (waits && on.after > Nanos::ZERO) {
             return None;
         }
+        // Clients call all the time: the rule would never end.
+        let is_active = !on.fires && self.planned.is_some_and(|planned| t < planned.end);
+        if is_active && on.event.is_of_client() {
+            return None;
+        }
         let all = all_nodes(self.all);
         let matches_no_node = !sides.node.words.is_empty() && sides.node.bits(&meant, all) == 0;
         let empty = !on.fires && !sides.follows() && sides.masks(&meant, all).is_empty();
@@ -291,6 +296,7 @@ fn meets(
     filter.has(message.kind)
         && filter.term.is_none_or(|bounds| message.term.is_some_and(|term| bounds.has(term)))
         && filter.entries.is_none_or(|bounds| bounds.has(u64::from(message.entries)))
+        && filter.for_read.is_none_or(|for_read| message.for_read == for_read)
         && filter.granted.is_none_or(|granted| message.granted == Some(granted))
         && filter.group.is_none_or(|groups| groups.has(&message.group))
         && filter.from_role.is_none_or(role)

@@ -186,6 +186,8 @@ struct SeenLine {
     commit: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     granted: Option<bool>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    for_read: bool,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
@@ -216,6 +218,7 @@ impl SeenLine {
             known: seen.entries.iter().map(known).collect(),
             commit: message.commit,
             granted: message.granted,
+            for_read: message.for_read,
         }
     }
 
@@ -252,6 +255,7 @@ impl SeenLine {
                 entries: self.entries,
                 commit: self.commit,
                 granted: self.granted,
+                for_read: self.for_read,
             },
             entries: self.known.into_iter().map(known).collect::<Result<_, _>>()?,
         })
@@ -327,7 +331,7 @@ mod tests {
                 from: ends[0].map(NodeId),
                 to: ends[1].map(NodeId),
                 message: Message {
-                    kind: Kind::ALL[kind],
+                    kind: Kind::ALL[kind], for_read: false,
                     group: Group::named(&group),
                     term,
                     from: from.map(Member),

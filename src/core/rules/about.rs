@@ -23,6 +23,8 @@ pub struct MessageFilter {
     pub from_role: Option<Role>,
     /// Whether it grants a vote or accepts entries. A message that is no answer does neither.
     pub granted: Option<bool>,
+    /// Whether it is sent for a read.
+    pub for_read: Option<bool>,
     /// Its group.
     pub group: Option<Groups>,
 }
@@ -35,6 +37,7 @@ impl MessageFilter {
         entries: None,
         from_role: None,
         granted: None,
+        for_read: None,
         group: None,
     };
 
@@ -78,7 +81,7 @@ pub enum Role {
     Candidate,
 }
 
-/// An event that a message shows.
+/// An event that a message shows, or that a client causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A node leads a term that began while raftq was watching: its first message as leader.
@@ -89,12 +92,26 @@ pub enum Event {
     ElectionStarted,
     /// A new leader sends its first entry.
     FirstEntry,
+    /// A client of an experiment is about to send a change.
+    WriteCalled,
+    /// Such a call was answered.
+    WriteAnswered,
+    /// A client is about to send a read.
+    ReadCalled,
+    /// Such a call was answered.
+    ReadAnswered,
 }
 
 impl Event {
-    /// All of them.
+    /// Those that messages show.
     pub const ALL: [Self; 4] =
         [Self::LeaderElected, Self::TermChange, Self::ElectionStarted, Self::FirstEntry];
+
+    /// Whether a client causes it.
+    #[must_use]
+    pub fn is_of_client(self) -> bool {
+        !Self::ALL.contains(&self)
+    }
 
     /// Its word in rules and in output.
     #[must_use]
@@ -104,6 +121,10 @@ impl Event {
             Self::TermChange => "term_change",
             Self::ElectionStarted => "election_started",
             Self::FirstEntry => "first_entry",
+            Self::WriteCalled => "write_called",
+            Self::WriteAnswered => "write_answered",
+            Self::ReadCalled => "read_called",
+            Self::ReadAnswered => "read_answered",
         }
     }
 }
@@ -273,4 +294,6 @@ impl OpenSides {
 
 words!(Role: "leader" => Leader, "follower" => Follower, "candidate" => Candidate);
 words!(Event: "leader_elected" => LeaderElected, "term_change" => TermChange,
-    "election_started" => ElectionStarted, "first_entry" => FirstEntry);
+    "election_started" => ElectionStarted, "first_entry" => FirstEntry,
+    "write_called" => WriteCalled, "write_answered" => WriteAnswered,
+    "read_called" => ReadCalled, "read_answered" => ReadAnswered);

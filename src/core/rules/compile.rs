@@ -201,7 +201,10 @@ fn rule<'f>(
         return None;
     }
     let mut push = |wrong: Diagnostic| sink.push(wrong.rule(name.as_str()));
-    if reached.as_ref().is_some_and(|reached| reached.example.is_empty()) {
+    // A client may trigger a fault even in a cluster of one node.
+    let needs_links =
+        !(processes::is_meant(entry) && entry.on.is_some_and(|on| on.value.is_of_client()));
+    if needs_links && reached.as_ref().is_some_and(|reached| reached.example.is_empty()) {
         push(no_links(entry));
     }
     // `processes::fault` has reported impossible times already.

@@ -181,7 +181,9 @@ pub(super) struct RuleEntry {
     /// `election_started`: the first vote request in a term. `first_entry`: the first entry that a
     /// new leader sends. The rule already applies to the packet with the event, unless `after` is
     /// set. `leader` then means the node of the event, and `candidate` the node that requests
-    /// votes. Both stay the same until the rule ends. Needs `cluster.protocol`.
+    /// votes. Both stay the same until the rule ends. These need `cluster.protocol`. In an
+    /// experiment, clients cause `write_called`, `write_answered`, `read_called` and
+    /// `read_answered`; a fault without `node` then hits the node that was called.
     #[schemars(with = "Option<Event>")]
     pub(super) on: Option<At<Event>>,
     /// How long after the event the rule becomes active. Default: `0s`.

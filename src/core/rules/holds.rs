@@ -29,6 +29,10 @@ pub(super) fn link(compiled: &mut [Compiled<'_>], spoken: Spoken, sink: &mut Sin
         };
         let wrong = match until {
             WrittenUntil::Time(time) => too_early(*time, &compiled[i].rule),
+            WrittenUntil::Event(event) if event.is_of_client() => Some(
+                Diagnostic::error("a hold cannot wait for a client")
+                    .help("start another rule with this event, and wait for that rule"),
+            ),
             WrittenUntil::Event(_) => spoken.needs("an event", *span),
             WrittenUntil::Rule(other) => wait_for(compiled, i, other),
         };

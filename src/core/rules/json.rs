@@ -113,6 +113,7 @@ fn message_json(message: &MessageFilter) -> Value {
             Role::Candidate => "candidate",
         }),
         "granted": message.granted,
+        "for_read": message.for_read,
         "group": message.group.map(|group| group.text()),
     })
 }

@@ -462,6 +462,9 @@ fn about(message: &MessageFilter) -> String {
     }));
     let granted = |granted| if granted { "granted".to_owned() } else { "refused".to_owned() };
     words.extend(message.granted.map(granted));
+    words.extend(
+        message.for_read.map(|is| if is { "for a read" } else { "not for a read" }.to_owned()),
+    );
     words.extend(message.group.map(|group| format!("of group {}", group.text())));
     words.join(" ")
 }

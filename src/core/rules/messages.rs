@@ -26,9 +26,10 @@ pub(super) fn filter(
         written.entries.map(|at| at.span),
         written.from_role.map(|at| at.span),
         written.granted.map(|at| at.span),
+        written.for_read.map(|at| at.span),
         written.group.as_ref().map(|at| at.span),
     ];
-    let keys = ["message", "term", "entries", "from_role", "granted", "group"];
+    let keys = ["message", "term", "entries", "from_role", "granted", "for_read", "group"];
     let (span, key) = spans.into_iter().zip(keys).find_map(|(span, key)| Some((span?, key)))?;
     if let Some(wrong) = spoken.needs(&format!("`{key}`"), span) {
         push(wrong.field(format!("where.{key}")));
@@ -47,6 +48,7 @@ pub(super) fn filter(
         entries: written.entries.map(|at| at.value),
         from_role: written.from_role.map(|at| at.value),
         granted: written.granted.map(|at| at.value),
+        for_read: written.for_read.map(|at| at.value),
         group: written.group.as_ref().map(|at| Groups::of(&at.value)),
     };
     let none = |kinds: &[Kind]| !kinds.iter().any(|kind| filter.has(*kind));
@@ -137,7 +139,7 @@ pub(super) fn on(
         }
         return None;
     };
-    if let Some(wrong) = spoken.needs("an event", on.span) {
+    if let Some(wrong) = spoken.needs("an event", on.span).filter(|_| !on.value.is_of_client()) {
         push(wrong.field("on"));
     }
     for (time, field) in [(entry.at, "at"), (entry.every, "every")] {

@@ -34,6 +34,16 @@ pub enum ProcessAction {
     Transfer,
     /// Made to take a snapshot and to drop its log.
     Compact,
+    /// Made to rewrite its database.
+    Defragment,
+    /// Added without a vote.
+    AddLearner,
+    /// Given its vote.
+    Promote,
+    /// A rolling restart with the release of `upgrade_to`.
+    Upgrade,
+    /// A rolling restart with the first release.
+    Downgrade,
     /// A crash after which the disk has only what was synced.
     PowerFailure,
     /// Its disk is full, hangs, is slow or fails.
@@ -54,7 +64,7 @@ pub enum ProcessAction {
 
 impl ProcessAction {
     /// Those of processes and members, in the order in which they are listed in output.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 19] = [
         Self::Kill,
         Self::Crash,
         Self::Stop,
@@ -69,6 +79,11 @@ impl ProcessAction {
         Self::Remove,
         Self::Transfer,
         Self::Compact,
+        Self::Defragment,
+        Self::AddLearner,
+        Self::Promote,
+        Self::Upgrade,
+        Self::Downgrade,
     ];
 
     /// Those of hosts, whose settings are a [`HostFault`].
@@ -133,6 +148,11 @@ impl ProcessAction {
             Self::Replace => "replace",
             Self::Transfer => "transfer",
             Self::Compact => "compact",
+            Self::Defragment => "defragment",
+            Self::AddLearner => "add learner",
+            Self::Promote => "promote",
+            Self::Upgrade => "upgrade",
+            Self::Downgrade => "downgrade",
             Self::PowerFailure => "power_failure",
             Self::Disk => "disk",
             Self::Damage => "damage",

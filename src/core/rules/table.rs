@@ -245,7 +245,9 @@ impl Table {
     #[must_use]
     pub fn needs_messages(&self) -> bool {
         let follows = |rule: &Rule| rule.sides.as_ref().is_some_and(OpenSides::follows);
-        let needs_messages = |rule: &Rule| rule.filter.message.is_some() || rule.on.is_some();
+        let needs_messages = |rule: &Rule| {
+            rule.filter.message.is_some() || rule.on.is_some_and(|on| !on.event.is_of_client())
+        };
         self.rules.iter().any(|rule| needs_messages(rule) || follows(rule))
     }
 

@@ -224,6 +224,9 @@ pub struct Message {
     pub commit: Option<u64>,
     /// Answers: granted, or accepted.
     pub granted: Option<bool>,
+    /// Whether it asks for a read index, returns one, or is a heartbeat or answer that confirms
+    /// one.
+    pub for_read: bool,
 }
 
 impl Message {
@@ -241,6 +244,7 @@ impl Message {
             entries: 0,
             commit: None,
             granted: None,
+            for_read: false,
         }
     }
 }

@@ -71,6 +71,7 @@ struct Raw {
     snapshot: Option<Position>,
     reject: bool,
     strange: bool,
+    has_context: bool,
 }
 
 /// Reads a whole message; its entries are put into `entries`, which is cleared first.
@@ -159,7 +160,8 @@ impl Raw {
             (8, Value::Varint(v)) => self.commit = v,
             (9, Value::Bytes(v)) => self.snapshot = snapshot(v)?,
             (10, Value::Varint(v @ (0 | 1))) => self.reject = v == 1,
-            (11 | 13..=16, Value::Varint(_)) | (12, Value::Bytes(_)) => {}
+            (12, Value::Bytes(context)) => self.has_context = !context.is_empty(),
+            (11 | 13..=16, Value::Varint(_)) => {}
             (1..=12, _) => return Err(Broken::Wrong),
             _ => self.strange = true,
         }
@@ -184,6 +186,8 @@ impl Raw {
             _ => Kind::Other,
         };
         let mut message = Message { term: some(self.term), from, to, ..Message::new(kind) };
+        message.for_read = matches!(self.kind, READ_INDEX | READ_INDEX_ANSWER)
+            || (self.has_context && matches!(self.kind, HEARTBEAT | HEARTBEAT_ANSWER));
         let position = Position { index: self.index, term: self.log_term };
         match kind {
             Kind::Append => {

@@ -50,6 +50,8 @@ pub struct Findings {
     pub partitions: Vec<Partition>,
     /// Whether even the first write of the run is lost.
     pub is_gone: bool,
+    /// Whether all nodes have the same data, if they were compared.
+    pub replicas: Option<Finding>,
     /// Limits that were reached.
     pub undecided: Vec<String>,
     /// Whether the user ended the run early.
@@ -146,6 +148,11 @@ fn weigh(run: &Experiment, found: &Findings, faults: (u64, u64)) -> Vec<Finding>
         findings
             .insert(0, Finding { check: "data".into(), verdict: CheckVerdict::Violated, detail });
     }
+    findings.extend(found.replicas.clone().or_else(|| {
+        let unchecked =
+            Finding { check: "replicas".into(), ..undecided("the cluster did not settle".into()) };
+        run.scenario.checks.contains(&CheckWord::Replicas).then_some(unchecked)
+    }));
     let of_histories = findings.len();
     findings.extend(run.wants(CheckWord::Recovers).then(|| liveness::recovers(found)));
     if run.wants(CheckWord::Available) {
@@ -210,6 +217,8 @@ fn why_not(counts: &Counts) -> String {
 
 fn wants(run: &Experiment, check: &Check) -> bool {
     match &*check.name {
+        // These find lost writes, too.
+        "isolation" | "watch" | "queue" if run.wants(CheckWord::Durable) => true,
         "durable" => run.wants(CheckWord::Durable),
         _ => run.wants(CheckWord::Linearizable),
     }

@@ -105,6 +105,7 @@ impl Uplink {
                 Order::Silence(fault, nodes, drops_held)
             }
             Ordered::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
+            Ordered::Called(event, node) => Order::Called(event, node),
             Ordered::QueueAll(until) => Order::QueueAll(until),
             Ordered::Hear { turned, .. } => Order::Hear(turned),
         };

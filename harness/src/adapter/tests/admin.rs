@@ -103,6 +103,6 @@ fn a_node_that_joins_is_started_for_the_members_of_then() {
     let adapter = read(&text, &[]).expect("an adapter");
     let args = |joining: &Joining| adapter.launch(&places(1), 2, joining).expect("a launch").args;
     assert_eq!(args(&Joining::new(3)), ["n1:1 n2:2 n3:3 ", "3"]);
-    let late = Joining { members: vec![0, 2], joined: true };
+    let late = Joining { members: vec![0, 2], joined: true, upgraded: false };
     assert_eq!(args(&late), ["n1:1 n3:3 ", "3", "--join"]);
 }

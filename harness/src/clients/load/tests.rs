@@ -25,6 +25,8 @@ fn plan(workload: Workload) -> Plan {
         mix: Vec::new(),
         think: Duration::ZERO,
         timeout: Duration::from_millis(200),
+        txn_size: 1,
+        watchers: (0, Duration::ZERO),
         sticky: false,
         per_key: 60,
         seed: 7,
@@ -47,8 +49,13 @@ fn run(plan: Plan, sessions: &Sessions, over: impl Fn(&Load) -> bool) -> Ran {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("history.jsonl");
     let (workload, epoch) = (plan.workload, plan.epoch);
-    let header =
-        Header { raftq_history: VERSION, workload, promises: BTreeMap::new(), seed: plan.seed };
+    let header = Header {
+        isolation: None,
+        raftq_history: VERSION,
+        workload,
+        promises: BTreeMap::new(),
+        seed: plan.seed,
+    };
     let writer = HistoryWriter::create(&path, &header).expect("a history");
     let recorder = writer.recorder();
     let (names, start) = (plan.nodes.clone(), now());

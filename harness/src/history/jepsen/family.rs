@@ -83,7 +83,13 @@ pub(super) fn calls(pairs: Pairs) -> Read {
         Family::List => (made.lists(all)?, Model::Workload),
         Family::Keys => made.keys(all)?,
     };
-    let header = Header { raftq_history: VERSION, workload, promises: BTreeMap::new(), seed: 0 };
+    let header = Header {
+        raftq_history: VERSION,
+        workload,
+        promises: BTreeMap::new(),
+        isolation: None,
+        seed: 0,
+    };
     let Made { calls, notes, unsure, .. } = made;
     Ok((Calls { header, calls, notes, unsure, initial: None }, model))
 }

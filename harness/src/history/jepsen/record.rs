@@ -117,7 +117,11 @@ fn operation(value: Edn, line: usize, last: &mut i64) -> Result<Option<Operation
         None => return Err(wrong("this operation has no `:process`".into())),
     };
     let kind = kind_of(kind.as_ref()).map_err(wrong)?;
-    let word = word_of(f.as_ref()).map_err(wrong)?;
+    let word = match (&f, &value) {
+        // Elle needs no `:f`.
+        (None, Some(Edn::List(steps))) if matches!(steps.first(), Some(Edn::List(_))) => Word::Txn,
+        _ => word_of(f.as_ref()).map_err(wrong)?,
+    };
     Ok(Some(Operation { line, process, kind, word, key, value: value.unwrap_or(Edn::Nil) }))
 }
 

@@ -69,11 +69,8 @@ fn functions_and_reads_decide_about_the_workload() {
     assert_eq!(workload(&[("append", "1", "1"), ("read", "nil", "[1]")]), Workload::Append);
     let lists =
         [("txn", "[[:append 3 1]]", "[[:append 3 1]]"), ("txn", "[[:r 3 nil]]", "[[:r 3 [1]]]")];
-    assert_eq!(workload(&lists), Workload::Append);
-    assert_eq!(
-        workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]),
-        Workload::Register
-    );
+    assert_eq!(workload(&lists), Workload::Txn);
+    assert_eq!(workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]), Workload::Txn);
 }
 
 #[test]

@@ -1,16 +1,12 @@
 //! Transactions: `[[:append k v] [:r k nil]]` on lists, `[[:w k v] [:r k nil]]` on registers.
-//!
-//! A transaction of one operation becomes one call. A transaction of several operations becomes
-//! several calls at the same time. An order that explains whole transactions also explains the
-//! calls on each key, so a contradiction between the calls on one key is a real violation. Without
-//! one, the order between keys is still not checked, so the result is undecided.
 
 use super::super::edn::Edn;
+use super::super::shape::Step;
 use super::super::{Function, Kind, Place, Workload};
 use super::pair::Pair;
 use super::value::json;
 use super::workload::{Made, list};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Functions within transactions, with the names used by Elle and by Knossos.
 const OPERATIONS: [(&str, Function); 5] = [
@@ -34,13 +30,7 @@ pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place
         if pair.kind == Kind::Ok && asked.len() != answered.len() {
             return Err(wrong("the transaction completed with other operations".into()));
         }
-        if asked.len() > 1 && pair.kind != Kind::Fail {
-            made.doubt(
-                pair.lines.0,
-                "a transaction has several operations; each key was judged by itself and holds, \
-                 but the order between keys was not judged",
-            );
-        }
+        let (mut before, mut after) = (Vec::new(), Vec::new());
         for (i, (f, key, value)) in asked.iter().enumerate() {
             let answer = answered.get(i);
             let is_same = |(g, other, _): &(Function, &Edn, &Edn)| g == f && other == key;
@@ -48,16 +38,18 @@ pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place
                 return Err(wrong("the transaction completed with other operations".into()));
             }
             let returned = answer.map_or(&Edn::Nil, |(_, _, value)| value);
-            match (f, workload) {
-                (Function::Read, Workload::Append) => {
-                    made.push(&pair, *f, key, Value::Null, list(returned, pair.lines.1)?);
-                }
-                (Function::Read, _) => made.push(&pair, *f, key, Value::Null, json(returned)),
-                _ => made.push(&pair, *f, key, json(value), Value::Null),
-            }
+            let value = if *f == Function::Read { Value::Null } else { json(value) };
+            let returned = match (f, workload) {
+                (Function::Read, Workload::Append) => list(returned, pair.lines.1)?,
+                (Function::Read, _) => json(returned),
+                _ => value.clone(),
+            };
+            before.push(Step(*f, json(key), value));
+            after.push(Step(*f, json(key), returned));
         }
+        made.push(&pair, Function::Txn, &Edn::Nil, json!(before), json!(after));
     }
-    Ok(workload)
+    Ok(Workload::Txn)
 }
 
 /// Detects what the transactions change: lists or registers.

@@ -464,7 +464,10 @@ const PROCESSES: &str = "Acts on each node in `node`, and on all processes that 
     after the other, and waits each time until all follow one leader. \
     `add`: a removed node comes back without its data; `replace`: remove \
     and add. `transfer`: makes it the leader; `compact`: makes it take a \
-    snapshot and drop its log. Changes of the cluster need an adapter that \
+    snapshot and drop its log; `defragment`: makes it rewrite its database. \
+    `add learner`: `add` without a vote, which `promote` gives. `upgrade`, \
+    `downgrade`: a rolling restart with the release of `upgrade_to`, or the \
+    first one. Changes of the cluster need an adapter that \
     offers them; without it they are an error, or left out if the rule is \
     `optional`.";
 

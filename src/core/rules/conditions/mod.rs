@@ -35,6 +35,7 @@ pub(in crate::rules) const KEYS: &[&str] = &[
     "entries",
     "from_role",
     "granted",
+    "for_read",
     "group",
     "every_nth",
     "first",
@@ -102,6 +103,9 @@ pub(in crate::rules) struct Where {
     /// Whether a response grants the vote, or accepts the entries.
     #[schemars(with = "Option<bool>")]
     pub(in crate::rules) granted: Option<At<bool>>,
+    /// etcd and the embedded node: whether the message is sent for a linearizable read.
+    #[schemars(with = "Option<bool>")]
+    pub(in crate::rules) for_read: Option<At<bool>>,
     /// NATS: the Raft group of the message, such as `_meta_`. `S-R3F-*` means all groups whose
     /// names start with `S-R3F-`.
     #[schemars(with = "Option<String>")]
@@ -141,6 +145,7 @@ pub(in crate::rules) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Whe
         entries: reader.field(&object, "entries", Reader::bounds),
         from_role: reader.field(&object, "from_role", Reader::word),
         granted: reader.field(&object, "granted", Reader::boolean),
+        for_read: reader.field(&object, "for_read", Reader::boolean),
         group: reader.field(&object, "group", Reader::text),
         every_nth: reader.field(&object, "every_nth", Reader::count),
         first: reader.field(&object, "first", Reader::count),

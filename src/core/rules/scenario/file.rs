@@ -6,7 +6,7 @@ use crate::rules::word::{Word, all_words};
 use crate::time::Nanos;
 use clap::ValueEnum;
 use raftq_common::host_fault::FileSystem;
-use raftq_common::workload::{Function, Workload};
+use raftq_common::workload::Workload;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -35,6 +35,7 @@ pub(super) struct ScenarioFile {
 pub(super) struct ClusterFields {
     pub(super) adapter: At<String>,
     pub(super) variant: Option<String>,
+    pub(super) upgrade_to: Option<String>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,
@@ -78,6 +79,8 @@ pub enum CheckWord {
     Invariants,
     /// During a partition, nodes that reach a majority accept writes.
     Progress,
+    /// All nodes have the same data at the end.
+    Replicas,
 }
 
 impl Word for FileSystem {
@@ -101,6 +104,12 @@ impl Word for CheckWord {
         ("available", Self::Available),
         ("invariants", Self::Invariants),
         ("progress", Self::Progress),
+        ("replicas", Self::Replicas),
+        // What `linearizable` is called for these workloads.
+        ("isolation", Self::Linearizable),
+        ("watch", Self::Linearizable),
+        ("lock", Self::Linearizable),
+        ("queue", Self::Linearizable),
     ];
 }
 
@@ -115,20 +124,11 @@ impl Word for WorkloadWord {
         ("set", Self(Workload::Set)),
         ("counter", Self(Workload::Counter)),
         ("files", Self(Workload::Files)),
+        ("txn", Self(Workload::Txn)),
+        ("watch", Self(Workload::Watch)),
+        ("lock", Self(Workload::Lock)),
+        ("queue", Self(Workload::Queue)),
     ];
-}
-
-/// The functions of each workload, as `mix` names them.
-pub(super) fn functions(workload: Workload) -> &'static [(&'static str, Function)] {
-    use Function::{Add, Append, Cas, List, Make, Read, Remove, Write};
-    match workload {
-        Workload::Register => &[("read", Read), ("write", Write), ("cas", Cas), ("remove", Remove)],
-        Workload::Append => &[("read", Read), ("append", Append)],
-        Workload::Set | Workload::Counter => &[("read", Read), ("add", Add)],
-        Workload::Files => {
-            &[("make", Make), ("write", Write), ("read", Read), ("list", List), ("remove", Remove)]
-        }
-    }
 }
 
 /// The JSON schema of scenario files, for editors. `rules` refers to the schema of rule files.
@@ -144,6 +144,8 @@ pub fn schema() -> String {
             "clients": whole(1), "rate": whole(1), "keys": whole(1), "per_key": whole(1),
             "skew": { "type": "number", "minimum": 0 },
             "mix": { "type": "object", "additionalProperties": whole(0) },
+            "txn_size": whole(1), "watchers": whole(1), "watch_for": duration,
+            "value_size": { "type": ["string", "integer"], "examples": ["64KiB"] },
             "think": duration, "timeout": duration, "sticky": { "type": "boolean" },
         },
     });
@@ -151,6 +153,7 @@ pub fn schema() -> String {
         "type": "object", "additionalProperties": false, "required": ["adapter"],
         "properties": {
             "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
+            "upgrade_to": { "type": "string" },
             "topology": { "enum": all_words::<TopologyWord>() },
             "disk": { "enum": all_words::<FileSystem>() },
             "args": { "type": "array", "items": { "type": "string" } },

@@ -6,13 +6,15 @@
 //! files (`document.rs`, `fields.rs`), so that every mistake is shown with its line, all at once.
 //!
 //! `file.rs` has the values as written, `parse.rs` reads them; [`Scenario`] is their meaning.
+//! `tree.rs` gives them to programs that change scenarios.
 
 mod file;
 mod parse;
+mod tree;
 
 use super::compile::Given;
 use super::diagnostic::{Diagnostic, FileId, Sink, Span};
-use super::table::Window;
+use super::table::{Fault, ProcessAction, Window};
 use super::{Compiled, Inputs, Report, SetArg, Source, Table, document, fields::Reader, scalar};
 use crate::time::Nanos;
 use file::{RulesAt, ScenarioFile};
@@ -38,6 +40,8 @@ pub struct Scenario {
     pub about: Option<String>,
     /// The adapter, with its variant if any: `etcd`, `etcd:serializable`.
     pub adapter: String,
+    /// The variant that upgraded nodes are started with.
+    pub upgrade_to: Option<String>,
     /// How many nodes.
     pub nodes: u32,
     /// Where they run.
@@ -99,6 +103,14 @@ pub struct Load {
     pub sticky: bool,
     /// The number of calls after which a new key replaces a key; limits the cost of checks.
     pub per_key: u32,
+    /// Values are filled up to this many bytes.
+    pub value_size: u32,
+    /// The most steps of a transaction.
+    pub txn_size: u32,
+    /// Further clients that only watch.
+    pub watchers: u32,
+    /// How long each of their watches lasts.
+    pub watch_for: Nanos,
 }
 
 /// Values of the command line that replace those of the file.
@@ -169,6 +181,17 @@ impl Scenario {
     fn rehearsed(self) -> Result<(Self, Report), Report> {
         let rehearsal = self.rehearse(Some(ANY_PROTOCOL))?;
         self.fits(&rehearsal.table)?;
+        let upgrades = |fault: &&Fault| {
+            matches!(fault.action, ProcessAction::Upgrade | ProcessAction::Downgrade)
+        };
+        if let Some(fault) =
+            rehearsal.table.faults.iter().find(upgrades).filter(|_| self.upgrade_to.is_none())
+        {
+            let why = format!("the rule `{}` needs a second release", fault.name);
+            return Err(
+                self.refuse_rule(&why, "name its variant in `cluster`, as in `upgrade_to: v3.5`")
+            );
+        }
         Ok((self, rehearsal.warnings))
     }
 
@@ -268,6 +291,7 @@ impl Scenario {
             topology: replace.topology.unwrap_or(cluster.topology),
             args,
             disk: cluster.disk,
+            upgrade_to: cluster.upgrade_to,
             progress_within: file.progress_within,
             seed: replace.seed.unwrap_or(file.seed),
             loads: file.loads,

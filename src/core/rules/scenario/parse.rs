@@ -1,15 +1,13 @@
 //! Reads the values of a scenario from the tree of its text.
 
-use super::file::{
-    CheckWord, ClusterFields, RulesAt, ScenarioFile, TopologyWord, WorkloadWord, functions,
-};
+use super::file::{CheckWord, ClusterFields, RulesAt, ScenarioFile, TopologyWord, WorkloadWord};
 use super::{CLIENTS_MAX, Load, NODES_MAX};
 use crate::rules::diagnostic::{Diagnostic, nearest, quote};
 use crate::rules::document::{Node, Value};
 use crate::rules::fields::{Object, Reader, is_word};
 use crate::rules::file::{At, RuleFile};
 use crate::rules::parse;
-use crate::rules::scalar::Refused;
+use crate::rules::scalar::{self, Refused};
 use crate::time::Nanos;
 use raftq_common::number::to_u32;
 use raftq_common::workload::{Function, Workload};
@@ -31,10 +29,27 @@ const KEYS: &[&str] = &[
     "available_within",
     "progress",
 ];
-const CLUSTER_KEYS: &[&str] = &["adapter", "variant", "nodes", "topology", "disk", "args"];
+const CLUSTER_KEYS: &[&str] =
+    &["adapter", "variant", "upgrade_to", "nodes", "topology", "disk", "args"];
 const LOAD_KEYS: &[&str] = &[
-    "workload", "clients", "rate", "keys", "skew", "mix", "think", "timeout", "per_key", "sticky",
+    "workload",
+    "clients",
+    "rate",
+    "keys",
+    "skew",
+    "mix",
+    "think",
+    "timeout",
+    "per_key",
+    "sticky",
+    "value_size",
+    "txn_size",
+    "watchers",
+    "watch_for",
 ];
+
+/// The largest `value_size`.
+const VALUE_MAX: u64 = 8 << 20;
 
 /// Limit of a phase, so that a typing mistake cannot take longer than a day.
 const PHASE_MAX: Nanos = Nanos::from_secs(24 * 3600);
@@ -160,7 +175,7 @@ fn limit(reader: &mut Reader<'_>, node: &Node) -> Option<At<Nanos>> {
 /// One load or several, whose clients together do not exceed the limit of threads.
 fn loads(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Load>> {
     let loads = reader.one_or_list(node, load)?;
-    let clients: u64 = loads.iter().map(|load| u64::from(load.clients)).sum();
+    let clients: u64 = loads.iter().map(|load| u64::from(load.clients + load.watchers)).sum();
     if clients > u64::from(CLIENTS_MAX) {
         let message = format!("together these are {clients} clients");
         let help = format!("the limit is {CLIENTS_MAX}");
@@ -183,6 +198,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         args: reader.field(&object, "args", args).unwrap_or_default(),
         disk: reader.field(&object, "disk", Reader::word).map(|disk| disk.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
+        upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };
     Some(fields)
@@ -217,7 +233,49 @@ fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
     let workload = workload?.value.0;
     let mix = reader.field(&object, "mix", |r, node| mix(r, node, workload)).unwrap_or_default();
     let skew = skew.map_or(0.0, |skew| skew.value);
-    Some(Load { at, workload, clients, rate, keys, skew, mix, think, timeout, sticky, per_key })
+    let only_for = [
+        ("txn_size", Workload::Txn, "txn"),
+        ("watchers", Workload::Watch, "watch"),
+        ("watch_for", Workload::Watch, "watch"),
+    ];
+    for (key, _, word) in only_for.into_iter().filter(|(_, of, _)| *of != workload) {
+        if let Some(at) = object.key(key) {
+            let message = format!("`{key}` is only for the workload `{word}`");
+            reader.report(Diagnostic::error(message).at(at).help("leave it out"));
+        }
+    }
+    Some(Load {
+        value_size: reader.field(&object, "value_size", value_size).map_or(0, |size| size.value),
+        txn_size: whole(reader, "txn_size", 100, 4),
+        watchers: whole(
+            reader,
+            "watchers",
+            CLIENTS_MAX,
+            if workload == Workload::Watch { 3 } else { 0 },
+        ),
+        watch_for: duration(reader, "watch_for", Nanos::from_secs(1)),
+        at,
+        workload,
+        clients,
+        rate,
+        keys,
+        skew,
+        mix,
+        think,
+        timeout,
+        sticky,
+        per_key,
+    })
+}
+
+fn value_size(reader: &mut Reader<'_>, node: &Node) -> Option<At<u32>> {
+    reader.scalar(node, "a size such as 64KiB", |text| match scalar::size(text)? {
+        size @ ..=VALUE_MAX => Ok(to_u32(size)),
+        _ => Err(Refused {
+            why: "this value is too large".into(),
+            help: "write at most 8MiB".into(),
+        }),
+    })
 }
 
 /// An exponent such as 1.1.
@@ -232,11 +290,11 @@ fn skew(reader: &mut Reader<'_>, node: &Node) -> Option<At<f64>> {
 }
 
 fn mix(reader: &mut Reader<'_>, node: &Node, workload: Workload) -> Option<Vec<(Function, u32)>> {
-    let known = functions(workload);
+    let known = workload.mixed();
     let mut mix = Vec::new();
     for (key, weight) in reader.entries(node, "`mix`", &[])? {
-        let Some((_, function)) = known.iter().find(|(word, _)| *word == key.text) else {
-            let words: Vec<&str> = known.iter().map(|(word, _)| *word).collect();
+        let Some(function) = known.iter().find(|f| is_word(&key.text, f.word())) else {
+            let words: Vec<&str> = known.iter().map(|f| f.word()).collect();
             let message = format!("this workload has no operation {}", quote(&key.text));
             let help = match nearest(&key.text, words.iter().copied()) {
                 Some(near) => format!("did you mean {}?", quote(near)),

@@ -166,6 +166,7 @@ impl Agents {
             Order::Adopt(prepared) => self.adopt(prepared),
             Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
             Order::EndSilence(fault, node) => self.end_silence(fault, node),
+            Order::Called(event, node) => self.order_all(Ordered::Called(event, node)),
             Order::QueueAll(until) => self.order_all(Ordered::QueueAll(until)),
             Order::Drain => {
                 self.is_detaching = true;

@@ -1,0 +1,150 @@
+//! The check `replicas`: whether all nodes have the same data at the end.
+
+use super::Experiment;
+use super::loads::LoadResults;
+use crate::results::verdict_stored::Finding;
+use crate::results::words::CheckVerdict;
+use crate::rules::scenario::CheckWord;
+use raftq_harness::adapter::Adapter;
+use raftq_harness::check::{call_text, shortened};
+use raftq_harness::clients::replicas::{Compared, Comparison, Difference, Reads, missing};
+use raftq_harness::clients::{Sessions, layered, padded};
+use raftq_harness::cluster::{Cluster, NodeState};
+use raftq_harness::history::{self, Function, Workload, shape};
+use raftq_harness::system::{Extra, Request};
+use raftq_harness::workload::final_calls;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How long a difference has to last, at least.
+const LASTING: Duration = Duration::from_secs(2);
+
+/// The number of differences that are described.
+const SHOWN: usize = 3;
+
+/// `None` if the check does not apply.
+pub(super) fn check(
+    run: &Experiment,
+    cluster: &Cluster,
+    sessions: &Sessions,
+    loads: &[LoadResults],
+) -> raftq_harness::Result<Option<Finding>> {
+    let (adapter, is_asked) = (&run.adapter, run.scenario.checks.contains(&CheckWord::Replicas));
+    let has_digest = adapter.has(Extra::Digest);
+    let is_local = |workload| match workload {
+        Workload::Register | Workload::Append | Workload::Counter | Workload::Queue => {
+            adapter.has(Extra::LocalRead)
+        }
+        Workload::Set | Workload::Files => {
+            adapter.has(Extra::LocalRead) && adapter.has(Extra::LocalList)
+        }
+        Workload::Txn | Workload::Watch | Workload::Lock => false,
+    };
+    let sees_all = has_digest || loads.iter().all(|load| is_local(load.workload));
+    let members = (0..cluster.size()).filter(|&i| cluster.is_member(i));
+    let (nodes, dead): (Vec<_>, Vec<_>) =
+        members.partition(|&i| cluster.state(i) == NodeState::Running);
+    if !(is_asked || (run.wants(CheckWord::Replicas) && sees_all && nodes.len() > 1)) {
+        return Ok(None);
+    }
+    let sessions = local(adapter, sessions);
+    let reads = loads.iter().zip(&run.scenario.loads).map(|(load, spec)| {
+        let mut calls = final_calls(load.workload, &load.keys);
+        calls.retain(|call| matches!(call.f, Function::Read | Function::List));
+        Reads {
+            sessions: padded(&sessions, spec.value_size as usize),
+            workload: load.workload,
+            calls,
+        }
+    });
+    let comparison = Comparison {
+        reads: reads.collect(),
+        sessions,
+        nodes,
+        has_digest,
+        limit: adapter.recovers_within().max(run.scenario.recovers_within.into()),
+        lasting: LASTING.max(adapter.recovers_within() / 2),
+    };
+    let names =
+        |nodes: &[usize]| nodes.iter().map(|&i| cluster.name(i)).collect::<Vec<_>>().join(", ");
+    // No other check needs all nodes, so without them a run is undecided only on request.
+    let open = if is_asked { CheckVerdict::Undecided } else { CheckVerdict::NotMade };
+    let (verdict, detail) = match cluster.clients().inside(|| comparison.run())? {
+        Compared::Different(all) => {
+            let shown = all.iter().take(SHOWN).map(|one| describe(one, cluster, loads));
+            let more = (all.len() > SHOWN).then(|| format!("and {} more", all.len() - SHOWN));
+            (CheckVerdict::Violated, shown.chain(more).collect::<Vec<_>>().join("\n"))
+        }
+        Compared::Behind(nodes) => (
+            open,
+            format!(
+                "{} did not catch up, or did not answer, within {:?}",
+                names(&nodes),
+                comparison.limit
+            ),
+        ),
+        Compared::Changing => (open, "the data did not stop changing".into()),
+        Compared::Same if !dead.is_empty() => (open, format!("{} did not run", names(&dead))),
+        Compared::Same if !sees_all => {
+            (open, "the answers agree, but the adapter has no local reads and no digest".into())
+        }
+        Compared::Same => {
+            let keys: usize = comparison.reads.iter().map(|reads| reads.calls.len()).sum();
+            let what = [
+                (keys > 0).then(|| format!("{keys} key{}", if keys == 1 { "" } else { "s" })),
+                has_digest.then(|| "the digest".into()),
+            ];
+            let what: Vec<String> = what.into_iter().flatten().collect();
+            (
+                CheckVerdict::Holds,
+                format!("{} nodes agree on {}", comparison.nodes.len(), what.join(" and ")),
+            )
+        }
+    };
+    Ok(Some(Finding { check: "replicas".into(), verdict, detail }))
+}
+
+/// Sessions that read from the called node, as far as the adapter can.
+fn local(adapter: &Adapter, sessions: &Sessions) -> Sessions {
+    let [reads, lists] = [Extra::LocalRead, Extra::LocalList].map(|extra| adapter.has(extra));
+    layered(sessions, move |_, request, call| match request {
+        Request::Read { key } if reads => {
+            call(&Request::Extra(Extra::LocalRead, json!({ "key": key })))
+        }
+        Request::List { prefix } if lists => {
+            call(&Request::Extra(Extra::LocalList, json!({ "prefix": prefix })))
+        }
+        other => call(other),
+    })
+}
+
+fn describe(
+    Difference { key, odd, usual }: &Difference,
+    cluster: &Cluster,
+    loads: &[LoadResults],
+) -> String {
+    let value = |value: &Value| match value {
+        Value::Null => "nothing".into(),
+        Value::Array(all) => format!("{} elements", all.len()),
+        other => shortened(shape::text(other)),
+    };
+    let (node, other) = (cluster.name(odd.0), cluster.name(usual.0));
+    let both = format!("{node} has {}, {other} has {}", value(&odd.1), value(&usual.1));
+    let Some((load, key)) = key else { return format!("the digest of {node} differs: {both}") };
+    let calls = history::read(&loads[*load].history).map(|read| read.0.calls).unwrap_or_default();
+    let lost = [(usual, odd), (odd, usual)].into_iter().filter_map(|(has, without)| {
+        let first = missing(&has.1, &without.1).into_iter().next()?;
+        let wrote = |call: &&history::Call| {
+            *call.key == **key && (call.asked == first || call.asked[1] == first)
+        };
+        Some((calls.iter().find(wrote)?, cluster.name(without.0)))
+    });
+    // Of two values of a register, the later one is missing.
+    let write = lost.max_by_key(|(call, _)| call.end).map(|(call, node)| {
+        let when = call.end.map_or("never acknowledged".into(), |end| {
+            format!("acknowledged at {:.3} s", end as f64 / 1e9)
+        });
+        format!("; {node} is missing `{}` ({when})", call_text(call, true))
+    });
+    format!("{node} differs in {key}: {both}{}", write.unwrap_or_default())
+}
