@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! cli          command-line arguments
+//! search       `raftq hunt` and `raftq shrink`: many runs of changed scenarios
 //! report       the folder of a run, as a page or a comparison
 //! watch        the live view
 //! simulate     rules applied to recorded packets
@@ -34,6 +35,7 @@ pub mod fleet;
 pub mod nemesis;
 pub mod report;
 pub mod results;
+pub mod search;
 pub mod simulate;
 
 pub use raftq_core::{engine, observe, packet, rules, time, wire};

@@ -15,6 +15,7 @@ mod replay;
 mod report;
 mod rules;
 mod run;
+mod search;
 mod simulate;
 mod watch;
 mod welcome;
@@ -53,6 +54,10 @@ enum Command {
     Run(run::RunArgs),
     /// Run an experiment that comes with raftq; takes 15 seconds
     Demo(run::RunOptions),
+    /// Search for faults under which a system breaks its promises
+    Hunt(search::HuntArgs),
+    /// Reduce a run with a violation to a short scenario
+    Shrink(search::ShrinkArgs),
     /// Download the system of an adapter, such as etcd; needs no root
     Get(get::GetArgs),
     /// List or switch the rules of a running raftq
@@ -108,6 +113,8 @@ pub fn main() -> ExitCode {
         Ok(Cli { command: Some(Command::Simulate(args)), .. }) => simulate::run(&args),
         Ok(Cli { command: Some(Command::Run(args)), .. }) => experiment(&args.options, args.job()),
         Ok(Cli { command: Some(Command::Demo(args)), .. }) => experiment(&args, args.demo()),
+        Ok(Cli { command: Some(Command::Hunt(args)), .. }) => search::hunt(args),
+        Ok(Cli { command: Some(Command::Shrink(args)), .. }) => search::shrink(args),
         Ok(Cli { command: Some(Command::Get(args)), .. }) => get::run(&args),
         Ok(Cli { command: Some(Command::Rules(args)), .. }) => rules::run(&args),
         Ok(Cli { command: Some(Command::New(args)), .. }) => new::run(&args),

@@ -1,0 +1,218 @@
+//! The scenarios that are one step smaller than another, those that save most first.
+
+use super::yaml::{self, millis};
+use crate::rules::duration;
+use raftq_harness::history::shape::text;
+use serde_json::{Value, json};
+
+/// Each with a description that stays the same while other parts change. All are valid.
+pub(super) fn all(scenario: &Value) -> Vec<(String, Value)> {
+    let mut all = Smaller { scenario, found: Vec::new() };
+    all.without("rules", "name");
+    all.without("load", "workload");
+    all.earlier();
+    let nodes = number(&scenario["cluster"]["nodes"]).unwrap_or(0);
+    for fewer in [1, 3, 5].into_iter().filter(|fewer| *fewer < nodes) {
+        all.add(format!("with {fewer} of {nodes} nodes"), |it| {
+            it["cluster"]["nodes"] = fewer.into();
+            let gone: Vec<Value> = (fewer + 1..=nodes).map(|i| format!("n{i}").into()).collect();
+            forget(&mut it["rules"], &gone);
+        });
+    }
+    all.fewer("rules", "name", "times");
+    all.fewer("load", "workload", "keys");
+    all.fewer("load", "workload", "clients");
+    all.shorter();
+    for unit in [1000, 500, 100] {
+        all.add(format!("with times rounded to {}", text(&millis(unit))), |it| {
+            for key in ["at", "for", "every", "after"] {
+                retime(
+                    it,
+                    key,
+                    |ms| if ms <= unit / 2 { ms } else { (ms + unit / 2) / unit * unit },
+                );
+            }
+        });
+    }
+    all.found
+}
+
+struct Smaller<'s> {
+    scenario: &'s Value,
+    found: Vec<(String, Value)>,
+}
+
+impl Smaller<'_> {
+    fn add(&mut self, what: String, change: impl FnOnce(&mut Value)) {
+        let mut changed = self.scenario.clone();
+        change(&mut changed);
+        if changed == *self.scenario {
+            return;
+        }
+        // Phases without `at` follow each other, so each of them matters.
+        let phases = list(&changed["phases"]);
+        if phases.iter().all(|phase| phase.get("at").is_some()) {
+            let is_used = |phase: &&Value| {
+                list(&changed["rules"]).iter().any(|rule| rule["in"] == phase["name"])
+            };
+            let used: Vec<&Value> = phases.iter().filter(is_used).collect();
+            changed["phases"] = json!((!used.is_empty()).then_some(used));
+        }
+        if yaml::load(&changed).is_ok_and(|it| !it.loads.is_empty()) {
+            self.found.push((what, changed));
+        }
+    }
+
+    /// Leaves out halves, quarters and so on of a list.
+    fn without(&mut self, key: &str, name: &str) {
+        let all = list(&self.scenario[key]);
+        let halve = |size: &usize| (*size > 1).then(|| size.div_ceil(2));
+        for size in std::iter::successors(Some(all.len().max(1)), halve) {
+            for (i, part) in all.chunks(size).enumerate() {
+                let names: Vec<String> = part.iter().map(|one| label(one, name)).collect();
+                let rest = [&all[..i * size], &all[i * size + part.len()..]].concat();
+                self.add(format!("without {}", names.join(", ")), |it| it[key] = rest.into());
+            }
+        }
+    }
+
+    fn fewer(&mut self, part: &str, name: &str, key: &str) {
+        for (i, one) in list(&self.scenario[part]).iter().enumerate() {
+            let Some(now) = number(&one[key]) else { continue };
+            for fewer in [1, now.div_ceil(2)].into_iter().filter(|fewer| *fewer < now) {
+                self.add(format!("with `{key}: {fewer}` in {}", label(one, name)), |it| {
+                    it[part][i][key] = fewer.into();
+                    if let ("times", 1, Some(rule)) = (key, fewer, it[part][i].as_object_mut()) {
+                        rule.retain(|key, _| !["times", "every"].contains(&key.as_str()));
+                    }
+                });
+            }
+        }
+    }
+
+    /// Removes the time before the first rule, and after the last.
+    fn earlier(&mut self) {
+        let (rules, phases) = (list(&self.scenario["rules"]), list(&self.scenario["phases"]));
+        let first =
+            rules.iter().chain(phases).filter_map(|one| time(&one["at"])).min().unwrap_or(0);
+        for start in
+            [500, first / 2].into_iter().filter(|start| *start >= 500 && start + 500 <= first)
+        {
+            self.add(format!("starting at {start}ms"), |it| {
+                retime(it, "at", |ms| ms - first + start);
+            });
+        }
+        if rules.iter().any(|rule| rule.get("on").is_none()) {
+            self.add("ending with the last rule".into(), |it| {
+                it.get_mut("lasts").map(Value::take);
+            });
+        }
+        for (key, default) in [
+            ("lasts", if rules.is_empty() { 10_000 } else { 0 }),
+            ("settle", 3000),
+            ("warm_up", 1000),
+        ] {
+            let now = time(&self.scenario[key]).unwrap_or(default);
+            for less in
+                [500, now / 2000 * 1000].into_iter().filter(|less| (500..now).contains(less))
+            {
+                self.add(format!("with `{key}: {}`", text(&millis(less))), |it| {
+                    it[key] = millis(less);
+                });
+            }
+        }
+    }
+
+    fn shorter(&mut self) {
+        for (i, rule) in list(&self.scenario["rules"]).iter().enumerate() {
+            if let Some(ms) = time(&rule["for"]).filter(|ms| *ms > 1000) {
+                let half = millis(ms.div_ceil(1000) * 500);
+                self.add(format!("with `for: {}` in {}", text(&half), label(rule, "name")), |it| {
+                    it["rules"][i]["for"] = half;
+                });
+            }
+        }
+    }
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn label(one: &Value, name: &str) -> String {
+    format!("`{}`", text(one.get(name).unwrap_or(one)))
+}
+
+fn number(value: &Value) -> Option<u64> {
+    text(value).parse().ok()
+}
+
+/// In milliseconds; of a range, its middle.
+fn time(value: &Value) -> Option<u64> {
+    let written = value.as_str()?;
+    let (low, high) = written.split_once("..").unwrap_or((written, written));
+    Some(duration(low).ok()?.0.midpoint(duration(high).ok()?.0) / 1_000_000)
+}
+
+/// Changes one time of all rules and phases.
+fn retime(scenario: &mut Value, key: &str, change: impl Fn(u64) -> u64) {
+    for part in ["rules", "phases"] {
+        for one in scenario.get_mut(part).and_then(Value::as_array_mut).into_iter().flatten() {
+            if let Some(ms) = time(&one[key]) {
+                one[key] = millis(change(ms));
+            }
+        }
+    }
+}
+
+/// Removes nodes from all lists.
+fn forget(value: &mut Value, nodes: &[Value]) {
+    match value {
+        Value::Array(all) => {
+            all.retain(|one| !nodes.contains(one));
+            for one in all {
+                forget(one, nodes);
+            }
+        }
+        Value::Object(all) => all.values_mut().for_each(|one| forget(one, nodes)),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_a_violation_needs_is_left() {
+        let mut scenario = json!({
+            "cluster": { "adapter": "embedded", "nodes": 5 },
+            "load": [{ "workload": "set" }, { "workload": "register", "clients": 9, "keys": 4 }],
+            "rules": [
+                { "node": "n5", "do": "kill", "at": "1s", "for": "1s" },
+                { "between": ["n1", ["n3", "n4"]], "do": "drop", "at": "7s..8s", "for": "3120ms",
+                  "every": "9s", "times": 3 },
+            ],
+            "lasts": "60s",
+        });
+        let violates = |it: &Value| {
+            list(&it["rules"])
+                .iter()
+                .any(|rule| rule["do"] == "drop" && time(&rule["for"]) > Some(2500))
+                && list(&it["load"]).iter().any(|load| number(&load["clients"]) > Some(1))
+        };
+        while let Some((_, next)) = all(&scenario).into_iter().find(|(_, it)| violates(it)) {
+            scenario = next;
+        }
+        let expected = "\
+cluster: { adapter: embedded, nodes: 3 }
+load:
+  - { workload: register, clients: 2, keys: 1 }
+warm_up: 500ms
+rules:
+  - { between: [n1, [n3]], do: drop, at: 500ms, for: 3s }
+settle: 500ms
+";
+        assert_eq!(yaml::text(&scenario), expected);
+    }
+}
