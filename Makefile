@@ -4,14 +4,14 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 
 PREFIX ?= /usr/local
 
-FINDS := hashicorp-raft etcd-13766 pysyncobj-201 nats-7564
+FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
-	power disk clock pressure bridge
+	power disk clock pressure bridge watch workloads
 
 .PHONY: help setup setup-host setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test tests-built test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-healthy test-deaths test-fleet bench-fleet bench-disk \
+	test-healthy test-deaths test-fleet finds bench-hunt bench-fleet bench-disk \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web page pictures clean-host
 
@@ -26,6 +26,7 @@ help:
 	@echo '                (DEMO_ARGS="--topology loopback" on one loopback instead)'
 	@echo 'make find-NAME   a real bug of a released system, and a control without it; about two minutes:'
 	@echo '                $(FINDS)'
+	@echo 'make finds       all of them, with their rates; writes docs/finds.md'
 	@echo 'make test        every test; what needs root runs as root'
 	@echo 'make test-deaths each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
@@ -40,6 +41,7 @@ help:
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'
 	@echo 'make bench-fleet what 3, 10 and 30 agents cost, and how soon they adopt rules'
 	@echo 'make bench-disk  the speed of the disk of a node, with and without the layer for faults'
+	@echo 'make bench-hunt  how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names)'
 	@echo 'make bench-check how long raftq check takes for a million calls, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -84,10 +86,14 @@ demo-etcd: setup
 	@tools/run.sh user cargo build --package raftq --bin raftq --no-default-features
 	@tools/run.sh root $(TARGET)/debug/raftq run tests/scenarios/demo.yaml --adapter etcd $(DEMO_ARGS)
 
-$(FINDS:%=find-%): find-%: setup-host build
-	@finds/$*/get.sh
+$(FINDS:%=find-%): find-%: setup build
+	@finds/get.sh $*
 	@tools/run.sh root tools/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds $* \
 		$(RUNS)
+
+finds: setup build
+	@finds/get.sh $(FINDS)
+	@tools/run.sh root tools/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds all
 
 test: setup-dev
 	@tools/test.sh all
@@ -120,6 +126,7 @@ test-bugs-wire: setup build
 		$(abspath $(TARGET))/bugs-wire wire $(BUGS)
 
 test-healthy: setup build
+	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/watched.py $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/healthy $(or $(RUNS),200)
 
@@ -143,6 +150,11 @@ bench-fleet: setup build
 
 bench-disk: setup build
 	@tools/run.sh root tools/sandbox.sh bench/disk $(abspath $(TARGET))/release/raftq $(ROUNDS)
+
+bench-hunt: setup build
+	@finds/get.sh $(FINDS)
+	@tools/run.sh root bench/hunt $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/hunts \
+		$(or $(SEEDS),20) $(or $(LIMIT),300) $(BUGS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

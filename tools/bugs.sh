@@ -32,7 +32,7 @@ verdict() {
     rm -rf "$folder"
     "$raftq" run "$scenario" --quiet --seed "$seed" --out "$folder" "$@" \
         >"$folder.txt" 2>&1 || code=$?
-    checks=$(sed -n 's/^  violated  *\(.\{12\}\).*/\1/p' "$folder.txt" | sed 's/ *$//' |
+    checks=$(sed -n '/^Checked/,/^$/s/^  violated  *\(.\{12\}\).*/\1/p' "$folder.txt" | sed 's/ *$//' |
         grep -vxE "${others#"${counts:-}|"}" | sort -u | paste -sd, -)
 }
 

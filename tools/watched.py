@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """watched.py RAFTQ OUT RUNS [ADAPTER...]: checks that healthy clusters cause no false alarm.
 
-Runs two scenarios on every adapter in adapters/, undisturbed (healthy.yaml) and with elections,
+Runs scenarios on every adapter in adapters/, undisturbed (healthy.yaml) and with elections,
 restarts and losses (watched.yaml), each time with another seed. Several runs are made in parallel,
 each in its own sandbox. During the second half, other processes keep every processor busy.
 
@@ -20,10 +20,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-SCENARIOS = ["tests/scenarios/healthy.yaml", "tests/scenarios/watched.yaml"]
+SCENARIOS = ["healthy", "watched"]
+
+# For systems with transactions, watches or locks.
+MORE = {"etcd": ["workloads", "watch"], "nats": ["watch"]}
 
 # Variants for other releases are also healthy systems, except those with a known bug.
-BROKEN = {"nats:v2.9"}
+BROKEN = {"nats:v2.9", "pysyncobj:v0.3.14"}
 
 CORES = os.cpu_count() or 1
 
@@ -60,9 +63,8 @@ def adapters():
     return [name for name in found if name not in BROKEN]
 
 
-def run(raftq, out, seed, adapter, is_busy):
+def run(raftq, out, seed, adapter, scenario, is_busy):
     """Makes the run with this seed. Returns its exit code, findings and network warnings."""
-    scenario = SCENARIOS[seed % len(SCENARIOS)]
     folder, done = out / f"{seed}", out / f"{seed}.json"
     made_by = f"{os.stat(raftq).st_mtime_ns} {adapter} {is_busy} {Path(scenario).read_text()}"
     if done.exists():
@@ -128,14 +130,15 @@ def main():
     systems = sys.argv[4:] or adapters()
     runs, seen = {}, collections.defaultdict(collections.Counter)
     with concurrent.futures.ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
-        # Each adapter runs both scenarios before the next round begins.
-        plan = {
-            seed: (systems[(seed // len(SCENARIOS)) % len(systems)], 2 * seed > count)
-            for seed in range(1, count + 1)
-        }
+        pairs = [
+            (system, f"tests/scenarios/{name}.yaml")
+            for system in systems
+            for name in SCENARIOS + MORE.get(system.split(":")[0], [])
+        ]
+        plan = {seed: (*pairs[seed % len(pairs)], 2 * seed > count) for seed in range(1, count + 1)}
         # The quiet half ends before any busy process starts.
         for half in (False, True):
-            seeds = [seed for seed, (_, is_busy) in plan.items() if is_busy == half]
+            seeds = [seed for seed, (*_, is_busy) in plan.items() if is_busy == half]
             pending = {pool.submit(run, raftq, out, seed, *plan[seed]): seed for seed in seeds}
             for future in concurrent.futures.as_completed(pending):
                 seed, kept = pending[future], future.result()

@@ -20,6 +20,6 @@ load:
   mix: { add: 60, read: 1 }
 rules:
   - { name: kill a follower, node: random 1 followers, do: kill, at: 500ms, for: 100ms, every: 2s, times: 12 }
-checks: [linearizable, durable]
+checks: [linearizable, durable, replicas]
 settle: 2s
 recovers_within: 20s
