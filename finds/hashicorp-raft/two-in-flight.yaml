@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../tests/scenarios/schema.json
 #
-# uniform.yaml with release 1.5, which has only two requests in flight. The answers to two small ones
+# bug.yaml with release 1.5, which has only two requests in flight. The answers to two small ones
 # are late, so that the next two are full: 64 committed entries, and then some that are not.
 
 about: a deposed leader's late message, with two requests in flight

@@ -16,7 +16,7 @@ use raftq_harness::workload::final_calls;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long a difference has to last, at least.
+/// How long a difference has to last.
 const LASTING: Duration = Duration::from_secs(2);
 
 /// The number of differences that are described.
@@ -50,20 +50,24 @@ pub(super) fn check(
     let sessions = local(adapter, sessions);
     let reads = loads.iter().zip(&run.scenario.loads).map(|(load, spec)| {
         let mut calls = final_calls(load.workload, &load.keys);
-        calls.retain(|call| matches!(call.f, Function::Read | Function::List));
+        // Other reads may be answered by any node, so a digest says more.
+        let is_read = is_local(load.workload) || !has_digest;
+        calls.retain(|call| is_read && matches!(call.f, Function::Read | Function::List));
         Reads {
             sessions: padded(&sessions, spec.value_size as usize),
             workload: load.workload,
             calls,
         }
     });
+    let limit = adapter.recovers_within().max(run.scenario.recovers_within.into());
     let comparison = Comparison {
         reads: reads.collect(),
         sessions,
         nodes,
         has_digest,
-        limit: adapter.recovers_within().max(run.scenario.recovers_within.into()),
-        lasting: LASTING.max(adapter.recovers_within() / 2),
+        limit,
+        // Only a local read proves that a node has caught up.
+        lasting: if adapter.has(Extra::LocalRead) { LASTING } else { limit },
     };
     let names =
         |nodes: &[usize]| nodes.iter().map(|&i| cluster.name(i)).collect::<Vec<_>>().join(", ");

@@ -339,7 +339,13 @@ impl<'a> Disturb<'a> {
         let fault = self.faults[i].clone();
         let names: Vec<String> = nodes.iter().map(|&node| self.names[node].clone()).collect();
         let by = by.map_or(String::new(), |link| {
-            format!(", triggered by a packet {}", self.who(&[link]).concat())
+            match link.ends(self.names.len()) {
+                // An event that no packet between two known nodes has shown.
+                (from, to) if from == to => {
+                    format!(", triggered at {}", self.names[usize::from(to.0)])
+                }
+                _ => format!(", triggered by a packet {}", self.who(&[link]).concat()),
+            }
         });
         let silent = if fault.action.silences() { "; silent from here on" } else { "" };
         let source = &self.under_way[i].source;

@@ -5,7 +5,7 @@ use crate::run_lab;
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
-use run_lab::{run, run_text, start_text};
+use run_lab::{run, run_lightly, run_text, start_text};
 use std::fs;
 use std::time::Duration;
 
@@ -140,7 +140,7 @@ fn an_interrupt_does_not_wait_for_an_impossible_change() {
 fn the_shipped_scenario_of_members_holds() {
     let ran = run("membership.yaml", &["--nodes", "3"]);
     assert_eq!(ran.code, Some(4), "n4 is named: {}", ran.said());
-    let ran = run("membership.yaml", &[]);
+    let ran = run_lightly("membership.yaml", &[]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
     let events = ran.events();
     for rule in ["remove a follower", "replace another one", "remove the leader"] {

@@ -7,7 +7,7 @@ use crate::summary_lab;
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
-use run_lab::{LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_text};
+use run_lab::{LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_lightly, run_text};
 use std::fs;
 use std::process::Command;
 use summary_lab::stored;
@@ -53,7 +53,7 @@ fn etcd_holds_and_runs_on_one_loopback_too() {
 #[test]
 fn a_leader_that_is_cut_off_and_answers_from_memory_is_caught() {
     let args = ["--node-arg=--bug=stale-without-prevote", "--seed", "1"];
-    let ran = run("bugs/lonely.yaml", &args);
+    let ran = run_lightly("bugs/lonely.yaml", &args);
     assert_eq!(ran.code, Some(1), "{}{}", ran.stdout, ran.stderr);
     // Evidence is wrapped at the line width.
     let words = ran.stdout.split_whitespace().collect::<Vec<_>>().join(" ");

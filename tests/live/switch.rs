@@ -142,7 +142,7 @@ fn what_is_held_when_its_rule_is_switched_off_keeps_its_due_time() {
     let net = Net::new(Shape::Namespaces, 2);
     let mut sink = Probe::listen(net.node(1), "sink", "udp", net.peer(1, Family::V4)).expect("up");
     // With `order: free`. Otherwise later packets of the flow would wait behind the held ones.
-    let rules = "rules: [{ name: slow, from: n1, to: n2, do: { delay: { by: 600ms, order: free } \
+    let rules = "rules: [{ name: slow, from: n1, to: n2, do: { delay: { by: 3s, order: free } \
                  } }]\n";
     let trace = format!("{}.trace", std::env::temp_dir().join(net.node(0).name()).display());
     let raftq = Raftq::attach(&net, rules, &["--json", "--trace", &trace]);
@@ -171,12 +171,13 @@ fn what_is_held_when_its_rule_is_switched_off_keeps_its_due_time() {
         if line["verdict"] == "delay" {
             let same = |a: &&Value| a["queue"] == line["queue"] && a["id"] == line["id"];
             let answer = answers.iter().find(same).expect("it left");
-            assert!(t(answer) - t(line) >= 0.599_9, "{line} {answer}");
+            assert!(t(answer) - t(line) >= 2.999_9, "{line} {answer}");
             left_late += usize::from(t(answer) > off);
         }
     }
     assert!(left_late >= 50, "{left_late} were held when it was switched off");
-    assert_eq!(ending.of_rule("slow", "acted"), left_late as u64, "{ending}");
+    let delayed = lines.iter().filter(|line| line["verdict"] == "delay").count();
+    assert_eq!(ending.of_rule("slow", "acted"), delayed as u64, "{ending}");
 }
 
 #[test]

@@ -202,6 +202,18 @@ pub fn run(scenario: &str, args: &[&str]) -> Ran {
     Run::start(folder, &root().join("tests/scenarios").join(scenario), args).ends()
 }
 
+/// The same with a fifth of its calls. At the full rate a debug build needs both processors of a
+/// small machine, and beside other tests its nodes miss their heartbeats.
+#[must_use]
+pub fn run_lightly(scenario: &str, args: &[&str]) -> Ran {
+    let text = fs::read_to_string(root().join("tests/scenarios").join(scenario)).expect("a file");
+    let slower = |part: &str| {
+        let (rate, rest) = part.split_at(part.find(|c: char| !c.is_ascii_digit()).unwrap_or(0));
+        rate.parse::<u32>().map_or(part.to_owned(), |rate| format!("{}{rest}", rate / 5))
+    };
+    run_text(&text.split("rate: ").map(slower).collect::<Vec<_>>().join("rate: "), args)
+}
+
 /// Starts a scenario that is given as text.
 #[must_use]
 pub fn start_text(text: &str, args: &[&str]) -> Run {

@@ -75,9 +75,6 @@ impl Bucket {
                     _ => Outcome::Data(events.into()),
                 }
             }
-            Request::Scan { prefix } => {
-                self.scan(prefix).await.map_or_else(Outcome::not_done, Outcome::Listing)
-            }
             Request::Prepare => self.prepare().await,
             Request::Read { key } => self
                 .find(key)
@@ -247,21 +244,6 @@ impl Bucket {
             left = message.info().map_err(|e| e.to_string())?.pending;
         }
         Ok(pairs)
-    }
-
-    /// The same by direct reads. A consumer may be on any node.
-    async fn scan(&self, prefix: &str) -> Result<Vec<(String, String)>, String> {
-        let (stream, subject) = (self.stream().await?, self.subject(&filter(prefix)));
-        let (mut pairs, mut next) = (Vec::new(), 1);
-        loop {
-            let message = match stream.direct_get_next_for_subject(&subject, Some(next)).await {
-                Err(error) if error.kind() == DirectGetErrorKind::NotFound => return Ok(pairs),
-                found => found.map_err(|e| chain(&e))?,
-            };
-            let key = self.key_of(&message.subject).filter(|key| key.starts_with(prefix));
-            pairs.extend(key.zip(value_of(&message.headers, &message.payload)?));
-            next = message.sequence + 1;
-        }
     }
 
     async fn stream(&self) -> Result<Stream<()>, String> {

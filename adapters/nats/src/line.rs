@@ -51,7 +51,6 @@ pub(crate) enum Request {
     Create { key: String, value: String },
     Remove { key: String },
     List { prefix: String },
-    Scan { prefix: String },
     Change { key: String, value: Option<String> },
     Watch { prefix: String, from: u64, until: Option<u64> },
 }

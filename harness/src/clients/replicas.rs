@@ -75,12 +75,16 @@ impl Comparison {
         let write = Request::Write { key: LAST.into(), value: "1".into() };
         let (deadline, mut is_written) = (Deadline::after(self.limit), false);
         let mut first = (now(), Vec::new());
+        let mut caught_up = HashSet::<usize>::new();
         loop {
             let (began, is_late) = (now(), deadline.passed() || interrupted());
             is_written = is_written
                 || self.nodes.iter().any(|&node| self.call(node, &write) == Some(Answer::Done));
-            let all: Vec<_> =
-                self.nodes.iter().filter_map(|&node| Some((node, self.data(node)?))).collect();
+            let has_last =
+                |node: &&usize| self.value(**node, &Request::Read { key: LAST.into() }).is_some();
+            caught_up.extend(self.nodes.iter().filter(has_last));
+            let ready = self.nodes.iter().filter(|node| caught_up.contains(*node));
+            let all: Vec<_> = ready.filter_map(|&node| Some((node, self.data(node)?))).collect();
             let found = self.differences(&all);
             if found.is_empty() && all.len() == self.nodes.len() {
                 return Compared::Same;
@@ -107,13 +111,15 @@ impl Comparison {
         (self.sessions)(node).ok()?.call(request, CALL).ok()
     }
 
-    /// The value of each key on a node, and then its digest.
-    fn data(&self, node: usize) -> Option<Vec<Value>> {
-        let value = |request| match self.call(node, &request)? {
+    fn value(&self, node: usize, request: &Request) -> Option<String> {
+        match self.call(node, request)? {
             Answer::Value(value) => value,
             _ => None,
-        };
-        value(Request::Read { key: LAST.into() })?;
+        }
+    }
+
+    /// The value of each key on a node, and then its digest.
+    fn data(&self, node: usize) -> Option<Vec<Value>> {
         let mut all = Vec::new();
         for Reads { sessions, workload, calls } in &self.reads {
             let mut session = sessions(node).ok()?;
@@ -123,7 +129,7 @@ impl Comparison {
             }
         }
         if self.has_digest {
-            all.push(value(Request::Extra(Extra::Digest, Value::Null))?.into());
+            all.push(self.value(node, &Request::Extra(Extra::Digest, Value::Null))?.into());
         }
         Some(all)
     }
