@@ -12,11 +12,11 @@ rules:
   - { name: n1 is to lead, node: n1, do: transfer, at: 500ms }
   - { name: two answers are late, from: n2, to: n1, do: { drop: { what: data } }, at: 4s, for: 1200ms }
   - { name: the next are lost, from: n2, to: n1, where: { message: append_answer }, do: stall, at: 5200ms, for: 4s }
-  - { name: n1 is cut off, between: [n1, [n3, n4, n5]], do: reject, at: 15500ms, for: 6s }
-  - { name: entries are lost, from: n1, to: [n3, n4, n5], where: { message: append_entries, entries: ">0" }, do: reset, at: 5s, for: 25s }
-  - { name: n2 is down, node: n2, do: kill, at: 5800ms, for: 19s }
-  - { name: n2 is cut off, between: [n2, [n3, n4, n5]], do: reject, at: 5s, for: 25s }
-  - { name: no heartbeats, from: n1, to: [n3, n4, n5], where: { message: heartbeat }, do: reset, at: 15500ms, for: 14s, optional: true }
-  - { name: the others restart, node: [n3, n4, n5], do: restart, at: 15500ms }
+  - { name: n1 is cut off, between: [n1, [n3, n4, n5]], do: reject, at: 17s, for: 6s }
+  - { name: entries are lost, from: n1, to: [n3, n4, n5], where: { message: append_entries, entries: ">0" }, do: reset, at: 5s, for: 27s }
+  - { name: n2 is down, node: n2, do: kill, at: 5800ms, for: 20500ms }
+  - { name: n2 is cut off, between: [n2, [n3, n4, n5]], do: reject, at: 5s, for: 27s }
+  - { name: no heartbeats, from: n1, to: [n3, n4, n5], where: { message: heartbeat }, do: reset, at: 17s, for: 14s, optional: true }
+  - { name: the others restart, node: [n3, n4, n5], do: restart, at: 17s }
 checks: [linearizable, durable, replicas]
 recovers_within: 30s

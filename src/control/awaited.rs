@@ -60,7 +60,9 @@ impl Awaited {
         let rules = table.rules.iter().filter(|rule| rule.on.is_some());
         rules.map(|rule| {
             let (starts, active) = self.reported.get(&rule.name).copied().unwrap_or_default();
-            (rule, starts, active)
+            // Such a rule has done its work when it starts; its fault is waited for elsewhere.
+            let is_done = rule.on.is_some_and(|on| on.fires && on.event.is_of_client());
+            (rule, starts, active && !is_done)
         })
     }
 }
@@ -98,6 +100,15 @@ mod tests {
         awaited.edge(rule, false);
         assert!(awaited.is_over(&table, late));
         assert!(!awaited.is_over(&table, Nanos::from_secs(1)), "another rule goes on");
+    }
+
+    #[test]
+    fn a_fault_that_a_client_has_triggered_is_not_waited_for_again() {
+        let table = table("  - { on: write_answered, do: kill, for: 1s }\n");
+        let mut awaited = Awaited::default();
+        assert!(awaited.is_busy(&table, Nanos::ZERO));
+        awaited.edge(&table.rules[0], true);
+        assert!(!awaited.is_busy(&table, Nanos::ZERO));
     }
 
     #[test]

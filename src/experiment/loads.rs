@@ -81,7 +81,8 @@ impl Loads {
             };
             let writer = HistoryWriter::create(&path, &header)?;
             let seed = run.scenario.seed.wrapping_add(i as u64);
-            let plan = plan(spec, cluster, seed, epoch);
+            let earlier = run.scenario.loads[..i].iter().filter(|it| it.workload == spec.workload);
+            let plan = plan(spec, earlier.count(), cluster, seed, epoch);
             let value_size = spec.value_size as usize;
             let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
             running.push(Running { workload: spec.workload, load, value_size, writer, path });
@@ -172,9 +173,10 @@ pub(crate) fn missing(
     operations.map(Operation::word).chain(extras.map(Extra::word)).collect()
 }
 
-fn plan(spec: &Spec, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
+fn plan(spec: &Spec, earlier: usize, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
     Plan {
         workload: spec.workload,
+        earlier,
         clients: spec.clients as usize,
         rate: spec.rate,
         keys: spec.keys as usize,

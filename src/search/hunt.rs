@@ -85,7 +85,7 @@ impl Hunt {
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
         let faults: Vec<&str> = space.faults.iter().map(|fault| fault.name).collect();
         status.say(&format!(
-            "hunting with {} clusters at a time; Ctrl-C ends it. Faults: {}",
+            "hunting, {} at a time; Ctrl-C ends it. Faults: {}",
             self.jobs,
             faults.join(", ")
         ));

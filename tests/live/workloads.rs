@@ -46,6 +46,16 @@ fn nats_is_watched_and_its_replicas_agree() {
 }
 
 #[test]
+fn two_loads_of_one_workload_do_not_share_keys() {
+    let load = "{ workload: register, clients: 2, rate: 50 }";
+    let twice = SHORT.replace(load, &format!("[{load}, {load}]"));
+    let ran = run_text(&twice, &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    let ran = run_text(&twice.replace("register", "watch"), &[]);
+    assert!(ran.code == Some(4) && ran.stderr.contains("only once"), "{}", ran.said());
+}
+
+#[test]
 fn a_replica_that_no_client_reads_is_named_with_the_write_that_it_has_lost() {
     // Each node skips entries after it has loaded a snapshot, but only n3 does load one.
     let scenario = "

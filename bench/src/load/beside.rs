@@ -94,6 +94,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         think: Duration::ZERO,
         timeout: Duration::from_secs(1),
         txn_size: 1,
+        earlier: 0,
         watchers: (0, Duration::ZERO),
         sticky: false,
         per_key: 200,

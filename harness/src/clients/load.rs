@@ -48,8 +48,8 @@ impl Load {
             return Err(Error::new("there are no clients; ask for at least one"));
         }
         let threads = plan.clients + plan.watchers.0;
-        let keys =
-            Arc::new(Keys::new(prefix(plan.workload), plan.keys, Skew(plan.skew), plan.per_key));
+        let name = prefix(plan.workload).repeat(plan.earlier + 1);
+        let keys = Arc::new(Keys::new(&name, plan.keys, Skew(plan.skew), plan.per_key));
         let shared = Arc::new(Shared {
             keys,
             sessions,

@@ -16,6 +16,8 @@ use std::time::Duration;
 pub struct Plan {
     /// The workload that they run.
     pub workload: Workload,
+    /// The number of earlier loads with this workload. Each gets its own keys.
+    pub earlier: usize,
     /// The number of clients, at least one.
     pub clients: usize,
     /// Calls per second of all clients together. By default, clients call as fast as they get

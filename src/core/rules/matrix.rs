@@ -486,7 +486,9 @@ fn triggered(table: &Table, rule: &Rule, trigger: &Trigger) -> String {
     let open = rule.sides.as_ref().map(|sides| open_set(table, &sides.node));
     let who = open.filter(|open| !open.is_empty()).unwrap_or_else(|| {
         let names = table.names(trigger.nodes);
-        if names.is_empty() { "the sender".into() } else { names.join(", ") }
+        let is_called = rule.on.is_some_and(|on| on.fires && on.event.is_of_client());
+        let unnamed = if is_called { "the called node" } else { "the sender" };
+        if names.is_empty() { unnamed.into() } else { names.join(", ") }
     });
     let by =
         if rule.on.is_some_and(|on| on.fires) { "" } else { ", triggered by the first packet" };

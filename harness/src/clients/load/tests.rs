@@ -26,6 +26,7 @@ fn plan(workload: Workload) -> Plan {
         think: Duration::ZERO,
         timeout: Duration::from_millis(200),
         txn_size: 1,
+        earlier: 0,
         watchers: (0, Duration::ZERO),
         sticky: false,
         per_key: 60,

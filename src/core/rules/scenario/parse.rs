@@ -175,6 +175,15 @@ fn limit(reader: &mut Reader<'_>, node: &Node) -> Option<At<Nanos>> {
 /// One load or several, whose clients together do not exceed the limit of threads.
 fn loads(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Load>> {
     let loads = reader.one_or_list(node, load)?;
+    // Their clients would see each other's changes and leases.
+    for workload in [Workload::Watch, Workload::Lock] {
+        if let Some(second) = loads.iter().filter(|load| load.workload == workload).nth(1) {
+            let wrong = Diagnostic::error("a scenario can have this workload only once");
+            reader.report(
+                wrong.at(second.at.unwrap_or(node.span)).help("give the first more clients"),
+            );
+        }
+    }
     let clients: u64 = loads.iter().map(|load| u64::from(load.clients + load.watchers)).sum();
     if clients > u64::from(CLIENTS_MAX) {
         let message = format!("together these are {clients} clients");
