@@ -4,7 +4,7 @@
 # same disk transaction. A node that is killed in between skips this entry after its restart and
 # never applies it: it has lost an acknowledged write, which is missing in its answers.
 #
-# Here 24 clients add elements to sets while a follower is killed every two seconds. Each write
+# Here 24 clients add elements to sets while a follower is killed every second. Each write
 # first compares many keys (those of Kubernetes compare one), which makes the time in between
 # longer.
 
@@ -19,7 +19,7 @@ load:
   sticky: true
   mix: { add: 60, read: 1 }
 rules:
-  - { name: kill a follower, node: random 1 followers, do: kill, at: 500ms, for: 100ms, every: 2s, times: 12 }
+  - { name: kill a follower, node: random 1 followers, do: kill, at: 500ms, for: 100ms, every: 1s, times: 26 }
 checks: [linearizable, durable, replicas]
 settle: 2s
 recovers_within: 20s

@@ -73,9 +73,9 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         end = start + crate::time::Nanos::from(at).0;
         why = format!("{}\n{}", alarm.said, alarm.evidence.join("\n"));
     }
-    rows.extend(
-        messages(run, start).into_iter().rev().filter(|row| row.at <= end).take(MESSAGES_MAX),
-    );
+    let mut before = messages(run, start);
+    before.retain(|row| row.at <= end);
+    rows.extend(before.drain(before.len().saturating_sub(MESSAGES_MAX)..));
     for Happening { run_ns: at, rule, nodes, fact } in happenings(run).filter(|it| it.run_ns <= end)
     {
         let own = Some(lane(nodes.first())).map(|lane| (lane, lane));

@@ -90,7 +90,7 @@ impl Hunt {
             faults.join(", ")
         ));
         if state.count() > 0 {
-            status.say(&format!("going on after {} runs in {}", state.count(), self.out.display()));
+            status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
             first = None;
         }
         self.save(&state)?;
@@ -232,7 +232,7 @@ impl State {
 
     fn text(&self, out: &Path) -> String {
         let mut lines = vec![format!(
-            "\n{} runs in {:.0} s showed {} behaviours:",
+            "\nRuns: {} in {:.0} s, with {} behaviours",
             self.count(),
             self.seconds,
             self.corpus.behaviours.len()

@@ -39,7 +39,7 @@ fn a_violation_is_found_kept_and_reduced() {
     fs::write(at.join("s.yaml"), SCENARIO).expect("a scenario");
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "raftq shrink h/1-linearizable");
     must_say(at, "lint h/1-linearizable.yaml", 0, "needless");
-    must_say(at, "hunt s.yaml --for 0s --out h", 1, "going on after 1 runs");
+    must_say(at, "hunt s.yaml --for 0s --out h", 1, "going on after run 1");
     must_say(at, "hunt embedded --out h", 4, "the hunt of another cluster");
     must_say(at, "shrink h/1-linearizable --check lock", 4, "has violated only linearizable");
     must_say(at, "shrink h/1-linearizable --runs 1 --for 2s --out s", 0, "<== the violation");
