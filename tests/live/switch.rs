@@ -176,8 +176,7 @@ fn what_is_held_when_its_rule_is_switched_off_keeps_its_due_time() {
         }
     }
     assert!(left_late >= 50, "{left_late} were held when it was switched off");
-    let delayed = lines.iter().filter(|line| line["verdict"] == "delay").count();
-    assert_eq!(ending.of_rule("slow", "acted"), delayed as u64, "{ending}");
+    assert_eq!(ending.of_rule("slow", "acted"), left_late as u64, "{ending}");
 }
 
 #[test]
