@@ -46,6 +46,28 @@ pub struct Script {
     pub jumps: Vec<String>,
 }
 
+/// A rule that passes packets to another chain, by their addresses.
+#[derive(Clone, Debug)]
+pub struct Jump {
+    /// The source, if it matters.
+    pub from: Option<IpAddr>,
+    /// The destination, if it matters.
+    pub to: Option<IpAddr>,
+    /// The other chain.
+    pub chain: String,
+}
+
+/// The name of a chain that has only such rules, and these.
+pub type Jumps = (String, Vec<Jump>);
+
+impl Jump {
+    fn text(&self) -> String {
+        let part =
+            |flag, ip: Option<IpAddr>| ip.map_or(String::new(), |ip| format!("{flag} {ip} "));
+        format!("{}{}-j {}", part("-s", self.from), part("-d", self.to), self.chain)
+    }
+}
+
 /// The base chain of a hook.
 #[must_use]
 pub fn base_chain(hook: Hook) -> &'static str {
@@ -144,16 +166,6 @@ type Chain = (String, Vec<String>);
 /// For nodes with addresses of their own: the source is a node, the destination is a node of this
 /// site, and either port is a peer port.
 fn apart(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> Vec<Chain> {
-    let (source, destination, port) =
-        (spec.chain.to_owned(), format!("{}-D", spec.chain), format!("{}-P", spec.chain));
-    let alone = match spec.site.local.as_slice() {
-        [only] => Some(usize::from(only.0)),
-        _ => None,
-    };
-    // A node's packets to itself are no peer traffic; on a bridge they do not pass anyway.
-    let senders = spec.nodes.iter().enumerate().filter(|(i, _)| Some(*i) != alone);
-    let senders = addresses(senders.map(|(_, node)| node), family);
-    let receivers = addresses(local(spec), family);
     let ports: BTreeSet<u16> = endpoints(spec.nodes.iter(), family).map(|e| e.port).collect();
     let by_port = ports.iter().flat_map(|p| {
         let queue = queue(spec);
@@ -161,15 +173,29 @@ fn apart(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> Vec<Chain> {
             .map(|m| format!("-p {m} {p} {queue}"))
     });
     let by_port = own(spec).into_iter().chain(by_port).collect();
+    let text = |(name, jumps): Jumps| (name, jumps.iter().map(Jump::text).collect());
+    let [source, destination] = by_address(spec, family, links).map(text);
+    vec![source, destination, (format!("{}-P", spec.chain), by_port)]
+}
+
+/// The chains that select links, for nodes with addresses of their own.
+#[must_use]
+pub fn by_address(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> [Jumps; 2] {
+    let [source, destination, port] = ["", "-D", "-P"].map(|end| format!("{}{end}", spec.chain));
+    let jump = |from, to, chain: &str| Jump { from, to, chain: chain.into() };
     // With too many pairs to compare packets with each, a few packets are queued in vain.
     if let Some(pairs) = links.filter(|l| !l.is_all()).and_then(|l| pairs(spec, family, l)) {
-        let pairs = pairs.iter().map(|(a, b)| format!("-s {a} -d {b} -j {port}")).collect();
-        return vec![(source, pairs), (destination, Vec::new()), (port, by_port)];
+        let pairs = pairs.into_iter().map(|(a, b)| jump(Some(a), Some(b), &port)).collect();
+        return [(source, pairs), (destination, Vec::new())];
     }
-    vec![
-        (source, senders.iter().map(|a| format!("-s {a} -j {destination}")).collect()),
-        (destination, receivers.iter().map(|a| format!("-d {a} -j {port}")).collect()),
-        (port, by_port),
+    // A node's packets to itself are no peer traffic; on a bridge they do not pass anyway.
+    let senders =
+        spec.nodes.iter().enumerate().filter(|(i, _)| spec.site.local != [NodeId::at(*i)]);
+    let senders = addresses(senders.map(|(_, node)| node), family).into_iter();
+    let receivers = addresses(local(spec), family).into_iter();
+    [
+        (source, senders.map(|a| jump(Some(a), None, &destination)).collect()),
+        (destination, receivers.map(|a| jump(None, Some(a), &port)).collect()),
     ]
 }
 

@@ -194,7 +194,9 @@ pub fn select(
     let mut running = Vec::new();
     for one in installed {
         let Some(spec) = specs.iter().find(|spec| spec.site.ns.id() == one.ns.id) else { continue };
-        if let Some(text) = chains::selection(spec, one.family, links) {
+        if one.select_directly(spec, links) {
+            one.expect(spec, links);
+        } else if let Some(text) = chains::selection(spec, one.family, links) {
             running.push((one.start(text, None), spec, one));
         }
     }
@@ -248,6 +250,16 @@ impl Installed {
                 Ok(whole && self.jumps.iter().all(there))
             }
         }
+    }
+
+    /// Selects links without starting a program, if that is possible. Otherwise nothing has
+    /// changed, and a restore does it or names the cause.
+    fn select_directly(&self, spec: &Spec<'_>, links: &Links) -> bool {
+        let family = self.family;
+        let replace = || nftables::replace(family, &chains::by_address(spec, family, Some(links)));
+        self.flavour == Flavour::Nft
+            && !spec.site.shared
+            && matches!(spec.site.ns.enter(replace), Ok(Ok(())))
     }
 
     /// From now on these are the rules for certain links.

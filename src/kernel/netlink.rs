@@ -51,11 +51,7 @@ impl Message {
     /// Appends an attribute.
     #[must_use]
     pub fn attr(mut self, kind: u16, value: &[u8]) -> Self {
-        let len = (value.len() + 4) as u16;
-        self.0.extend_from_slice(&len.to_ne_bytes());
-        self.0.extend_from_slice(&kind.to_ne_bytes());
-        self.0.extend_from_slice(value);
-        self.0.resize(self.0.len().next_multiple_of(4), 0);
+        self.0.extend(attribute(kind, value));
         self
     }
 
@@ -72,12 +68,25 @@ impl Message {
     }
 }
 
+/// The bytes of an attribute, with its padding.
+#[must_use]
+pub fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let len = (value.len() + 4) as u16;
+    let mut bytes = [&len.to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
+
 /// Sends the messages in one piece and reads answers until an error
 /// arrives, or the kernel reports the end of a dump or of an acknowledged request.
 pub fn exchange(protocol: i32, messages: Vec<Message>) -> io::Result<Vec<Reply>> {
+    exchange_on(&Socket::new(protocol as isize)?, messages)
+}
+
+/// Like [`exchange`], with a new socket that the caller closes.
+pub fn exchange_on(socket: &Socket, messages: Vec<Message>) -> io::Result<Vec<Reply>> {
     let dump = messages.iter().any(|m| m.flags() & DUMP == DUMP);
     let acked = messages.iter().any(|m| m.flags() & ACK != 0);
-    let socket = Socket::new(protocol as isize)?;
     socket.connect(&SocketAddr::new(0, 0))?;
     let bytes: Vec<u8> = messages.into_iter().flat_map(Message::finish).collect();
     socket.send(&bytes, 0)?;

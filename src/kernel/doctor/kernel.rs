@@ -41,8 +41,14 @@ pub(super) fn examine(host: Distribution, flavour: Option<Flavour>) -> Vec<Findi
     all.push(examined(&queue, &|| bind_queue(&fresh)));
     let copies = Check { what: "packet copies", needed: false, parts: vec![modules::PACKET] };
     let copies = examined(&copies, &|| tap::check(&fresh));
+    let method = match flavour {
+        Some(Flavour::Nft) => "nf_tables, or on a loopback with iptables-restore",
+        _ => "iptables-restore",
+    };
     let detail = match copies.state {
-        super::State::Ok => "only packets that a rule can affect are queued".to_owned(),
+        super::State::Ok => {
+            format!("only packets that a rule can affect are queued; selected with {method}")
+        }
         _ => format!("{}; without them all packets are queued", copies.detail),
     };
     all.push(Finding { detail, ..copies });
