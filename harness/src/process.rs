@@ -317,24 +317,25 @@ fn bind_to_owner(command: &mut Command, netns: Option<File>, ended_by: Signal) {
     }
 }
 
-type Job = (Command, Sender<io::Result<Child>>);
+fn spawn_from_lasting_thread(mut command: Command) -> io::Result<Child> {
+    on_spawning_thread(move || command.spawn())
+}
 
-fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
+/// Calls a function on the thread that starts all children.
+pub fn on_spawning_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    type Job = Box<dyn FnOnce() + Send>;
     static SPAWNER: OnceLock<Sender<Job>> = OnceLock::new();
     let jobs = SPAWNER.get_or_init(|| {
         let (jobs, todo) = unbounded::<Job>();
         let spawner = std::thread::Builder::new().name("spawner".into());
-        let work = move || {
-            for (mut command, done) in todo {
-                let _ = done.send(command.spawn());
-            }
-        };
-        spawner.spawn(work).expect("the host has room for one more thread");
+        let serve = move || todo.into_iter().for_each(|job| job());
+        spawner.spawn(serve).expect("the host has room for one more thread");
         jobs
     });
-    let (done, child) = bounded(1);
-    jobs.send((command, done)).expect("the spawner lives as long as the process");
-    child.recv().expect("the spawner answers every job")
+    let (done, result) = bounded(1);
+    let job = Box::new(move || drop(done.send(work())));
+    jobs.send(job).expect("the spawner lives as long as the process");
+    result.recv().expect("the spawner answers every job")
 }
 
 #[cfg(test)]

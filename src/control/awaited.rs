@@ -39,7 +39,11 @@ impl Awaited {
     /// Optional rules, and those whose phase is over at `t`, are not waited for.
     pub(crate) fn is_busy(&self, table: &Table, t: Nanos) -> bool {
         let may = |rule: &Rule| t < rule.window.until && !rule.optional;
-        self.all(table).any(|(rule, starts, active)| active || (starts == 0 && may(rule)))
+        // Such a rule never ends; the one fault that it triggers is waited for elsewhere.
+        let fires_once = |rule: &Rule| rule.on.is_some_and(|on| on.fires && on.times == Some(1));
+        self.all(table).any(|(rule, starts, active)| {
+            (active && !fires_once(rule)) || (starts == 0 && may(rule))
+        })
     }
 
     /// Whether there are such rules, all have been active as often as they may, and all other rules
@@ -103,12 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_a_client_has_triggered_is_not_waited_for_again() {
-        let table = table("  - { on: write_answered, do: kill, for: 1s }\n");
-        let mut awaited = Awaited::default();
-        assert!(awaited.is_busy(&table, Nanos::ZERO));
-        awaited.edge(&table.rules[0], true);
-        assert!(!awaited.is_busy(&table, Nanos::ZERO));
+    fn a_fault_that_an_event_has_triggered_is_not_waited_for_again() {
+        for event in ["write_answered", "leader_elected, node: leader"] {
+            let table = table(&format!("  - {{ on: {event}, do: kill, for: 1s }}\n"));
+            let mut awaited = Awaited::default();
+            assert!(awaited.is_busy(&table, Nanos::ZERO));
+            awaited.edge(&table.rules[0], true);
+            assert!(!awaited.is_busy(&table, Nanos::ZERO), "{event}");
+        }
     }
 
     #[test]

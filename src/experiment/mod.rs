@@ -33,7 +33,7 @@ use crate::kernel::door::{Door, Listen};
 use crate::kernel::restore::Flavour;
 use crate::kernel::signals::Signals;
 use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
+use crate::kernel::{clock, poll, sched};
 use crate::nemesis::cluster_host::{ClusterHost, check_offered};
 use crate::results::folder::{NODES, RunFolder};
 use crate::results::recorder::Recorder;
@@ -46,7 +46,7 @@ use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch, judge_watched};
 use raftq_harness::clients::Probe;
 use raftq_harness::clock::interrupted;
-use raftq_harness::cluster::{self, Cluster, Death, Topology};
+use raftq_harness::cluster::{self, Cluster, Death, NodeState, Topology};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -58,6 +58,9 @@ const READ_BACK_MAX: Duration = Duration::from_secs(30);
 
 /// The same after Ctrl-C, when the user waits for raftq to end, or after a host was lost.
 const READ_BACK_SHORT: Duration = Duration::from_secs(2);
+
+/// The same if no node is left to answer.
+const READ_BACK_DEAD: Duration = Duration::from_millis(100);
 
 /// Waits up to this long show no progress bar, because they are repeated many times.
 const SOON: Nanos = Nanos::from_millis(100);
@@ -249,6 +252,7 @@ impl Course<'_> {
         let listening = Listening::start(&signals)?;
         let fleet = run.fleet.clone().map(Fleet::connect).transpose()?;
         let cluster = Arc::new(self.start_cluster(fleet.as_ref())?);
+        raftq_harness::process::on_spawning_thread(sched::prefer_forks);
         let program = cluster.program()?;
         let host = Arc::new(ClusterHost::new(&cluster, &recorder)?);
         let sampler = recording::sample(&run.folder, &cluster, &recorder)?;
@@ -285,7 +289,13 @@ impl Course<'_> {
                 self.settle(&cluster, &probe, healed?, &loads, findings.interrupted)?;
         }
         self.enter("reading everything back");
-        let limit = if findings.recovery.is_none() { READ_BACK_SHORT } else { READ_BACK_MAX };
+        findings.is_dead = is_dead(&cluster) && lost().is_none();
+        let marker = marker.filter(|_| !findings.is_dead);
+        let limit = match findings.recovery {
+            _ if findings.is_dead => READ_BACK_DEAD,
+            None => READ_BACK_SHORT,
+            Some(_) => READ_BACK_MAX,
+        };
         let is_stuck = findings.recovery.is_some_and(|recovery| recovery.after_ns.is_none());
         if is_stuck && marker.is_some() {
             gone::prepare_again(&cluster)?;
@@ -420,7 +430,7 @@ impl Course<'_> {
             let waited = now.saturating_sub(healed);
             let late = waited >= limit.0 && !host(now).explains(waited, limit.0)
                 || waited >= limit.0.saturating_mul(PATIENCE);
-            if success.is_some() || late {
+            if success.is_some() || late || is_dead(cluster) {
                 break (success.map(|at| at.saturating_sub(healed)), waited);
             }
             self.wait(Nanos::from_millis(20), "healed", cluster, loads)?;
@@ -475,6 +485,11 @@ impl Course<'_> {
     fn say(&self, line: &str) {
         self.status.borrow_mut().say(line);
     }
+}
+
+/// Whether all nodes have exited by themselves. After healing nothing starts them again.
+fn is_dead(cluster: &Cluster) -> bool {
+    (0..cluster.size()).all(|i| matches!(cluster.state(i), NodeState::Died(_)))
 }
 
 fn since(epoch: Duration) -> u64 {

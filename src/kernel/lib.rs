@@ -24,7 +24,8 @@
 //! owners/       which process holds a socket
 //! queue.rs      a packet queue as the verdict loop sees it
 //! nfqueue.rs    the fast queue socket (nfq_twin.rs: a simple one to compare it with;
-//!               nfnetlink.rs: messages as bytes; outbox.rs: verdicts as messages)
+//!               nfnetlink.rs: messages as bytes; outbox.rs: verdicts as messages;
+//!               resident.rs: the memory for packets)
 //! tap.rs        copies of packets that are not queued (tap/filter.rs: which)
 //! inject.rs     sends raftq's own packets
 //! losses.rs     packets that a queue lost
@@ -70,6 +71,7 @@ pub mod poll;
 pub mod ptrace;
 pub mod queue;
 pub mod record;
+mod resident;
 pub mod restore;
 pub mod rootless;
 pub mod round_trips;

@@ -13,6 +13,7 @@ use super::outbox::{ATTR_PRIORITY, JUDGED, Outbox, PIECE_MAX, SUBSYS_QUEUE};
 use super::queue::{
     Faults, LateVerdict, Neighbour, Packet, PacketHandler, PacketQueue, PacketVerdict, QueueOptions,
 };
+use super::resident::Resident;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, send,
     setsockopt, socket, sockopt,
@@ -85,7 +86,7 @@ impl NfQueue {
         no_enobufs(&fd)?;
         let mut queue = Self {
             fd,
-            inbox: Inbox::new(options.copy as usize + ATTRIBUTES_MAX),
+            inbox: Inbox::new(options.copy as usize + ATTRIBUTES_MAX)?,
             fetched: 0,
             out: Outbox::new(options.number, options.second),
             neighbours: false,
@@ -280,7 +281,7 @@ fn no_enobufs(fd: &OwnedFd) -> io::Result<()> {
 
 /// The memory that `recvmmsg` writes a batch to.
 struct Inbox {
-    memory: Vec<u8>,
+    memory: Resident,
     slot: usize,
     lens: [u32; BATCH],
     /// How many packets to ask for: twice the number that came last.
@@ -304,8 +305,8 @@ unsafe impl Send for Inbox {}
 
 impl Inbox {
     #[expect(unsafe_code, reason = "recvmmsg needs raw headers that stay where they are")]
-    fn new(slot: usize) -> Self {
-        let mut memory = vec![0; slot * BATCH];
+    fn new(slot: usize) -> io::Result<Self> {
+        let mut memory = Resident::new(BATCH, slot)?;
         let base: *mut u8 = memory.as_mut_ptr();
         let slot_at = |i| libc::iovec {
             // SAFETY: i < BATCH, so the slot lies inside the memory.
@@ -322,7 +323,7 @@ impl Inbox {
             header.msg_hdr.msg_iovlen = 1;
             header
         }));
-        Self { memory, slot, lens: [0; BATCH], ask: 1, alone: 0, headers, _iovecs: iovecs }
+        Ok(Self { memory, slot, lens: [0; BATCH], ask: 1, alone: 0, headers, _iovecs: iovecs })
     }
 
     /// Reads the waiting packets, at most a batch; returns 0 if there are none.
@@ -372,7 +373,7 @@ impl Inbox {
     fn datagram(&self, i: usize) -> &[u8] {
         let start = i * self.slot;
         let len = (self.lens[i] as usize).min(self.slot);
-        &self.memory[start..start + len]
+        &self.memory.bytes()[start..start + len]
     }
 }
 

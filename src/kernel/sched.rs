@@ -54,6 +54,12 @@ pub fn become_preferred() -> Urgency {
     if become_fifo(1) { Urgency::Fifo } else { become_nice() }
 }
 
+/// The same for a thread that forks. During a fork, every page fault of the verdict loop waits for
+/// this thread. It gets no nice value, which its children would inherit.
+pub fn prefer_forks() {
+    become_fifo(1);
+}
+
 #[expect(unsafe_code, reason = "nix has no per-thread scheduling")]
 fn become_fifo(priority: i32) -> bool {
     let policy = libc::SCHED_FIFO | libc::SCHED_RESET_ON_FORK;

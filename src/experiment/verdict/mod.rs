@@ -50,6 +50,8 @@ pub struct Findings {
     pub partitions: Vec<Partition>,
     /// Whether even the first write of the run is lost.
     pub is_gone: bool,
+    /// Whether all nodes had exited by themselves at the end.
+    pub is_dead: bool,
     /// Whether all nodes have the same data, if they were compared.
     pub replicas: Option<Finding>,
     /// Limits that were reached.

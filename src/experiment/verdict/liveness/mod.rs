@@ -19,6 +19,10 @@ pub(super) fn recovers(found: &Findings) -> Finding {
             CheckVerdict::Undecided,
             "no write ever succeeded, not before faults either".to_owned(),
         ),
+        Some(Recovery { after_ns: None, .. }) if found.is_dead => (
+            CheckVerdict::Violated,
+            "no write succeeded after healing: all nodes have exited".into(),
+        ),
         Some(recovery) => recovered(recovery, &found.host),
     };
     Finding { check: "recovers".into(), verdict, detail }

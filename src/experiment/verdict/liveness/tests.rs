@@ -46,6 +46,13 @@ fn recovery_in_time_holds_and_a_late_one_is_a_violation_however_long_the_run_wen
 }
 
 #[test]
+fn a_starved_host_does_not_excuse_nodes_that_have_all_exited() {
+    let dead = Findings { is_dead: true, ..found(recovery(None, Some(S)), busy(100, 0, 8)) };
+    let Finding { verdict, detail, .. } = recovers(&dead);
+    assert!(verdict == CheckVerdict::Violated && detail.ends_with("have exited"), "{detail}");
+}
+
+#[test]
 fn a_late_recovery_on_a_starved_host_is_undecided_and_one_on_a_busy_host_is_not() {
     let late = || recovery(Some(8 * S), None);
     let starved = recovers(&found(late(), busy(100, 0, 8)));
