@@ -79,13 +79,14 @@ func main() {
 	transport, err := raft.NewTCPTransport(own.Peer, address, 3, 2*time.Second, os.Stderr)
 	must(err)
 	keys := &store{keys: map[string]string{}, trace: *trace}
-	r, err := raft.NewRaft(config, keys, disk, disk, snapshots, transport)
-	must(err)
 	started, err := raft.HasExistingState(disk, disk, snapshots)
 	must(err)
 	if !started && !*join {
-		must(r.BootstrapCluster(members).Error())
+		// Before the node runs: once a peer has given it a term, this fails.
+		must(raft.BootstrapCluster(config, disk, disk, snapshots, transport, members))
 	}
+	r, err := raft.NewRaft(config, keys, disk, disk, snapshots, transport)
+	must(err)
 
 	s := &server{raft: r, keys: keys, own: own, nodes: nodes}
 	log.Fatal(http.ListenAndServe(own.Client, s.routes()))
