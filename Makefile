@@ -11,7 +11,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 
 .PHONY: help setup setup-host setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test tests-built test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-healthy test-deaths test-fleet finds bench-hunt bench-fleet bench-disk \
+	test-upgrade test-healthy test-deaths test-fleet finds bench-hunt bench-fleet bench-disk \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web page pictures clean-host
 
@@ -32,6 +32,7 @@ help:
 	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME   one scenario: $(SCENARIOS)'
 	@echo '                (RUN_ARGS="--adapter etcd --seed 7" for another system or seed)'
+	@echo 'make test-upgrade     a learner, a downgrade and a rolling upgrade of etcd'
 	@echo 'make test-bugs   each deliberate bug of the embedded cluster, and which check catches it'
 	@echo 'make test-bugs-wire   those that break Raft itself, caught by what nodes say to each other'
 	@echo 'make test-healthy     200 runs (RUNS=n) of healthy clusters without a false alarm'
@@ -41,7 +42,7 @@ help:
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'
 	@echo 'make bench-fleet what 3, 10 and 30 agents cost, and how soon they adopt rules'
 	@echo 'make bench-disk  the speed of the disk of a node, with and without the layer for faults'
-	@echo 'make bench-hunt  how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names)'
+	@echo 'make bench-hunt  how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names JOBS=n)'
 	@echo 'make bench-check how long raftq check takes for a million calls, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -114,7 +115,7 @@ test-fleet: setup-dev
 	@tools/run.sh root tools/sandbox.sh env RAFTQ_FLEET_SEEDS=$(or $(SEEDS),3) \
 		$(call test_program,live) --test-threads=1 --nocapture fleet::
 
-$(SCENARIOS:%=test-%): test-%: setup build
+$(SCENARIOS:%=test-%) test-upgrade: test-%: setup build
 	@tools/run.sh root $(TARGET)/release/raftq run tests/scenarios/$*.yaml $(RUN_ARGS)
 
 test-bugs: setup build
@@ -153,8 +154,8 @@ bench-disk: setup build
 
 bench-hunt: setup build
 	@finds/get.sh $(FINDS)
-	@tools/run.sh root bench/hunt $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/hunts \
-		$(or $(SEEDS),20) $(or $(LIMIT),300) $(BUGS)
+	@tools/run.sh root env JOBS=$(JOBS) bench/hunt $(abspath $(TARGET))/release/raftq \
+		$(abspath $(TARGET))/hunts $(or $(SEEDS),20) $(or $(LIMIT),300) $(BUGS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

@@ -42,7 +42,7 @@ impl Corpus {
 
     /// The next plan.
     pub(super) fn choose(&mut self, space: &Space, rng: &mut Rng) -> Plan {
-        let is_early = space.faults.iter().any(|fault| !self.faults.contains_key(fault.name));
+        let is_early = self.is_early(space);
         let rarity = |(_, first): &(Plan, Vec<String>)| {
             first
                 .iter()
@@ -74,9 +74,15 @@ impl Corpus {
         plan
     }
 
+    /// Whether some fault has not been tried yet.
+    fn is_early(&self, space: &Space) -> bool {
+        space.faults.iter().any(|fault| !self.faults.contains_key(fault.name))
+    }
+
     fn step(&mut self, space: &Space, rng: &mut Rng) -> Step {
+        let is_early = self.is_early(space);
         let (network, node) = (self.fault(space, true, rng), self.fault(space, false, rng));
-        timed(network, node, rng)
+        if is_early { brief(network, node) } else { timed(network, node, rng) }
     }
 
     fn fault(
@@ -107,18 +113,24 @@ impl Corpus {
     }
 }
 
-fn timed(network: Option<(String, String)>, node: Option<(String, String)>, rng: &mut Rng) -> Step {
+/// A step that is just long enough for an election.
+fn brief(network: Option<(String, String)>, node: Option<(String, String)>) -> Step {
     // A fault of the network does nothing to nodes that are down.
     let stops_all = node.as_ref().is_some_and(|(fault, target)| {
         target == "any" && !["clock", "slow_disk"].contains(&fault.as_str())
     });
+    Step { network, node, is_after: stops_all, length_ms: 1800, rest_ms: 1100 }
+}
+
+/// A step with random times.
+fn timed(network: Option<(String, String)>, node: Option<(String, String)>, rng: &mut Rng) -> Step {
+    let step = brief(network, node);
     let length_ms = 100 * if rng.u8(0..8) == 0 { rng.u32(4..60) } else { rng.u32(15..30) };
     Step {
-        network,
-        node,
-        is_after: stops_all || rng.u8(0..3) == 0,
+        is_after: step.is_after || rng.u8(0..3) == 0,
         length_ms,
         rest_ms: 100 * rng.u32(5..20),
+        ..step
     }
 }
 

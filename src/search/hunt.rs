@@ -208,6 +208,12 @@ impl Hunt {
         {
             ended.keep(&self.out.join(&last.name))?;
         }
+        if let Err(stop) = &ended.result
+            && state.runs[word] <= FOLDERS_MAX as u64
+        {
+            let text = format!("{}\n\n{scenario}", stop.why);
+            write(&self.out.join(format!("{number}-failed.txt")), &text)?;
+        }
         let why = why.map(|why| format!(": {}", first_line(&why))).unwrap_or_default();
         Ok(format!("{seconds:5.0} s  run {number} ({faults}), {new} new behaviours, {word}{why}"))
     }
