@@ -144,7 +144,7 @@ fn describe(
         Some((calls.iter().find(wrote)?, cluster.name(without.0)))
     });
     // Of two values of a register, the later one is missing.
-    let write = lost.max_by_key(|(call, _)| call.end).map(|(call, node)| {
+    let write = lost.max_by_key(|(call, _)| call.end.unwrap_or(call.begin)).map(|(call, node)| {
         let when = call.end.map_or("never acknowledged".into(), |end| {
             format!("acknowledged at {:.3} s", end as f64 / 1e9)
         });
