@@ -8,5 +8,5 @@ cluster: { adapter: "etcd:v3.5", nodes: 3 }
 load: { workload: watch, clients: 2, rate: 100, watchers: 9, watch_for: 300ms, mix: { write: 20, remove: 20, compact: 1 } }
 rules: []
 checks: [watch]
-lasts: 4s
+lasts: 10s
 settle: 500ms
