@@ -147,7 +147,17 @@ fn install(prepared: &[Prepared], lock: Option<BorrowedFd<'_>>) -> Result<(), Tr
 
 /// Removes all of them: first the rules in all namespaces in parallel, because packets may be
 /// waiting for that; then the empty chains and tables that raftq created.
+#[must_use]
 pub fn remove_all(installed: &[Installed]) -> Vec<Result<Removal, Trouble>> {
+    remove_all_with(installed, || {})
+}
+
+/// The same, and calls `between` after the first step. The second one drops all packets that are
+/// still queued in a namespace, if it deletes a base chain there.
+pub fn remove_all_with(
+    installed: &[Installed],
+    between: impl FnOnce(),
+) -> Vec<Result<Removal, Trouble>> {
     let found: Vec<_> = installed.iter().map(Installed::reopened).collect();
     let start = |i: &Installed| i.start(i.removal_script(), None);
     let running: Vec<_> =
@@ -165,6 +175,7 @@ pub fn remove_all(installed: &[Installed]) -> Vec<Result<Removal, Trouble>> {
     });
     // All rules are removed before any namespace is tidied up; that is done in parallel as well.
     let removed: Vec<_> = removed.collect();
+    between();
     std::thread::scope(|scope| {
         for open in removed.iter().flatten().filter_map(|(_, open)| open.as_ref()) {
             let tidy = || tidied(open);

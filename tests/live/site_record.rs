@@ -133,7 +133,7 @@ fn an_intent_without_rules_and_a_lost_namespace_leave_only_a_record() {
     let (_guard, _folder) = alone("intent");
     let (lab, lost) = (Lab::new("intent"), Lab::new("lost"));
     let mut never = attach(&two_nodes(&lab), Flavour::Nft);
-    iptables::remove_all(&never.installed);
+    assert!(iptables::remove_all(&never.installed).iter().all(Result::is_ok));
     die(&mut never);
     let mut gone = attach(&two_nodes(&lost), Flavour::Nft);
     die(&mut gone);
@@ -190,13 +190,13 @@ fn one_cluster_from_its_bridge_and_from_its_namespaces_is_the_same_cluster() {
     let plan = |nodes: &[Node]| topology::plan(nodes).expect("a plan");
     assert!(record::conflict(&named(&star), &plan(&named(&star))).is_some());
     assert!(record::conflict(&named(&other), &plan(&named(&other))).is_none());
-    iptables::remove_all(&first.installed);
+    assert!(iptables::remove_all(&first.installed).iter().all(Result::is_ok));
     first.forget().expect("forgotten");
 
     let second = attach(&named(&star), Flavour::Nft);
     assert!(record::conflict(&bare, &from_bridge(&star)).is_some());
     assert!(record::conflict(&bare, &from_bridge(&other)).is_none());
-    iptables::remove_all(&second.installed);
+    assert!(iptables::remove_all(&second.installed).iter().all(Result::is_ok));
     second.forget().expect("forgotten");
 }
 

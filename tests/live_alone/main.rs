@@ -22,6 +22,7 @@ mod run_lab;
 #[path = "../switch_lab/mod.rs"]
 mod switch_lab;
 
+mod backlog;
 mod bugs;
 mod copies;
 mod corrupt;

@@ -334,7 +334,7 @@ impl Attached {
         self.order(Order::Drain)?;
         self.await_report(|report| matches!(report, Report::Drained(_)))?;
         self.complete = false;
-        for result in iptables::remove_all(&self.record.installed) {
+        for result in self.remove_rules(true) {
             result?;
         }
         // Not earlier: if raftq is stopped half-way, its guardian still has to remove the rules.

@@ -13,13 +13,17 @@ use crate::kernel::heart::hurry::Hurry;
 use crate::kernel::inject::Injected;
 use crate::kernel::iptables::{self, Removal};
 use crate::kernel::links;
-use crate::kernel::losses::Losses;
+use crate::kernel::losses::{LossReader, Losses};
 use crate::kernel::poll;
 use crate::kernel::queue::Faults;
+use crate::kernel::trouble::Trouble;
 use crate::time::Nanos;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+
+/// The longest wait for the answers to packets that were queued before the rules were removed.
+const LAST_PACKETS: Nanos = Nanos::from_secs(2);
 
 /// The results that are left to report after detaching.
 #[derive(Debug)]
@@ -118,7 +122,7 @@ impl Attached {
         let mut removed = true;
         if self.in_place {
             self.in_place = false;
-            let mut results = iptables::remove_all(&self.record.installed);
+            let mut results = self.remove_rules(released.is_some());
             // Not earlier: if raftq is stopped half-way, its guardian still has to remove the
             // rules.
             self.heart.change(Phase::Attached, Phase::Detached);
@@ -197,6 +201,17 @@ impl Attached {
             rules_removed,
             released,
         }
+    }
+
+    /// Removes the rules. If the loop `is_answering`, it gets time for the last queued packets.
+    pub(super) fn remove_rules(&self, is_answering: bool) -> Vec<Result<Removal, Trouble>> {
+        iptables::remove_all_with(&self.record.installed, || {
+            let limit = clock::now() + LAST_PACKETS;
+            let waits = |queue: &LossReader| queue.read().is_ok_and(|now| now.waiting > 0);
+            while is_answering && self.losses.iter().any(waits) && clock::now() < limit {
+                poll::pause(Nanos::from_millis(1));
+            }
+        })
     }
 
     fn is_device_gone(&self) -> bool {
