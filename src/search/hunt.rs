@@ -130,13 +130,15 @@ impl Hunt {
     /// Also returns the first plan for a scenario, which is to run it as it is.
     fn space(&self) -> Result<(Space, Option<Plan>), Stop> {
         let path = Path::new(&self.target);
-        let (mut space, first) = match Source::read(path).ok().filter(is_scenario) {
-            Some(source) => {
+        // A file with rules is no adapter, so it gets the errors of a scenario.
+        let has_rules = |file: &Source| file.text().lines().any(|line| line.starts_with("rules:"));
+        let (mut space, first) = match Source::read(path) {
+            Ok(source) if is_scenario(&source) || has_rules(&source) => {
                 let replace = Replacements { args: self.args.clone(), ..Replacements::default() };
                 let (scenario, _) = Scenario::from_source(source, path, &replace)?;
                 (Space::of_scenario(&scenario)?, Some(Plan::default()))
             }
-            None => (Space::of_adapter(&self.target, &self.args)?, None),
+            _ => (Space::of_adapter(&self.target, &self.args)?, None),
         };
         space
             .faults
