@@ -36,11 +36,12 @@ pub fn become_urgent() -> Urgency {
     if become_fifo(2) { Urgency::Fifo } else { become_nice() }
 }
 
-/// Takes the real-time priority of the calling thread away again.
+/// Takes the real-time priority of the calling thread away again. With `SCHED_BATCH` it does not
+/// interrupt other tasks when it wakes up, so more packets wait for it each time.
 #[expect(unsafe_code, reason = "nix has no per-thread scheduling")]
 pub fn become_ordinary() {
     let param = libc::sched_param { sched_priority: 0 };
-    let policy = libc::SCHED_OTHER | libc::SCHED_RESET_ON_FORK;
+    let policy = libc::SCHED_BATCH | libc::SCHED_RESET_ON_FORK;
     // SAFETY: pid 0 is the calling thread; param lives on this frame.
     let result = unsafe { libc::sched_setscheduler(0, policy, &raw const param) };
     debug_assert_eq!(Errno::result(result).map(drop), Ok(()), "less is always allowed");
