@@ -99,9 +99,9 @@ finds: setup build
 test: setup-dev
 	@tools/test.sh all
 
-# Everything that can be built, so that CI lints all of it in this build.
+# What the first tests need. CI builds it while it installs the rest.
 tests-built: setup-host
-	@tools/run.sh user cargo test --no-run --quiet --workspace --all-targets
+	@tools/test.sh built
 
 # Builds a test program, and prints its path.
 test_program = $$(tools/run.sh user cargo test --no-run --workspace \

@@ -10,7 +10,7 @@ case $who in
 root)
     sandbox=$PWD/tools/sandbox.sh args="--test-threads=1 $(tests_of "$program" "$module")"
     ;;
-*) sandbox= args='--skip live_' ;;
+*) sandbox= args="--skip live_ $(tests_of "$program" "$module")" ;;
 esac
 code=0
 # Word splitting is intended: zero or one word, and one or two.
