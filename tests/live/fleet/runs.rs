@@ -17,13 +17,15 @@ rules:
   - { name: pause, node: leader, do: pause, at: 9s, for: 2s }
 ";
 
+/// The former leader has to catch up before the last reads, or `durable` would depend on chance.
 const STALE: &str = "\
 cluster: { adapter: embedded, args: [--bug=stale-reads] }
 load: { workload: register, clients: 6, keys: 1, rate: 60, timeout: 300ms, sticky: true,
         per_key: 1000 }
 warm_up: 500ms
-settle: 200ms
-rules: [{ name: cut, between: [leader, rest], do: drop, at: 500ms, for: 6s }]
+settle: 2s
+rules:
+  - { name: cut, between: [leader, rest], do: { drop: { heal: reset } }, at: 500ms, for: 6s }
 ";
 
 /// Runs a scenario, and checks that the hosts are afterwards as they were.
