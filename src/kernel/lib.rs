@@ -30,7 +30,8 @@
 //! inject.rs     sends raftq's own packets
 //! losses.rs     packets that a queue lost
 //! heart.rs poll.rs sched.rs   the verdict loop's heartbeat, waiting and priority
-//! block ptrace vdso   loop devices, tracing and clock functions, for faults of hosts
+//! block ptrace vdso heap   loop devices, tracing, clock functions and large buffers, for
+//!               faults of hosts
 //! ```
 
 #![allow(
@@ -50,6 +51,7 @@ pub mod distribution;
 pub mod doctor;
 pub mod door;
 pub mod foreign;
+pub mod heap;
 pub mod heart;
 pub mod http;
 pub mod inject;

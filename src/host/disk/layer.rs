@@ -54,6 +54,8 @@ pub(super) fn mount(folder: &Path, faults: Arc<Faults>) -> io::Result<Background
         device.as_raw_fd()
     );
     nix::mount::mount(Some("raftq"), folder, Some("fuse"), MsFlags::MS_NOATIME, Some(&*options))?;
+    // Each thread gets a buffer of 16 MiB, and uses little of it.
+    raftq_kernel::heap::map_large_buffers();
     let mut config = Config::default();
     config.n_threads = Some(THREADS);
     Session::from_fd(layer, device.into(), SessionACL::All, config)?.spawn()

@@ -150,3 +150,14 @@ fn the_layer_behaves_like_the_file_system_below() {
     assert_eq!(layered, plain);
     assert_eq!((&plain[0][0], &plain[1]), (&json!(0), &json!("new")), "{plain}");
 }
+
+#[test]
+fn the_buffers_of_the_layer_take_little_memory_after_a_power_failure() {
+    let mut host = Host::with_layer();
+    host.restart(Some("power_failure"));
+    // One after the other, all its threads answer.
+    host.node.ask("[append('a.wal', b'x') for _ in range(100)]");
+    let status = format!("read('/proc/{}/status').split(b'RssAnon:')[1]", host.helper.0.id());
+    let kilobytes = host.node.number(&format!("int({status}.split()[0])"));
+    assert!(kilobytes < 16_000.0, "{kilobytes} kB");
+}
