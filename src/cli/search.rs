@@ -26,7 +26,7 @@ pub(super) struct HuntArgs {
     /// End with the first violation
     #[arg(long)]
     first: bool,
-    /// Choose faults without regard to earlier runs, for comparison
+    /// Choose the faults of every run at random, for comparison
     #[arg(long)]
     random: bool,
     /// Seed of random decisions

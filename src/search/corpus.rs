@@ -1,9 +1,12 @@
 //! What a hunt has learnt, and the plan that it tries next.
 //!
+//! The first plans are always the same (`openings.rs`). Then each other fault is tried once.
+//!
 //! A plan is kept if its run showed a behaviour for the first time. New plans are variations of
 //! kept ones, most often of those with rare behaviours, or are put together from faults that were
 //! seldom tried or have led to much.
 
+use super::openings;
 use super::plan::{Plan, Space, Step};
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
@@ -19,6 +22,9 @@ pub(super) struct Corpus {
     pub(super) plans: Vec<(Plan, Vec<String>)>,
     /// How often each fault was tried, and how often that led to something new.
     faults: BTreeMap<String, (u32, u32)>,
+    /// How many of the first plans were tried.
+    #[serde(default)]
+    opened: usize,
 }
 
 impl Corpus {
@@ -42,6 +48,17 @@ impl Corpus {
 
     /// The next plan.
     pub(super) fn choose(&mut self, space: &Space, rng: &mut Rng) -> Plan {
+        let Some(plan) = openings::all(space).nth(self.opened) else {
+            return self.invent(space, rng);
+        };
+        self.opened += 1;
+        for (fault, _) in plan.faults() {
+            self.faults.entry(fault.clone()).or_default().0 += 1;
+        }
+        plan
+    }
+
+    fn invent(&mut self, space: &Space, rng: &mut Rng) -> Plan {
         let is_early = self.is_early(space);
         let rarity = |(_, first): &(Plan, Vec<String>)| {
             first
@@ -52,7 +69,7 @@ impl Corpus {
         };
         let parent = weighted(&self.plans, rarity, rng).filter(|_| !is_early && rng.u8(0..3) > 0);
         let Some((mut plan, _)) = parent.cloned() else {
-            let setup = if self.faults.is_empty() { 0 } else { rng.usize(0..space.setups.len()) };
+            let setup = rng.usize(0..space.setups.len());
             return Plan { steps: (0..2).map(|_| self.step(space, rng)).collect(), setup };
         };
         for _ in 0..rng.u8(1..=3) {
@@ -109,7 +126,7 @@ impl Corpus {
     /// A plan for which all faults are equally likely.
     pub(super) fn random(space: &Space, rng: &mut Rng) -> Plan {
         let faults = space.faults.iter().map(|fault| (fault.name.into(), (1000, 0))).collect();
-        Self { faults, ..Self::default() }.choose(space, rng)
+        Self { faults, ..Self::default() }.invent(space, rng)
     }
 }
 
@@ -155,7 +172,7 @@ mod tests {
             let plan = corpus.choose(&space, &mut rng);
             space.scenario(&plan, i).unwrap_or_else(|stop| panic!("{}", stop.why));
             corpus.learn(plan, [(i / 3).to_string()].into(), false);
-            assert!(i < 7 || corpus.faults.len() == space.faults.len());
+            assert!(i < 9 || corpus.faults.len() == space.faults.len());
         }
         assert_eq!(corpus.plans.len(), 100);
     }

@@ -6,7 +6,7 @@ use raftq_harness::adapter::{Adapter, Admin};
 use serde_json::{Value, json};
 
 /// Stands for a list of nodes.
-const OTHERS: &str = "all but n1";
+pub(super) const OTHERS: &str = "all but n1";
 
 const ONE: &[&str] = &["leader", "n1"];
 const SOME: &[&str] = &["leader", "n1", "minority"];
@@ -63,7 +63,7 @@ fn once(nodes: &Value, action: &str) -> Value {
 
 /// A rule gets the start and the length of its fault, unless it has its own or follows an event.
 /// Those at the top are tried first.
-pub(super) static ALL: [Fault; 22] = [
+pub(super) static ALL: [Fault; 23] = [
     network("cut", Needs::Nothing, SOME, |it, _, _| around(it, &json!("drop"))),
     network("reject", Needs::Nothing, SOME, |it, _, _| around(it, &json!("reject"))),
     network("split_vote", Needs::Protocol, &["leader"], split_vote),
@@ -108,6 +108,10 @@ pub(super) static ALL: [Fault; 22] = [
         let down = millis(length / 2);
         json!([{ "on": "write_answered", "node": it, "do": "kill", "for": down }])
     }),
+    node("kill_often", Needs::Nothing, &["random 1 followers", "n1"], |it, _, length| {
+        let times = length.div_ceil(1000);
+        json!([{ "node": it, "do": "kill", "for": "100ms", "every": "1s", "times": times }])
+    }),
     node(
         "slow_disk",
         Needs::Root,
@@ -130,16 +134,21 @@ pub(super) static ALL: [Fault; 22] = [
 /// No fault may follow this one: a change of members that is half done needs an operator.
 pub(super) const LAST: &str = "replace";
 
-/// A voter restarts just after it has voted, and its candidate is cut off.
+/// A voter restarts just after it has voted, and its candidate is cut off. The former leader comes
+/// back when it has stepped down, and may ask for a vote in the same term.
 fn split_vote(leader: &Value, _: u64, length: u64) -> Value {
-    let (on, half) = ("election_started", millis(length / 2));
+    let (on, half, most) = ("election_started", millis(length / 2), millis(length * 4 / 5));
     let vote = json!({ "message": "vote_answer", "granted": true });
     let request = json!({ "message": "vote_request", "first": 1 });
     json!([
-        { "between": [leader, "rest"], "do": "drop" },
         { "on": on, "where": vote, "do": "kill", "for": "20ms" },
-        { "on": on, "from": "candidate", "where": request, "do": "accept", "for": half },
-        { "on": on, "between": ["candidate", "rest"], "do": "drop", "for": half },
+        {
+            "on": on, "from": "candidate", "to": "followers", "where": request,
+            "do": "accept", "for": half,
+        },
+        { "on": on, "between": ["candidate", "rest"], "do": "drop", "for": most },
+        { "on": on, "after": millis(length / 5), "do": "accept", "for": half },
+        { "between": [leader, "rest"], "do": "drop" },
     ])
 }
 
@@ -187,7 +196,7 @@ impl Fault {
     }
 }
 
-pub(super) fn push(list: &mut Value, item: Value) {
+fn push(list: &mut Value, item: Value) {
     match list {
         Value::Array(all) => all.push(item),
         _ => *list = json!([item]),

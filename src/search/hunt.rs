@@ -47,7 +47,7 @@ pub struct Hunt {
     pub seed: u64,
     /// Whether it ends with the first violation.
     pub wants_one: bool,
-    /// Whether faults are chosen without regard to earlier runs.
+    /// Whether the faults of every run are chosen at random.
     pub is_random: bool,
     /// Its folder.
     pub out: PathBuf,

@@ -6,6 +6,7 @@
 //! ```text
 //! hunt.rs        runs plans, and keeps the violations
 //! corpus.rs      chooses the next plan by what earlier ones led to
+//! openings.rs    the first plans
 //! plan.rs        a sequence of faults, and its scenario
 //! faults.rs      the faults, and their rules
 //! shrink.rs      tries smaller scenarios (smaller.rs: which ones)
@@ -20,6 +21,7 @@ mod corpus;
 mod diagram;
 mod faults;
 pub mod hunt;
+mod openings;
 mod plan;
 mod runs;
 pub mod shrink;

@@ -1,6 +1,6 @@
 //! What a hunt varies, and the scenario that results.
 
-use super::faults::{self, Fault, push};
+use super::faults::{self, Fault};
 use super::runs::Stop;
 use super::yaml::{self, millis};
 use crate::control::end_of;
@@ -40,6 +40,8 @@ pub(super) struct Space {
     pub(super) faults: Vec<&'static Fault>,
     /// Scenarios to which faults are added, each with the end of its own rules in milliseconds.
     pub(super) setups: Vec<(Value, u64)>,
+    /// The setup with the most writes.
+    pub(super) busy: usize,
     /// A factor for all times, for systems that elect slowly.
     pace: u64,
 }
@@ -74,43 +76,54 @@ impl Space {
         let adapter = load(name)?;
         let has = |workload: &Workload| missing(&adapter, *workload, &[]).is_empty();
         let load = |workload| {
-            let (clients, rate) = if workload == Register { (6, 90) } else { (3, 40) };
+            // Calls on one register overlap, and a wrong value is read before it is overwritten.
+            let (clients, rate, keys) = if workload == Register { (6, 200, 1) } else { (3, 40, 2) };
             let compacts =
                 workload == Watch && adapter.has(Extra::CompactAt) && adapter.has(Extra::ReadAt);
             let mix = json!({ "write": 20, "remove": 10, "read": 5, "compact": 1 });
             json!({
-                "workload": workload, "clients": clients, "rate": rate, "keys": 2,
+                "workload": workload, "clients": clients, "rate": rate, "keys": keys,
                 "sticky": workload == Register, "timeout": "500ms", "mix": compacts.then_some(mix),
             })
         };
         let mut others: Vec<_> =
             [Set, Txn, Watch, Lock, Queue, Append].into_iter().filter(has).map(Some).collect();
         others.resize(others.len().max(1), None);
+        let args = (!args.is_empty()).then_some(args);
+        let setup = |adapter: String, nodes: u32, load: Vec<Value>| {
+            let setup = json!({
+                "cluster": { "adapter": adapter, "nodes": nodes, "args": args }, "load": load,
+                "rules": [], "warm_up": "300ms", "settle": "500ms", "recovers_within": "30s",
+            });
+            (setup, 0)
+        };
         let mut setups = Vec::new();
         for (nodes, snapshots) in [(3, true), (3, false), (5, true)] {
             let snapshots = snapshots && adapter.variants().any(|variant| variant == SMALL_LOG);
             let name =
                 if snapshots { format!("{}:{SMALL_LOG}", in_full(name)) } else { in_full(name) };
             for other in &others {
-                let args = (!args.is_empty()).then_some(args);
-                let mut setup = json!({
-                    "cluster": { "adapter": name, "nodes": nodes, "args": args },
-                    "rules": [], "warm_up": "300ms", "settle": "500ms", "recovers_within": "30s",
-                });
-                for workload in [Register].into_iter().chain(*other) {
-                    push(&mut setup["load"], load(workload));
-                }
-                setups.push((setup, 0));
+                let loads = [Register].into_iter().chain(*other).map(load).collect();
+                setups.push(setup(name.clone(), nodes, loads));
             }
         }
-        Ok(Self::new(&adapter, setups))
+        // In a set, the next write does not hide one that was lost.
+        if has(&Set) {
+            let writers = json!({
+                "workload": Set, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
+                "sticky": true, "timeout": "500ms", "mix": { "add": 60, "read": 1 },
+            });
+            setups.push(setup(in_full(name), 3, vec![writers]));
+        }
+        let busy = if has(&Set) { setups.len() - 1 } else { 0 };
+        Ok(Self { busy, ..Self::new(&adapter, setups) })
     }
 
     fn new(adapter: &Adapter, setups: Vec<(Value, u64)>) -> Self {
         let is_root = nix::unistd::geteuid().is_root();
         let faults =
             faults::ALL.iter().filter(|fault| fault.is_possible(adapter, is_root)).collect();
-        Self { faults, setups, pace: (adapter.recovers_within().as_secs() / 10).max(1) }
+        Self { faults, setups, busy: 0, pace: (adapter.recovers_within().as_secs() / 10).max(1) }
     }
 
     /// The scenario of a plan. Faults that are not in this space are left out.
@@ -130,7 +143,8 @@ impl Space {
                 {
                     fault.add(&mut scenario, target, start, length);
                     (at, is_over) = (start + length, name == faults::LAST);
-                    end = end.max(at + 500);
+                    // The election after the last fault is to be seen on the wire.
+                    end = end.max(at + 1000 * self.pace);
                 }
             }
             at += u64::from(step.rest_ms) * self.pace;
