@@ -63,7 +63,8 @@ mod tests {
     fn names(without: &[&str]) -> Vec<String> {
         let mut space = Space::of_adapter("embedded", &[]).expect("a shipped adapter");
         space.faults = faults::ALL.iter().filter(|it| !without.contains(&it.name)).collect();
-        let names = |plan: Plan| Vec::from_iter(plan.faults().map(|it| it.0.as_str())).join(" ");
+        let names =
+            |plan: Plan| plan.faults().map(|it| it.0.as_str()).collect::<Vec<_>>().join(" ");
         all(&space).map(names).collect()
     }
 
