@@ -155,7 +155,7 @@ bench-disk: setup build
 bench-hunt: setup build
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root env JOBS=$(JOBS) bench/hunt $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/hunts $(or $(SEEDS),20) $(or $(LIMIT),300) $(BUGS)
+		$(abspath $(TARGET))/hunts $(or $(SEEDS),20) $(or $(LIMIT),45) $(BUGS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

@@ -58,6 +58,7 @@ impl Corpus {
         plan
     }
 
+    /// A variation of a kept plan, or a new one.
     fn invent(&mut self, space: &Space, rng: &mut Rng) -> Plan {
         let is_early = self.is_early(space);
         let rarity = |(_, first): &(Plan, Vec<String>)| {
@@ -70,7 +71,8 @@ impl Corpus {
         let parent = weighted(&self.plans, rarity, rng).filter(|_| !is_early && rng.u8(0..3) > 0);
         let Some((mut plan, _)) = parent.cloned() else {
             let setup = rng.usize(0..space.setups.len());
-            return Plan { steps: (0..2).map(|_| self.step(space, rng)).collect(), setup };
+            let steps = if is_early { 3 } else { 2 };
+            return Plan { steps: (0..steps).map(|_| self.step(space, rng)).collect(), setup };
         };
         for _ in 0..rng.u8(1..=3) {
             let at = rng.usize(0..=plan.steps.len());
@@ -172,7 +174,7 @@ mod tests {
             let plan = corpus.choose(&space, &mut rng);
             space.scenario(&plan, i).unwrap_or_else(|stop| panic!("{}", stop.why));
             corpus.learn(plan, [(i / 3).to_string()].into(), false);
-            assert!(i < 9 || corpus.faults.len() == space.faults.len());
+            assert!(i < 7 || corpus.faults.len() == space.faults.len());
         }
         assert_eq!(corpus.plans.len(), 100);
     }

@@ -9,13 +9,13 @@ use super::plan::{Plan, Space, Step};
 /// Faults, of which the first possible one is taken, and their target.
 type Choice = (&'static [&'static str], &'static str);
 
-/// The fault of the network and that of nodes, their length, and the time after them.
-type Move = (Choice, Choice, u32, u32);
+/// A step: the fault of the network, that of nodes, their length, and the time until the next
+/// step, in milliseconds.
+type Row = (Choice, Choice, u32, u32);
 
 const NONE: Choice = (&[], "");
 
-/// A plan is left out if its first step is not possible.
-static ALL: [&[Move]; 3] = [
+static ALL: [&[Row]; 3] = [
     // A deposed leader must not answer, whatever its clock says. What was acknowledged is stored.
     &[
         ((&["cut", "reject"], "leader"), (&["clock"], "leader"), 1800, 0),
@@ -33,15 +33,15 @@ static ALL: [&[Move]; 3] = [
 ];
 
 /// A node may be killed at any instant. With many writes, it is often in the middle of one.
-const BUSY: &[Move] = &[(NONE, (&["kill_often"], "random 1 followers"), 10_000, 0)];
+const BUSY: &[Row] = &[(NONE, (&["kill_often"], "random 1 followers"), 10_000, 0)];
 
-/// Those that are possible in a space, in their order.
+/// The plans in their order. One is left out if its first step is not possible.
 pub(super) fn all(space: &Space) -> impl Iterator<Item = Plan> {
     let choose = |(names, target): Choice| {
         let name = names.iter().find(|name| space.faults.iter().any(|it| it.name == **name))?;
         Some(((*name).to_owned(), target.to_owned()))
     };
-    let step = move |&(network, node, length_ms, rest_ms): &Move| Step {
+    let step = move |&(network, node, length_ms, rest_ms): &Row| Step {
         network: choose(network),
         node: choose(node),
         is_after: false,
@@ -49,9 +49,9 @@ pub(super) fn all(space: &Space) -> impl Iterator<Item = Plan> {
         rest_ms,
     };
     ALL.iter()
-        .map(|moves| (*moves, 0))
+        .map(|rows| (*rows, 0))
         .chain([(BUSY, space.busy)])
-        .map(move |(moves, setup)| Plan { steps: moves.iter().map(step).collect(), setup })
+        .map(move |(rows, setup)| Plan { steps: rows.iter().map(step).collect(), setup })
         .filter(|plan| plan.steps[0].network.is_some() || plan.steps[0].node.is_some())
 }
 

@@ -107,15 +107,16 @@ impl Space {
                 setups.push(setup(name.clone(), nodes, loads));
             }
         }
+        let mut busy = 0;
         // In a set, the next write does not hide one that was lost.
         if has(&Set) {
+            busy = setups.len();
             let writers = json!({
                 "workload": Set, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
                 "sticky": true, "timeout": "500ms", "mix": { "add": 60, "read": 1 },
             });
             setups.push(setup(in_full(name), 3, vec![writers]));
         }
-        let busy = if has(&Set) { setups.len() - 1 } else { 0 };
         Ok(Self { busy, ..Self::new(&adapter, setups) })
     }
 
@@ -143,7 +144,7 @@ impl Space {
                 {
                     fault.add(&mut scenario, target, start, length);
                     (at, is_over) = (start + length, name == faults::LAST);
-                    // The election after the last fault is to be seen on the wire.
+                    // Messages are recorded until `end`, which has to cover the next election.
                     end = end.max(at + 1000 * self.pace);
                 }
             }

@@ -54,7 +54,7 @@ pub(super) fn mount(folder: &Path, faults: Arc<Faults>) -> io::Result<Background
         device.as_raw_fd()
     );
     nix::mount::mount(Some("raftq"), folder, Some("fuse"), MsFlags::MS_NOATIME, Some(&*options))?;
-    // Each thread gets a buffer of 16 MiB, and uses little of it.
+    // fuser gives each thread a buffer of 16 MiB, of which little is used.
     raftq_kernel::heap::map_large_buffers();
     let mut config = Config::default();
     config.n_threads = Some(THREADS);
