@@ -92,7 +92,7 @@ after_build() {
             ;;
         */tests/live_*) printf '%s\n' root "$package" "$program" - >>"$short" ;;
         *)
-            case "$source" in */src/core/lib.rs) list=$computing ;; *) list=$rootless ;; esac
+            case "$source" in */src/crates/core/lib.rs) list=$computing ;; *) list=$rootless ;; esac
             printf '%s\n' user "$package" "$program" - >>"$list"
             if [ "$which" = all ] && as_user "$program" --list live_ </dev/null | grep -q ': test$'; then
                 by_itself "$package" "$program" - --test-threads=1 live_

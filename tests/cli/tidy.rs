@@ -39,7 +39,8 @@ fn sources() -> Vec<(PathBuf, String)> {
         .collect()
 }
 
-/// The folders of `src/` and `src/core/`, from the top. Each may import only from those after it.
+/// The modules, the packages and the modules of `core`, from the top. Each may import only from
+/// those after it.
 const LAYERS: [&str; 26] = [
     "lib",
     "main",
@@ -96,7 +97,7 @@ fn folders_import_only_from_those_below() {
     let mut wrong = Vec::new();
     for (path, text) in sources().iter().filter(|(path, _)| path.starts_with("src")) {
         let mut parts = path.iter().skip(1).filter_map(|part| part.to_str());
-        let part = parts.find(|part| *part != "core").expect("a file in src/");
+        let part = parts.find(|part| !["crates", "core"].contains(part)).expect("a file in src/");
         let own = place(part.trim_end_matches(".rs"));
         let own = own.unwrap_or_else(|| panic!("{}: in no layer", path.display()));
         for (i, line) in product(path, text).lines().enumerate() {
@@ -141,7 +142,7 @@ fn unsafe_code_stays_in_the_kernel_shell_and_gives_its_reason() {
             }
             let place = format!("{}:{}", path.display(), i + 1);
             if path.starts_with("src") {
-                assert!(path.starts_with("src/kernel"), "{place}: unsafe outside the shell");
+                assert!(path.starts_with("src/crates/kernel"), "{place}: unsafe outside the shell");
             }
             let before: Vec<&str> = text.lines().take(i).collect();
             let near = &before[before.len().saturating_sub(12)..];

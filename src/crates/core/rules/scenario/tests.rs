@@ -172,7 +172,7 @@ fn clients_are_counted_over_all_loads_and_there_is_one_at_least() {
 
 #[test]
 fn the_checked_in_schema_is_this_one() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scenarios/schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/scenarios/schema.json");
     let stored = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         stored == schema(),

@@ -1,4 +1,4 @@
-//! Faults of a node's host. They compile to a [`HostFault`], which `src/host` carries out.
+//! Faults of a node's host. They compile to a [`HostFault`], which `raftq-host` carries out.
 
 /// Defines the keys of a map, and a function for its schema. Each key has its type and its
 /// description for editors.

@@ -1,5 +1,5 @@
 //! Faults of a node's host: power, disk, clock and resources. Rules compile to these values, and a
-//! helper process of the node (`src/host`) gets them as [`Request`]s, one JSON line each.
+//! helper process of the node (`src/crates/host`) gets them as [`Request`]s, one JSON line each.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
