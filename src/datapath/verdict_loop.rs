@@ -137,6 +137,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// Runs until [`Order::Stop`]. `urgent` requests real-time scheduling, and `granted` is called
     /// with the scheduling that the loop got.
     pub fn run(mut self, urgent: bool, granted: impl FnOnce(Urgency)) -> io::Result<LoopResults> {
+        // The decoder of a new connection is allocated on this thread.
+        crate::kernel::heap::reserve_for_this_thread();
         self.wiring.heart.belongs_here();
         let urgency = if urgent {
             sched::become_urgent()

@@ -7,10 +7,13 @@
 use super::answer::{Answered, Silent};
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::time::Duration;
+use ureq::config::Config;
 use ureq::http::header::CONTENT_TYPE;
 use ureq::http::request::Builder;
-use ureq::http::{HeaderMap, HeaderValue, Response};
+use ureq::http::{HeaderMap, HeaderValue, Response, Uri};
 use ureq::tls::TlsConfig;
+use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{AsSendBody, Body};
 
 /// The size limit of an answer. Answers are small, so a port that sends more belongs to another
@@ -35,9 +38,30 @@ pub(super) struct Connection {
     agent: ureq::Agent,
 }
 
+/// Resolves only host names. ureq's own resolver starts a thread for each request, also to an
+/// address, and the changes of the address space that come with it can block the verdict loop.
+#[derive(Debug)]
+struct AddressFirst;
+
+impl Resolver for AddressFirst {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        config: &Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, ureq::Error> {
+        let Some(address) = uri.authority().and_then(|host| host.as_str().parse().ok()) else {
+            return DefaultResolver::default().resolve(uri, config, timeout);
+        };
+        let mut addresses = self.empty();
+        addresses.push(address);
+        Ok(addresses)
+    }
+}
+
 impl Connection {
     pub(super) fn new(tls: &TlsConfig) -> Self {
-        let agent = ureq::Agent::config_builder()
+        let config = ureq::Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
             .max_redirects_will_error(false)
@@ -48,9 +72,8 @@ impl Connection {
             .input_buffer_size(32 << 10)
             .output_buffer_size(32 << 10)
             .tls_config(tls.clone())
-            .build()
-            .into();
-        Self { agent }
+            .build();
+        Self { agent: ureq::Agent::with_parts(config, DefaultConnector::new(), AddressFirst) }
     }
 
     pub(super) fn call(&self, asked: HttpCall<'_>, limit: Duration) -> Result<Answered, Silent> {
