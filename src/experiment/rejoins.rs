@@ -4,8 +4,10 @@ use super::lateness::weigh;
 use super::recovery::STEP;
 use super::{Course, Failure, replicas, since};
 use crate::kernel::{clock, poll};
+use crate::results::run_record::Checked;
 use crate::results::words::CheckVerdict;
 use crate::time::Nanos;
+use raftq_common::check::CheckName;
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, NodeState};
@@ -21,15 +23,31 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest pause between two retransmissions of TCP (Linux, `TCP_RTO_MAX`).
 const BACKOFF_MAX: Nanos = Nanos::from_secs(120);
 
-/// The result of the check.
+/// What raftq saw of the members at the end.
 #[derive(Debug)]
 pub struct Rejoined {
-    /// Its verdict.
-    pub verdict: CheckVerdict,
+    verdict: CheckVerdict,
     /// The nodes that are not back and why, or what was seen.
-    pub detail: String,
+    detail: String,
     /// Whether each node's own data showed that it has caught up.
-    pub sees_data: bool,
+    sees_data: bool,
+}
+
+impl Rejoined {
+    /// The result of the check. Without local reads only `replicas` shows that all have caught up.
+    pub(super) fn checked(&self, replicas: Option<&Checked>) -> Checked {
+        let are_equal = replicas.is_some_and(|it| it.verdict == CheckVerdict::Holds);
+        let (verdict, data) = match self.verdict {
+            CheckVerdict::Holds if self.sees_data => (self.verdict, " and have the last write"),
+            CheckVerdict::Holds if are_equal => (self.verdict, " and have the same data"),
+            CheckVerdict::Holds => (
+                CheckVerdict::NotMade,
+                ", but without `local_read` raftq cannot see whether they have caught up",
+            ),
+            other => (other, ""),
+        };
+        Checked::new(CheckName::Rejoins, (verdict, format!("{}{data}", self.detail)))
+    }
 }
 
 /// Why a member is not back.
@@ -102,12 +120,7 @@ impl Course<'_> {
             (CheckVerdict::Undecided, listed(&absences))
         } else {
             let members = (0..cluster.size()).filter(|&i| cluster.is_member(i)).count();
-            let data = if sees_data {
-                " and have the last write"
-            } else {
-                "; without `local_read` raftq cannot see whether they have caught up"
-            };
-            (CheckVerdict::Holds, format!("all members ({members}) follow one leader{data}"))
+            (CheckVerdict::Holds, format!("all members ({members}) follow one leader"))
         };
         Ok(Rejoined { verdict, detail, sees_data })
     }
@@ -189,5 +202,26 @@ impl Inspection<'_> {
 
     fn call(&self, node: usize, request: &Request) -> Option<Answer> {
         (self.sessions)(node).ok()?.call(request, TIMEOUT).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use CheckVerdict::{Holds, NotMade, Violated};
+
+    #[test]
+    fn it_holds_only_if_the_data_of_each_node_was_seen() {
+        for (seen, sees_data, replicas, expected) in [
+            (Holds, true, None, Holds),
+            (Holds, false, Some(Holds), Holds),
+            (Holds, false, Some(NotMade), NotMade),
+            (Holds, false, None, NotMade),
+            (Violated, false, Some(Holds), Violated),
+        ] {
+            let rejoined = Rejoined { verdict: seen, detail: String::new(), sees_data };
+            let replicas = replicas.map(|it| Checked::new(CheckName::Replicas, (it, "")));
+            assert_eq!(rejoined.checked(replicas.as_ref()).verdict, expected, "{replicas:?}");
+        }
     }
 }

@@ -46,7 +46,8 @@ impl Recording<'_> {
                 }
                 Verdict::Holds => {
                     let Check { operations, objects, .. } = check;
-                    (CheckVerdict::Holds, format!("{operations} operations on {objects} objects"))
+                    let detail = format!("{operations} operations on {objects} objects");
+                    self.unless_leases_were_short(name, (0, self.end), CheckVerdict::Holds, detail)
                 }
                 Verdict::Undecided { why } => (CheckVerdict::Undecided, why.clone()),
             };
@@ -64,13 +65,24 @@ impl Recording<'_> {
         all
     }
 
-    /// A lease that ends early proves nothing while raftq makes a clock run fast.
     fn violation(&self, check: CheckName, evidence: &Evidence) -> (CheckVerdict, String) {
         let detail = evidence.to_string().trim_end().to_owned();
-        let on_rules = |ns| Nanos(ns).saturating_sub(self.start);
         let from = evidence.lines.iter().map(|line| line.begin).min().unwrap_or_default();
         let to = evidence.lines.iter().map(|line| line.end.unwrap_or(self.end)).max();
-        let fast = self.found.fast_clocks.during(on_rules(from), on_rules(to.unwrap_or(self.end)));
+        let span = (from, to.unwrap_or(self.end));
+        self.unless_leases_were_short(check, span, CheckVerdict::Violated, detail)
+    }
+
+    /// Leases cannot be judged for a time in which raftq made a clock run fast.
+    fn unless_leases_were_short(
+        &self,
+        check: CheckName,
+        (from, to): (u64, u64),
+        verdict: CheckVerdict,
+        detail: String,
+    ) -> (CheckVerdict, String) {
+        let on_rules = |ns| Nanos(ns).saturating_sub(self.start);
+        let fast = self.found.fast_clocks.during(on_rules(from), on_rules(to));
         match fast.filter(|_| check == CheckName::Lock) {
             Some((rule, node)) => (
                 CheckVerdict::Undecided,
@@ -78,7 +90,7 @@ impl Recording<'_> {
                     "`{rule}` made the clock of {node} run fast, which ends leases early. {detail}"
                 ),
             ),
-            None => (CheckVerdict::Violated, detail),
+            None => (verdict, detail),
         }
     }
 }

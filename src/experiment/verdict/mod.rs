@@ -215,13 +215,7 @@ impl Recording<'_> {
         if run.wants(CheckName::Recovers) {
             all.push(Checked::new(CheckName::Recovers, liveness::recovers(found)));
         }
-        if let Some(Rejoined { verdict, detail, sees_data }) = &found.rejoined {
-            let are_equal = found.replicas.as_ref().is_some_and(|it| it.verdict == *verdict);
-            let is_whole = *sees_data || are_equal || *verdict != CheckVerdict::Holds;
-            let is_named = scenario.checks.contains(&CheckName::Rejoins);
-            let verdict = if is_named && !is_whole { CheckVerdict::Undecided } else { *verdict };
-            all.push(Checked::new(CheckName::Rejoins, (verdict, detail)));
-        }
+        all.extend(found.rejoined.as_ref().map(|it| it.checked(found.replicas.as_ref())));
         if run.wants(CheckName::Available) {
             let available = liveness::available(&found.availability, &found.host, found.faults_ns);
             all.push(Checked::new(CheckName::Available, available));

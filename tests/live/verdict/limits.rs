@@ -48,18 +48,15 @@ progress: { within: 1s }
 }
 
 #[test]
-fn a_lease_that_ends_early_under_a_fast_clock_is_undecided() {
+fn leases_under_a_fast_clock_are_undecided() {
     let scenario = "
 cluster: { adapter: etcd }
 load: { workload: lock, clients: 2, keys: 2, rate: 20, timeout: 2s, mix: { renew: 20, release: 1 } }
 rules:
   - { name: ahead, node: leader, do: { clock: { jump: +10s, which: both } }, at: 1s, for: 2s }
-  - { name: again, node: leader, do: { clock: { jump: +10s, which: both } }, at: 4s, for: 2s }
 settle: 1s
 ";
     let ran = run_text(scenario, &[]);
-    // On a starved host no client may get to a lock in time to see that its lease has ended.
-    let is_unseen = ran.check("lock") == "holds" && ran.said().contains("the host was starved");
-    let is_excused = ran.check("lock") == "undecided" && detail(&ran, "lock").contains("run fast");
-    assert!(is_excused || is_unseen, "{}", ran.said());
+    assert_eq!((ran.code, ran.check("lock").as_str()), (Some(2), "undecided"), "{}", ran.said());
+    assert!(detail(&ran, "lock").contains("run fast"), "{}", ran.said());
 }
