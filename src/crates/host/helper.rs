@@ -67,7 +67,10 @@ impl Helper {
         self.active.insert(rule.clone(), activation.clone());
         match fault {
             HostFault::PowerFailure { torn } => {
-                return self.disk()?.lose_power(torn.then_some(*seed));
+                let remark = self.disk()?.lose_power(torn.then_some(*seed))?;
+                let Some(why) = self.disk()?.why_no_layer() else { return Ok(remark) };
+                let partly = "only the page cache was lost, no name or direct write";
+                return acted(None, *optional, &format!("{partly}: {why}"));
             }
             HostFault::Damage(damage) => {
                 let done = disk::damage(&self.disk()?.root()?, damage, *seed)

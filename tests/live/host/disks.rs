@@ -198,7 +198,9 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     request(&mut helper, &Request::Format(folder.path().join("data"), plan)).expect("a disk");
     let fault = HostFault::PowerFailure { torn: false };
     let power = Activation { rule: "it".into(), fault, seed: 1, optional: false };
-    let said = request(&mut helper, &Request::Begin(power)).expect("it fails").expect("a remark");
-    assert!(said.contains("only the page cache was lost") && said.contains("FUSE"), "{said}");
+    let why = request(&mut helper, &Request::Begin(power.clone())).expect_err("it acts in part");
+    assert!(why.contains("only the page cache was lost") && why.contains("FUSE"), "{why}");
+    let allowed = request(&mut helper, &Request::Begin(Activation { optional: true, ..power }));
+    assert!(why.starts_with(&allowed.expect("it is optional").expect("a remark")), "{why}");
     helper.0.wait().expect("it ends");
 }

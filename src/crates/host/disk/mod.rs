@@ -164,12 +164,8 @@ impl Disk {
                 remarks.extend(names.lose(&root, torn).context(failed)?);
                 self.is_new = names.is_new;
             }
-        } else {
-            let why = self.why_no_layer();
-            remarks.push(format!("only the page cache was lost, no name or direct write: {why}"));
-            if torn.is_some() {
-                writes = Writes::guess(&root).context(failed)?;
-            }
+        } else if torn.is_some() {
+            writes = Writes::guess(&root).context(failed)?;
         }
         block::shut_down(&File::open(&root).context(failed)?, &self.device.0).context(failed)?;
         let unsynced = cache.map(|cache| {
@@ -206,19 +202,20 @@ impl Disk {
     }
 
     pub(crate) fn disturb(&self, rule: &str, fault: &IoFault, seed: u64) -> Result<()> {
-        if self.layer.is_none() {
-            return Err(Error::new(self.why_no_layer()));
+        if let Some(why) = self.why_no_layer() {
+            return Err(Error::new(why));
         }
         self.faults.begin(rule, fault, seed);
         Ok(())
     }
 
-    fn why_no_layer(&self) -> &'static str {
-        if self.plan.layer {
+    /// Why the disk has no FUSE layer; `None` if it has one.
+    pub(crate) fn why_no_layer(&self) -> Option<&'static str> {
+        self.layer.is_none().then_some(if self.plan.layer {
             "this host needs FUSE, and /dev/fuse cannot be opened"
         } else {
             "the scenario needs such a rule from its start, for instance with `at: switch`"
-        }
+        })
     }
 
     /// Mounts the disk. `change` is called before the node can see it.
