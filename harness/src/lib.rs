@@ -6,9 +6,9 @@
 //! ```text
 //! bin/          raftq-probe, harness-clean
 //! probe         request-response and one-way streams over TCP and UDP, logged as JSON lines
-//! check         checks whether the cluster kept its promises
 //! clients       client threads, the history they write, and whether writes succeed
-//! workload      chooses the next call of a client
+//! workloads     what clients do, and how their history is judged
+//! check         what the checkers of workloads share
 //! cluster       real processes in their network: start, kill, pause, leader, members
 //! adapter       how one Raft implementation is started, called and interpreted
 //! history       the calls of clients and their answers
@@ -39,7 +39,7 @@ pub mod probe;
 pub mod process;
 pub mod starvation;
 pub mod system;
-pub mod workload;
+pub mod workloads;
 
 pub use raftq_common::{Error, Result, clock, error, input, number, schema, slip, text};
 

@@ -1,7 +1,8 @@
 //! Histories with known verdicts: our own, one claim per file, and those of other projects, if they
 //! exist next to this project.
 
-use raftq_harness::check::{Budget, Verdict, judge};
+use raftq_harness::check::{Budget, Verdict};
+use raftq_harness::workloads::judge;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,7 @@
 //! Files as users bring them, and histories in which a check must not hold without having looked.
 
-use raftq_harness::check::{Budget, Verdict, judge};
+use raftq_harness::check::{Budget, Verdict};
+use raftq_harness::workloads::judge;
 use serde_json::{Value, json};
 
 /// Each check with its verdict and reason, and the notes; or the error.

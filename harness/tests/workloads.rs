@@ -1,6 +1,7 @@
 //! Short histories of watches, locks and queues, each with one thing right or wrong.
 
-use raftq_harness::check::{Budget, Verdict, judge};
+use raftq_harness::check::{Budget, Verdict};
+use raftq_harness::workloads::judge;
 use serde_json::{Value, json};
 
 /// Calls are separated by `; `, and follow each other a second apart. Each has a function, a value

@@ -3,25 +3,24 @@
 //! Each file has a result of its own. If one cannot be read, the others are still judged, but the
 //! command ends with the exit code for bad input.
 
-use crate::control::status;
-use crate::control::status::Status;
+use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::WIRE;
 use crate::experiment::judge::{NotJudged, judge};
 use crate::kernel::signals::{Signals, Wish};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
-use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch, judge_calls};
+use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
 use raftq_harness::history;
 use raftq_harness::system::Isolation;
 use raftq_harness::text::shown;
+use raftq_harness::workloads::judge_calls;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::fmt::Write as _;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::{fs, io};
 
 /// Arguments of `raftq check`.
 #[derive(Clone, Debug, clap::Args)]

@@ -106,7 +106,8 @@ fn line(path: &Path, progress: Option<&Progress>) -> Line {
 mod tests {
     use super::{NotJudged, judge, line};
     use crate::control::status::Status;
-    use raftq_harness::check::{Budget, Progress, Verdict, Watch, judge_watched};
+    use raftq_harness::check::{Budget, Progress, Verdict, Watch};
+    use raftq_harness::workloads::judge_watched;
     use std::fmt::Write as _;
     use std::path::Path;
 

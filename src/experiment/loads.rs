@@ -6,9 +6,9 @@ use crate::time::Nanos;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::{self, Counts, HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::cluster::Cluster;
-use raftq_harness::history::{Function, Header, VERSION, Workload};
+use raftq_harness::history::{Function, Header, VERSION};
 use raftq_harness::system::{Extra, Operation};
-use raftq_harness::workload::{self, Keys, default_mix};
+use raftq_harness::workloads::{self, Keys, Workload, default_mix};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -173,8 +173,8 @@ pub(crate) fn missing(
 ) -> Vec<&'static str> {
     let offers = adapter.promises();
     let operations =
-        workload::needs(workload, mix).into_iter().filter(|one| !offers.contains_key(one));
-    let extras = workload::extras(workload, mix).into_iter().filter(|one| !adapter.has(*one));
+        workloads::needs(workload, mix).into_iter().filter(|one| !offers.contains_key(one));
+    let extras = workloads::extras(workload, mix).into_iter().filter(|one| !adapter.has(*one));
     operations.map(Operation::word).chain(extras.map(Extra::word)).collect()
 }
 

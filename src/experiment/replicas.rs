@@ -10,9 +10,9 @@ use raftq_harness::check::{call_text, shortened};
 use raftq_harness::clients::replicas::{Compared, Comparison, Difference, Reads, missing};
 use raftq_harness::clients::{Sessions, layered, padded};
 use raftq_harness::cluster::{Cluster, NodeState};
-use raftq_harness::history::{self, Function, Workload, shape};
+use raftq_harness::history::{self, Function, shape};
 use raftq_harness::system::{Extra, Request};
-use raftq_harness::workload::final_calls;
+use raftq_harness::workloads::{Workload, final_calls};
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -7,9 +7,9 @@ use crate::kernel::tone::{Tone, paint};
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
 use raftq_harness::clients::{Counts, Window};
-use raftq_harness::history::Workload;
 use raftq_harness::starvation::Starved;
 use raftq_harness::text::on_terminal;
+use raftq_harness::workloads::Workload;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

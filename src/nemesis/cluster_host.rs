@@ -203,7 +203,7 @@ mod tests {
     use crate::rules::scenario::{Replacements, Scenario};
     use crate::rules::table::OpenSet;
     use raftq_harness::system::Operation;
-    use raftq_harness::workload;
+    use raftq_harness::workloads;
     use std::collections::{BTreeMap, BTreeSet};
 
     fn table(action: ProcessAction, lasts: Option<Nanos>, optional: bool) -> Table {
@@ -264,7 +264,7 @@ mod tests {
             let (scenario, _) =
                 Scenario::load(&path, &Replacements::default()).expect("it is right");
             let loads = scenario.loads.iter();
-            let operations = loads.flat_map(|load| workload::needs(load.workload, &load.mix));
+            let operations = loads.flat_map(|load| workloads::needs(load.workload, &load.mix));
             // The probe writes all the time, whatever the workload is.
             let operations = operations.chain([Operation::Write]).map(|one| one.word().to_owned());
             let table = scenario.rehearse(Some("embedded")).expect("it compiles").table;

@@ -12,16 +12,15 @@ use raftq_common::check::CheckName;
 use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
-use raftq_harness::history::Workload;
 use raftq_harness::starvation::Starved;
 use raftq_harness::system::{Operation, Promise};
+use raftq_harness::workloads::Workload;
 use raftq_harness::{input, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 pub use super::run_record::Finding;
 

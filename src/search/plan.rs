@@ -7,8 +7,8 @@ use crate::control::end_of;
 use crate::experiment::loads::missing;
 use crate::rules::scenario::Scenario;
 use raftq_harness::adapter::{Adapter, in_full};
-use raftq_harness::history::Workload;
 use raftq_harness::system::Extra;
+use raftq_harness::workloads::Workload;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

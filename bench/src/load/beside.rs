@@ -7,14 +7,14 @@
 use crate::Fault;
 use clap::Args;
 use raftq::attach::{Options as Attach, QueueKind};
-use raftq::control;
-use raftq::control::Run;
+use raftq::control::{self, Run};
 use raftq::kernel::signals::Signals;
 use raftq::rules::Inputs;
 use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};
-use raftq_harness::history::{Header, VERSION, Workload};
+use raftq_harness::history::{Header, VERSION};
 use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_harness::workloads::Workload;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;

@@ -5,17 +5,16 @@ use super::evidence::{Evidence, Line, shortened, text};
 use super::operation::{Object, Operation};
 use super::state::{Action, Listing};
 use super::{Check, Verdict};
-use crate::history::{Calls, Workload};
 use raftq_common::check::CheckName;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// A contradiction within an object: a description, and the calls that show it.
-pub(super) type Wrong<'o> = Option<(String, Vec<&'o Operation<'o>>)>;
+pub(crate) type Wrong<'o> = Option<(String, Vec<&'o Operation<'o>>)>;
 
 /// A check that is violated if `look` finds a contradiction in an object.
-pub(super) fn check<'o>(
+pub(crate) fn check<'o>(
     name: CheckName,
     objects: &'o [Object<'o>],
     look: impl Fn(&'o Object<'o>) -> Wrong<'o>,
@@ -43,10 +42,9 @@ pub(super) fn check<'o>(
 
 /// Checks reads that may be stale: the value must have been requested by a client before the read
 /// ended. `None` if no such read is promised.
-pub(super) fn stale_reads(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
+pub(crate) fn stale_reads(objects: &[Object<'_>]) -> Option<Check> {
     let any = objects.iter().flat_map(|o| &o.operations).any(|operation| !operation.judged);
-    let applies = matches!(calls.header.workload, Workload::Register | Workload::Files);
-    (any && applies).then(|| check(CheckName::StaleReads, objects, never_there))
+    any.then(|| check(CheckName::StaleReads, objects, never_there))
 }
 
 /// Something that a read can return, and that a client must have requested.
@@ -102,75 +100,9 @@ fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
     })
 }
 
-/// Checks sets. It is a violation if an acknowledged element is missing, if an element was never
-/// added, if an element was read and is missing later, or if two reads fork.
-pub(super) fn set(objects: &[Object<'_>]) -> Check {
-    check(CheckName::Set, objects, |object| {
-        contents(object, |action| match action {
-            Action::ReadSet(elements) => Some(elements),
-            _ => None,
-        })
-        .or_else(|| fork(object))
-    })
-}
-
-/// Finds two reads of a set of which neither contains the other.
-fn fork<'o>(object: &'o Object<'o>) -> Wrong<'o> {
-    let reads = object.operations.iter().filter_map(|read| match &read.action {
-        Action::ReadSet(elements) if read.judged => Some((elements, read)),
-        _ => None,
-    });
-    let mut reads: Vec<_> = reads.collect();
-    reads.sort_by_key(|(elements, _)| elements.len());
-    let pair = reads.windows(2).find(|pair| {
-        let mut larger = pair[1].0.iter();
-        !pair[0].0.iter().all(|element| larger.any(|other| other == element))
-    })?;
-    let what = "each of two reads has an element that the other does not have";
-    Some((what.into(), vec![pair[0].1, pair[1].1]))
-}
-
-/// Checks lists, like sets. In addition, an element must not appear more often than it was
-/// appended, and every read must be a prefix of every longer one.
-pub(super) fn append(objects: &[Object<'_>]) -> Check {
-    check(CheckName::Append, objects, |object| {
-        let list = |action: &'_ Action| match action {
-            Action::ReadList(elements) => Some(elements.clone()),
-            _ => None,
-        };
-        let reads = || object.operations.iter().filter_map(|o| Some((o, list(&o.action)?)));
-        let mut appended: HashMap<u32, usize> = HashMap::new();
-        for operation in &object.operations {
-            if let Action::Append(element) = operation.action {
-                *appended.entry(element).or_default() += 1;
-            }
-        }
-        let too_often = reads().find(|(_, elements)| {
-            let mut there: HashMap<u32, usize> = HashMap::new();
-            for element in elements {
-                *there.entry(*element).or_default() += 1;
-            }
-            there.iter().any(|(e, n)| *n > 1 && *n > appended.get(e).copied().unwrap_or(0))
-        });
-        if let Some((read, _)) = too_often {
-            let what = "an element is in the list more often than it was appended";
-            return Some((what.into(), vec![read]));
-        }
-        let longest = reads().max_by_key(|(_, elements)| elements.len());
-        if let Some((long, all)) = longest
-            && let Some((read, _)) = reads().find(|(_, elements)| !all.starts_with(elements))
-        {
-            let what = "two reads disagree about the order: neither is the beginning of the other";
-            return Some((what.into(), vec![long, read]));
-        }
-        contents(object, |action| match action {
-            Action::ReadList(elements) => Some(elements),
-            _ => None,
-        })
-    })
-}
-
-fn contents<'o>(
+/// Finds an element that is missing although it was acknowledged or read before, or that was never
+/// added. `read` returns the elements of a read.
+pub(crate) fn contents<'o>(
     object: &'o Object<'o>,
     read: impl Fn(&'o Action) -> Option<&'o Vec<u32>>,
 ) -> Wrong<'o> {
@@ -251,14 +183,8 @@ fn phantom(object: &Object<'_>, read: &Operation<'_>) -> String {
     found.map_or("an element".into(), |element| shortened(element.to_string()))
 }
 
-/// Checks counters: the sum must be at least what was certainly added by then, and at most what may
-/// have been added.
-pub(super) fn counter(objects: &[Object<'_>]) -> Check {
-    check(CheckName::Counter, objects, |object| impossible_sum(object, |_| true))
-}
-
 /// Finds one of the chosen reads of a counter whose sum the additions do not allow.
-pub(super) fn impossible_sum<'o>(
+pub(crate) fn impossible_sum<'o>(
     object: &'o Object<'o>,
     chosen: fn(&Operation<'_>) -> bool,
 ) -> Wrong<'o> {

@@ -19,7 +19,7 @@ const LOST: &str =
 
 /// `None` if the check cannot be made: the history has no final reads, or the system does not
 /// promise that they are current.
-pub(super) fn check(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
+pub(crate) fn check(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
     let is_ordered = [Asked::Write, Asked::Cas].iter().all(|change| {
         calls.header.promises.get(change).is_none_or(|it| *it == Promise::Linearizable)
     });
@@ -44,7 +44,7 @@ pub(super) fn check(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
 }
 
 /// The verdict if a key and some more were changed, and not read at the end.
-pub(super) fn not_read(key: &str, more: usize) -> Verdict {
+pub(crate) fn not_read(key: &str, more: usize) -> Verdict {
     let key = if key.is_empty() { "the object".into() } else { shortened(format!("key {key}")) };
     let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
     Verdict::undecided(format!(
@@ -109,7 +109,7 @@ fn unread<'o>(object: &'o Object<'o>) -> impl Iterator<Item = &'o Operation<'o>>
 }
 
 /// Finds an acknowledged change that a final read contradicts.
-pub(super) fn lost<'o>(object: &'o Object<'o>) -> Wrong<'o> {
+pub(crate) fn lost<'o>(object: &'o Object<'o>) -> Wrong<'o> {
     match object.initial {
         State::Sum(_) => direct::impossible_sum(object, is_final),
         State::Set(_) | State::List(_) => {
@@ -169,7 +169,7 @@ fn replaced<'o>(
 /// A final read that may be stale still shows a former state. If it has an element, it must have
 /// all that were acknowledged before that one was sent. `None` unless this is violated, since such
 /// a read cannot prove that nothing is lost.
-pub(super) fn lost_despite_stale_reads(objects: &[Object<'_>]) -> Option<Check> {
+pub(crate) fn lost_despite_stale_reads(objects: &[Object<'_>]) -> Option<Check> {
     let found = direct::check(CheckName::Durable, objects, |object| {
         let mut finals = object.operations.iter().filter(|o| o.call.is_final && !o.judged);
         finals.find_map(|read| gap(object, read))

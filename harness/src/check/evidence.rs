@@ -10,7 +10,6 @@ use super::meter::{Budget, Meter, Spent};
 use super::operation::{Object, Operation};
 use super::search::{decide, without_unseen};
 use super::state::{Action, State};
-use crate::history::shape::{self, Change, Step};
 use crate::history::{Call, Function, Kind};
 use crate::number::to_usize;
 use crate::text::{is_hidden, shown};
@@ -61,7 +60,7 @@ pub struct Line {
 
 impl Evidence {
     /// Shows these calls, and marks the last one.
-    pub(super) fn of_calls(object: &str, summary: &str, calls: &[&Call]) -> Self {
+    pub(super) fn of_calls(object: &str, summary: &str, calls: &[&Call], text: Describe) -> Self {
         let line = |(i, call): (usize, &&Call)| Line {
             process: call.process,
             node: call.node.as_deref().map(|node| shown(node).into_owned()),
@@ -383,51 +382,36 @@ impl Shrink<'_, '_> {
     }
 }
 
-/// A call as text. Without a response, its result is called unknown.
-#[must_use]
-pub fn text(call: &Call, answered: bool) -> String {
-    let of = if call.key.is_empty() {
+/// Describes a call, with its response or as unknown.
+pub(crate) type Describe = fn(&Call, bool) -> String;
+
+/// The key of a call after a space, or nothing.
+pub(crate) fn key_text(call: &Call) -> String {
+    if call.key.is_empty() {
         String::new()
     } else {
         format!(" {}", shortened(call.key.to_string()))
-    };
-    let value = |value: &serde_json::Value| match value {
+    }
+}
+
+/// A value in the description of a call.
+pub(crate) fn value_text(value: &serde_json::Value) -> String {
+    match value {
         serde_json::Value::Null => "nothing".to_owned(),
         serde_json::Value::String(text) => shortened(text.clone()),
         other => shortened(other.to_string()),
-    };
+    }
+}
+
+/// A call as text. Without a response, its result is called unknown.
+#[must_use]
+pub fn text(call: &Call, answered: bool) -> String {
+    let (of, value) = (key_text(call), value_text);
     let unknown = if answered { "" } else { " (unknown)" };
     let not = |what: &str| if call.done { String::new() } else { format!(": {what}") };
     match call.f {
-        Function::Txn => {
-            let steps = if call.kind == Kind::Ok { &call.answer } else { &call.asked };
-            let step = |Step(f, key, data): &Step| match f {
-                Function::Read if call.kind != Kind::Ok => format!("read {}", value(key)),
-                Function::Read => format!("read {}: {}", value(key), value(data)),
-                Function::Append => format!("{} + {}", value(key), value(data)),
-                _ => format!("{} = {}", value(key), value(data)),
-            };
-            let steps: Vec<Step> = shape::of(steps).unwrap_or_default();
-            steps.iter().map(step).collect::<Vec<_>>().join("; ") + unknown
-        }
-        Function::Watch => {
-            let events: Vec<Change> = shape::of(&call.answer).unwrap_or_default();
-            let revisions: Vec<u64> = events.iter().map(|event| event.0).collect();
-            format!("watch from {}: {}", value(&call.asked["from"]), value(&revisions.into()))
-        }
-        Function::Compact => format!("compact at {}{unknown}", value(&call.asked)),
-        Function::Acquire | Function::Renew | Function::Release => {
-            let (f, lease) = (call.f.word(), value(&call.asked["lease"]));
-            format!("{f}{of}, lease {lease}{}{unknown}", not("refused"))
-        }
-        Function::Enqueue => format!("enqueue{of} + {}{unknown}", value(&call.asked)),
-        Function::Dequeue if call.kind != Kind::Ok => format!("dequeue{of}{unknown}"),
-        Function::Dequeue => format!("dequeue{of}: {}", value(&call.answer)),
-        Function::Read if call.asked == shape::DRAIN => {
-            format!("drain{of}: {}", value(&call.answer))
-        }
-        Function::Read if call.asked["at"].is_u64() => {
-            format!("read{of} at {}: {}", call.asked["at"], value(&call.answer))
+        Function::OfWorkload(f) => {
+            format!("{f}{of}, {}{}{unknown}", value(&call.asked), not("refused"))
         }
         Function::Read => format!("read{of}: {}", value(&call.answer)),
         Function::List => format!("list{of}: {}", value(&call.answer)),

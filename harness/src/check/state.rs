@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A value as a number. `None` means absent.
-pub(super) type Val = Option<u32>;
+pub(crate) type Val = Option<u32>;
 
 /// What an operation did or observed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Action {
+pub(crate) enum Action {
     /// A register was read.
     Read(Val),
     /// A register was set. `None` means that an existing value was removed.
@@ -56,19 +56,19 @@ pub(super) enum Action {
 
 /// The result of a listing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Listing {
+pub(crate) struct Listing {
     /// The directory. `None` for the root, which always exists.
-    pub(super) directory: Option<u32>,
+    pub(crate) directory: Option<u32>,
     /// The names in the directory, sorted. `None` if the directory was absent.
-    pub(super) names: Option<Vec<u32>>,
+    pub(crate) names: Option<Vec<u32>>,
     /// Every path of the history below the directory, with the name that the listing shows for it:
     /// the first name after the directory.
-    pub(super) below: Arc<BTreeMap<u32, u32>>,
+    pub(crate) below: Arc<BTreeMap<u32, u32>>,
 }
 
 impl Listing {
     /// The paths below the directory, grouped by the name that the listing shows.
-    pub(super) fn by_name(&self) -> BTreeMap<u32, Vec<u32>> {
+    pub(crate) fn by_name(&self) -> BTreeMap<u32, Vec<u32>> {
         let mut names: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for (path, name) in &*self.below {
             names.entry(*name).or_default().push(*path);
@@ -89,7 +89,7 @@ impl Listing {
 
 /// The state of an object.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum State {
+pub(crate) enum State {
     /// A register.
     Value(Val),
     /// A text.
@@ -106,7 +106,7 @@ pub(super) enum State {
 
 impl State {
     /// The approximate size in bytes, for limits on memory.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let more = match self {
             Self::Value(_) | Self::Sum(_) => 0,
             Self::Text(text) => text.len(),
@@ -119,7 +119,7 @@ impl State {
 
 impl Action {
     /// Whether the operation changes nothing.
-    pub(super) fn only_reads(&self) -> bool {
+    pub(crate) fn only_reads(&self) -> bool {
         use Action::{IsNot, IsThere, List, Read, ReadFile, ReadList, ReadSet, ReadSum, ReadText};
         matches!(
             self,
@@ -138,7 +138,7 @@ impl Action {
 
 /// The state after an operation, or `None` if the operation is impossible in this state. Borrowed
 /// if the state does not change.
-pub(super) fn step<'s>(state: &'s State, action: &Action) -> Option<Cow<'s, State>> {
+pub(crate) fn step<'s>(state: &'s State, action: &Action) -> Option<Cow<'s, State>> {
     let same = |holds: bool| holds.then_some(Cow::Borrowed(state));
     let becomes = |state: State| Some(Cow::Owned(state));
     match (state, action) {
@@ -203,7 +203,7 @@ fn tree<'s>(
 
 /// The pseudorandom number that represents an operation or a state in a configuration: splitmix64,
 /// twice.
-pub(super) fn name(number: u64) -> u128 {
+pub(crate) fn name(number: u64) -> u128 {
     let mix = |seed: u64| {
         let mut z = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,14 +1,18 @@
 //! Compares the optimized searches with brute force, and checks small histories with known
 //! verdicts.
 
+use super::meter::Meter;
+use super::operation::Object;
 use super::operation::Operation;
 use super::search::{decide, search};
 use super::state::{Action, Listing, State, step};
 use super::*;
 use crate::history::{Call, Function, Kind};
+use crate::workloads::{append, set};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(super) fn operation(
@@ -420,7 +424,7 @@ proptest! {
         let object =
             operation::Object { name: "it".into(), initial: initial.clone(), operations };
         let objects = [object];
-        let check = if is_set { direct::set(&objects) } else { direct::append(&objects) };
+        let check = if is_set { set::check(&objects) } else { append::check(&objects) };
         if matches!(check.verdict, Verdict::Violated { .. }) {
             prop_assert!(!brute_force(&objects[0].operations, &initial, 0), "{check:#?}");
         }

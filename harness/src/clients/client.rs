@@ -1,13 +1,12 @@
 //! One client: when it calls, what it records, and how it continues after failures.
 
 use super::counts::Tally;
-use super::perform::{Outcome, perform};
 use super::plan::{Shared, nanos};
 use crate::clock::now;
-use crate::history::{Event, Function, Kind};
+use crate::history::{Event, Kind};
 use crate::number::to_u32;
 use crate::system::Session;
-use crate::workload::{Call, Generator};
+use crate::workloads::{Call, Choices, Generator, Outcome};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::thread::park_timeout;
@@ -20,7 +19,8 @@ const REST: Duration = Duration::from_millis(10);
 /// One client.
 pub(super) struct Client<'s> {
     shared: &'s Shared,
-    generator: Generator,
+    generator: Box<dyn Generator>,
+    choices: Choices<'s>,
     number: u64,
     process: u64,
     node: usize,
@@ -31,12 +31,13 @@ pub(super) struct Client<'s> {
 impl<'s> Client<'s> {
     pub(super) fn new(shared: &'s Shared, i: usize) -> Self {
         let plan = &shared.plan;
-        let mut generator =
-            Generator::new(plan.workload, &plan.mix, &shared.keys, plan.seed, i as u64);
-        generator.txn_size = plan.txn_size;
+        let mix = if plan.mix.is_empty() { plan.workload.description().mix } else { &plan.mix };
+        let mut choices = Choices::new(mix, &shared.keys, &plan.settings, plan.seed, i as u64);
+        choices.observes = i >= plan.clients;
         Self {
             shared,
-            generator,
+            generator: plan.workload.generator(),
+            choices,
             number: i as u64,
             process: i as u64,
             node: i % plan.nodes.len().max(1),
@@ -53,10 +54,9 @@ impl<'s> Client<'s> {
         let share = to_u32(self.process).min(to_u32(plan.clients));
         let mut due = now() + period.map_or(Duration::ZERO, |p| p * share / to_u32(plan.clients));
         while self.wait_until(due) {
-            let watches = self.number >= plan.clients as u64;
-            let call = if watches { self.generator.watch() } else { self.generator.call() };
-            // A watch that is answered may have ended at once, too.
-            let answered = self.one(&call) && !watches;
+            let call = self.generator.call(&mut self.choices);
+            // The call of an observer may have ended at once, even if it is answered.
+            let answered = self.one(&call) && !self.choices.observes;
             let rested = now() + plan.think;
             due = match period {
                 // A client that is late continues from now, and does not catch up on missed calls.
@@ -114,16 +114,17 @@ impl<'s> Client<'s> {
             promise: None,
         };
         self.record(line.clone());
-        let limit = if call.f == Function::Watch { plan.watchers.1 } else { plan.timeout };
-        let outcome = perform(&mut *session, plan.workload, call, limit);
+        let observes = self.choices.observes;
+        let limit = if observes { plan.observers().1 } else { plan.timeout };
+        let outcome = plan.workload.perform(&mut *session, call, limit);
         let end = now();
         self.session = Some(session);
-        if self.tally.call(call.f, &outcome, end.saturating_sub(begin)) {
+        if self.tally.call(call.f, &outcome, (!observes).then(|| end.saturating_sub(begin))) {
             shared.answered.fetch_add(1, Ordering::Relaxed);
         }
         let Outcome { kind, value, done, error, promise } = outcome;
         if kind == Kind::Ok {
-            self.generator.answered(call, &value, done);
+            self.generator.answered(&shared.keys, call, &value, done);
         }
         let t = nanos(end.saturating_sub(plan.epoch));
         self.record(Event { t, kind, value, done, error, promise, ..line });
@@ -131,7 +132,7 @@ impl<'s> Client<'s> {
             // The call may still take effect, so the client continues under a new process number.
             self.process = shared.processes.fetch_add(1, Ordering::Relaxed);
         }
-        if kind != Kind::Ok || call.f == Function::Watch {
+        if kind != Kind::Ok || observes {
             self.move_on();
         }
         kind == Kind::Ok

@@ -1,7 +1,7 @@
 //! Counts the results of clients' calls.
 
-use super::perform::Outcome;
 use crate::history::{Function, Kind};
+use crate::workloads::Outcome;
 use hdrhistogram::Histogram;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -63,19 +63,18 @@ impl Tally {
         Self { calls: BTreeMap::new(), latency, errors: BTreeMap::new() }
     }
 
-    /// Counts a call with its duration. Returns whether it was answered.
-    pub(super) fn call(&mut self, f: Function, outcome: &Outcome, took: Duration) -> bool {
+    /// Counts a call with its duration, unless its client chose that. Returns whether it was answered.
+    pub(super) fn call(&mut self, f: Function, outcome: &Outcome, took: Option<Duration>) -> bool {
         let column = match outcome.kind {
             Kind::Ok | Kind::Invoke => 0,
             Kind::Fail => 1,
             Kind::Info => 2,
         };
-        self.calls.entry(format!("{f:?}").to_lowercase()).or_default()[column] += 1;
+        self.calls.entry(f.word().to_owned()).or_default()[column] += 1;
         if let Some(why) = &outcome.error {
             self.error(why, 1);
         }
-        // A watch lasts as long as its client wants.
-        if column == 0 && f != Function::Watch {
+        if let Some(took) = took.filter(|_| column == 0) {
             // Cannot fail in practice: the histogram grows as needed.
             let _ = self.latency.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
         }

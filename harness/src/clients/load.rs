@@ -6,9 +6,8 @@ use super::plan::Shared;
 pub use super::plan::{Plan, Sessions};
 use super::writer::Recorder;
 use crate::error::Context;
-use crate::history::Workload;
 use crate::netns::enter;
-use crate::workload::{Keys, Skew};
+use crate::workloads::{Keys, Skew};
 use crate::{Error, Result};
 use crossbeam_channel::bounded;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -47,8 +46,8 @@ impl Load {
         if plan.clients == 0 {
             return Err(Error::new("there are no clients; ask for at least one"));
         }
-        let threads = plan.clients + plan.watchers.0;
-        let name = prefix(plan.workload).repeat(plan.earlier + 1);
+        let threads = plan.clients + plan.observers().0;
+        let name = plan.workload.description().key_prefix.to_string().repeat(plan.earlier + 1);
         let keys = Arc::new(Keys::new(&name, plan.keys, Skew(plan.skew), plan.per_key));
         let shared = Arc::new(Shared {
             keys,
@@ -124,21 +123,6 @@ impl Load {
 impl Drop for Load {
     fn drop(&mut self) {
         self.join();
-    }
-}
-
-/// The beginning of a workload's keys, so that several workloads can run at the same time.
-fn prefix(workload: Workload) -> &'static str {
-    match workload {
-        Workload::Register => "r",
-        Workload::Append => "a",
-        Workload::Set => "s",
-        Workload::Counter => "c",
-        Workload::Files => "d",
-        Workload::Txn => "t",
-        Workload::Watch => "w",
-        Workload::Lock => "l",
-        Workload::Queue => "q",
     }
 }
 

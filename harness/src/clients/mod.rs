@@ -9,7 +9,6 @@
 //! load      starts and stops the threads
 //! client    one client: its rate, its calls, its process numbers
 //! counts    counts the results of calls
-//! perform   one logical call: its requests to the system, and its result
 //! layer     sessions that change or observe calls; large values
 //! replicas  compares the data of all nodes at the end
 //! writer    streams history.jsonl
@@ -24,13 +23,12 @@ mod client;
 mod counts;
 mod layer;
 mod load;
-mod perform;
 mod plan;
 mod probe;
 mod readback;
 pub mod replicas;
 #[cfg(test)]
-mod store;
+pub(crate) mod store;
 mod window;
 mod writer;
 
@@ -38,7 +36,6 @@ pub use baseline::{Baseline, FLOOR, Limit, LimitFrom};
 pub use counts::Counts;
 pub use layer::{layered, padded};
 pub use load::{Load, Plan, Sessions, Stopped};
-pub use perform::{Outcome, perform};
 pub use probe::{Availability, Probe};
 pub use readback::{From, read_back};
 pub use window::{Sample, Window, windows};

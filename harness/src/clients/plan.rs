@@ -3,9 +3,10 @@
 use super::counts::Tally;
 use super::writer::Recorder;
 use crate::Result;
-use crate::history::{Function, Workload};
+use crate::history::Function;
+use crate::number::to_usize;
 use crate::system::Session;
-use crate::workload::Keys;
+use crate::workloads::{Keys, Settings, Workload};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
@@ -15,7 +16,7 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The workload that they run.
-    pub workload: Workload,
+    pub workload: &'static dyn Workload,
     /// The number of earlier loads with this workload. Each gets its own keys.
     pub earlier: usize,
     /// The number of clients, at least one.
@@ -37,10 +38,8 @@ pub struct Plan {
     pub sticky: bool,
     /// The number of calls after which a key is replaced.
     pub per_key: u64,
-    /// The most steps of a transaction.
-    pub txn_size: u32,
-    /// The number of further clients that only watch, and how long each watch lasts.
-    pub watchers: (usize, Duration),
+    /// The values of the workload's own keys.
+    pub settings: Settings,
     /// The seed of all random choices.
     pub seed: u64,
     /// The start of the run's clock.
@@ -49,6 +48,15 @@ pub struct Plan {
     pub netns: Option<PathBuf>,
     /// The nodes' names.
     pub nodes: Vec<String>,
+}
+
+impl Plan {
+    /// The number of further clients that only observe, and how long each of their calls lasts.
+    pub(super) fn observers(&self) -> (usize, Duration) {
+        self.workload.description().observers.map_or((0, Duration::ZERO), |(count, lasting)| {
+            (to_usize(self.settings[count.key]), Duration::from_nanos(self.settings[lasting.key]))
+        })
+    }
 }
 
 /// Creates a session with a node, counted from 0.

@@ -1,13 +1,12 @@
 //! Reads the final state of all keys, after all faults are healed.
 
-use super::perform::perform;
 use super::plan::{Sessions, nanos};
 use super::writer::Recorder;
 use crate::clock::{Deadline, interrupted, now, pause};
 use crate::error::Context;
-use crate::history::{Event, Kind, Workload};
+use crate::history::{Event, Kind};
 use crate::netns::enter;
-use crate::workload::{Call, Keys, final_calls};
+use crate::workloads::{Call, Keys, Workload};
 use crate::{Error, Result};
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +34,7 @@ pub struct From<'a> {
 /// repeated through the next node. Returns the number of reads that were answered, or an error if
 /// some were not answered within `limit`.
 pub fn read_back(
-    workload: Workload,
+    workload: &'static dyn Workload,
     keys: &Keys,
     sessions: &Sessions,
     recorder: &Recorder,
@@ -43,7 +42,7 @@ pub fn read_back(
     process: u64,
     limit: Duration,
 ) -> Result<u64> {
-    let calls = final_calls(workload, keys);
+    let calls = workload.final_calls(keys);
     let (total, deadline) = (calls.len(), Deadline::after(limit));
     let read = || {
         from.netns.map_or(Ok(()), enter)?;
@@ -67,7 +66,7 @@ pub fn read_back(
 }
 
 struct Reader<'a> {
-    workload: Workload,
+    workload: &'static dyn Workload,
     sessions: &'a Sessions,
     recorder: &'a Recorder,
     from: From<'a>,
@@ -118,7 +117,7 @@ impl Reader<'_> {
         };
         let written = self.recorder.put(line.clone());
         let limit = self.from.timeout.max(READ_TIMEOUT_MIN).min(self.deadline.left());
-        let outcome = perform(session, self.workload, call, limit);
+        let outcome = self.workload.perform(session, call, limit);
         let answered = outcome.kind == Kind::Ok;
         let end = Event {
             t: stamp(),

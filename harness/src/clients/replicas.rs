@@ -3,13 +3,12 @@
 //! A node may simply be behind. So a last key is written first, and only nodes that have it are
 //! compared. Calls that timed out may still take effect, so a difference has to last.
 
-use super::perform::perform;
 use super::plan::Sessions;
 use crate::clock::{Deadline, interrupted, now, pause, since};
+use crate::history::Kind;
 use crate::history::shape::text;
-use crate::history::{Kind, Workload};
 use crate::system::{Answer, Extra, Request};
-use crate::workload::Call;
+use crate::workloads::{Call, Workload};
 use serde_json::Value;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -23,7 +22,7 @@ pub struct Reads {
     /// Sessions that read from the called node.
     pub sessions: Sessions,
     /// The workload.
-    pub workload: Workload,
+    pub workload: &'static dyn Workload,
     /// One read for each key.
     pub calls: Vec<Call>,
 }
@@ -124,7 +123,7 @@ impl Comparison {
         for Reads { sessions, workload, calls } in &self.reads {
             let mut session = sessions(node).ok()?;
             for call in calls {
-                let outcome = perform(&mut *session, *workload, call, self.limit);
+                let outcome = workload.perform(&mut *session, call, self.limit);
                 all.push((outcome.kind == Kind::Ok && !interrupted()).then_some(outcome.value)?);
             }
         }

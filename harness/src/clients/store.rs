@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// A bug of the system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Bug {
+pub(crate) enum Bug {
     /// No bug.
     None,
     /// One in N changes is acknowledged but not applied.
@@ -43,7 +43,7 @@ impl Map {
 
 /// The system under test. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(super) struct Store {
+pub(crate) struct Store {
     map: Arc<Mutex<Map>>,
     bug: Bug,
     /// The percentage of requests that are lost, and of answers.
@@ -51,20 +51,20 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub(super) fn new(bug: Bug, lossy: u32) -> Self {
+    pub(crate) fn new(bug: Bug, lossy: u32) -> Self {
         Self { map: Arc::default(), bug, lossy }
     }
 
-    pub(super) fn session(&self, seed: u64) -> Box<dyn Session> {
+    pub(crate) fn session(&self, seed: u64) -> Box<dyn Session> {
         Box::new(Connection { store: self.clone(), rng: Rng::with_seed(seed) })
     }
 
-    pub(super) fn value(&self, key: &str) -> Option<String> {
+    pub(crate) fn value(&self, key: &str) -> Option<String> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner).now.get(key).cloned()
     }
 
     /// How many times the bug had an effect.
-    pub(super) fn lies(&self) -> u64 {
+    pub(crate) fn lies(&self) -> u64 {
         self.map.lock().unwrap_or_else(PoisonError::into_inner).lies
     }
 

@@ -1,6 +1,7 @@
 //! An invocation with its completion.
 
-use super::{Function, Header, Kind, Workload};
+use super::shape::Format;
+use super::{Function, Header, Kind};
 use crate::system::Promise;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -52,6 +53,8 @@ pub struct Calls {
     pub unsure: Option<String>,
     /// The initial value of registers. `None` if the history does not contain it.
     pub initial: Option<Value>,
+    /// Whether registers contain texts that can be appended to, and are empty at first.
+    pub are_texts: bool,
 }
 
 /// An [`Event`](super::Event) as it is parsed: it borrows from its line, and leaves out fields that
@@ -109,7 +112,7 @@ pub(super) struct Pairing {
 
 impl Pairing {
     /// Adds a line. The error describes what is wrong with it.
-    pub(super) fn take(&mut self, workload: Workload, line: Line<'_>) -> Result<(), String> {
+    pub(super) fn take(&mut self, format: &Format, line: Line<'_>) -> Result<(), String> {
         let key = line.key.unwrap_or_default();
         if line.kind == Kind::Invoke {
             self.open.begin(line.process, self.calls.len()).map_err(|under_way| {
@@ -150,7 +153,7 @@ impl Pairing {
             if line.t < call.begin {
                 return Err(format!("this answer is earlier than its call, at {}", call.begin));
             }
-            if workload.has_result(call.f) {
+            if format.with_result.contains(&call.f) {
                 call.answer = line.value;
                 // Long reads are most of the memory of a set's history.
                 call.answer.as_array_mut().map(Vec::shrink_to_fit);

@@ -15,8 +15,9 @@
 //! The lines of one process are in order of time. Those of several processes may be interleaved in
 //! any way.
 
+use super::Function;
 use crate::system::{Isolation, Operation, Promise};
-use raftq_common::workload::{Function, Workload};
+use raftq_common::keyword::Keyword;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ pub struct Header {
     /// [`VERSION`], which also distinguishes such a file from others.
     pub raftq_history: u32,
     /// The workload.
-    pub workload: Workload,
+    pub workload: Keyword,
     /// What the system promises for each operation. Default: linearizable.
     #[serde(default)]
     pub promises: BTreeMap<Operation, Promise>,

@@ -1,11 +1,13 @@
 //! Reads a history file in any known format, also compressed or from standard input, and converts
 //! it to calls.
 
+use super::shape::Format;
 use super::{Calls, jepsen, lines};
 use crate::error::Context;
 use crate::input::{self, Input};
 use crate::{Error, Result, text};
 use flate2::read::MultiGzDecoder;
+use raftq_common::keyword::Keyword;
 use serde_json::{Map, Value};
 use std::io::{self, BufReader, Cursor, ErrorKind, Read};
 use std::path::Path;
@@ -23,17 +25,11 @@ const WHAT_MAX: usize = 400;
 /// The path that means standard input.
 const STDIN: &str = "-";
 
-/// The rules for the values of a history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Model {
-    /// The rules of the workload in the header.
-    Workload,
-    /// Keys contain texts, which can be set and appended to. Initially they are empty.
-    Texts,
-}
+/// Finds the format of a workload by its name. The error is for the user.
+pub type Formats = fn(Keyword) -> std::result::Result<Format, String>;
 
 /// Reads a history. The path `-` means standard input. Errors contain the file and the line.
-pub fn read(path: &Path) -> Result<(Calls, Model)> {
+pub fn read(path: &Path, formats: Formats) -> Result<Calls> {
     let name = path.display();
     let no_history = |why: &dyn std::fmt::Display| format!("{name} is not a history: {why}");
     let text = text::decode(load(path)?).map_err(|e| Error::new(no_history(&e)))?;
@@ -42,7 +38,7 @@ pub fn read(path: &Path) -> Result<(Calls, Model)> {
         return Err(Error::new(no_history(&OTHER_LINES)));
     }
     let found = match form {
-        Some(Form::Lines) => lines::read(&text).map(|calls| (calls, Model::Workload)),
+        Some(Form::Lines) => lines::read(&text, formats),
         Some(Form::Edn) => jepsen::read_edn(&text),
         Some(Form::Json) => jepsen::read_json(&text),
         Some(Form::Log) => jepsen::read_lines(&text),

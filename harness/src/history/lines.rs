@@ -2,7 +2,8 @@
 //! the meaning of the history.
 
 use super::call::{Calls, Line, Pairing};
-use super::{CUT_OFF, Function, Header, Kind, Place, VERSION, Workload, shape};
+use super::shape::{Entry, Format};
+use super::{CUT_OFF, Formats, Header, Place, VERSION};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,10 +22,11 @@ const KEYS: [&str; 12] = [
 ];
 
 /// Reads the lines of a file, which must begin with a header.
-pub(super) fn read(text: &str) -> Result<Calls, Place> {
+pub(super) fn read(text: &str, formats: Formats) -> Result<Calls, Place> {
     let mut lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let Some((i, first)) = lines.next() else { return Err(Place::line(1, "empty".into())) };
     let header = header(i + 1, first)?;
+    let format = formats(header.workload).map_err(|why| Place::line(i + 1, why))?;
     let whole = text.ends_with('\n');
     let (mut notes, mut unsure) = (Vec::new(), None);
     let mut pairing = Pairing::default();
@@ -33,8 +35,8 @@ pub(super) fn read(text: &str) -> Result<Calls, Place> {
         let wrong = |what| Place::line(i + 1, what);
         match serde_json::from_str::<Line<'_>>(line) {
             Ok(line) => {
-                fits(header.workload, &line).map_err(wrong)?;
-                pairing.take(header.workload, line).map_err(wrong)?;
+                fits(&format, &line).map_err(wrong)?;
+                pairing.take(&format, line).map_err(wrong)?;
             }
             // Only a missing closing bracket or quote proves that the line was cut off.
             Err(e) if e.is_eof() && lines.peek().is_none() && !whole => {
@@ -50,7 +52,8 @@ pub(super) fn read(text: &str) -> Result<Calls, Place> {
             }
         }
     }
-    Ok(Calls { header, calls: pairing.finish(), notes, unsure, initial: Some(Value::Null) })
+    let (calls, initial) = (pairing.finish(), Some(Value::Null));
+    Ok(Calls { header, calls, notes, unsure, initial, are_texts: false })
 }
 
 fn header(number: usize, line: &str) -> Result<Header, Place> {
@@ -115,31 +118,15 @@ fn unknown(line: &str, known: &[&str]) -> Option<String> {
 }
 
 /// Checks that the function and value of a line belong to the workload.
-fn fits(workload: Workload, line: &Line<'_>) -> Result<(), String> {
-    use Function::{Add, Append, Cas, Enqueue, Read, Write};
-    let functions = workload.functions();
+fn fits(format: &Format, line: &Line<'_>) -> Result<(), String> {
     let (f, value) = (line.f.word(), &line.value);
-    if !functions.contains(&line.f) {
-        let known: Vec<&str> = functions.iter().map(|f| f.word()).collect();
+    if !format.functions.contains(&line.f) {
+        let known: Vec<&str> = format.functions.iter().map(super::Function::word).collect();
         let known = known.join(", ");
         return Err(format!("`{f}` does not belong to this workload, which has {known}; {HELP}"));
     }
-    let returns_list = matches!(workload, Workload::Set | Workload::Append | Workload::Queue);
-    let needs = match (line.kind, line.f) {
-        (Kind::Invoke, Cas) if value.as_array().is_none_or(|pair| pair.len() != 2) => "[from, to]",
-        (Kind::Invoke, Add) | (Kind::Ok, Read)
-            if workload == Workload::Counter && !value.is_i64() =>
-        {
-            "an integer"
-        }
-        (Kind::Invoke, Add | Append | Write | Enqueue) if value.is_null() => {
-            "what is written or added"
-        }
-        (Kind::Ok, Read) if returns_list && !value.is_null() && !value.is_array() => "a list",
-        _ => match shape::missing(workload, line) {
-            Some(needs) => needs,
-            None => return Ok(()),
-        },
-    };
-    Err(format!("a {f} needs \"value\": {needs}, not {value}; {HELP}"))
+    match (format.expected)(&Entry { kind: line.kind, f: line.f, value, done: line.done }) {
+        Some(needs) => Err(format!("a {f} needs \"value\": {needs}, not {value}; {HELP}")),
+        None => Ok(()),
+    }
 }

@@ -5,7 +5,8 @@
 //! call      an invocation with its completion
 //! file      reads a file as text (gzip, encodings, standard input) and detects its format
 //! lines     converts raftq's own `history.jsonl` to calls
-//! shape     the values of transactions, watches and leases
+//! function  the operation that a line names
+//! shape     the values that a workload allows
 //! jepsen    converts histories of Jepsen and Knossos to calls
 //! edn       the notation that Jepsen and Knossos use, and JSON as the same values
 //! ```
@@ -14,14 +15,15 @@ mod call;
 mod edn;
 mod event;
 mod file;
+mod function;
 mod jepsen;
 mod lines;
 pub mod shape;
 
 pub use call::{Call, Calls};
 pub use event::{Event, Header, Kind, VERSION};
-pub use file::{Model, read, value};
-pub use raftq_common::workload::{Function, Workload};
+pub use file::{Formats, read, value};
+pub use function::Function;
 
 /// Why a history whose end is missing cannot hold.
 const CUT_OFF: &str = "nothing contradicts so far, but the file is cut off, and the rest was not \

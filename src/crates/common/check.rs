@@ -1,5 +1,6 @@
 //! The checks that a run can ask for and report.
 
+use crate::keyword::Keyword;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -15,20 +16,6 @@ pub enum CheckName {
     /// Reads that may be stale return only values that were written.
     #[serde(rename = "stale reads")]
     StaleReads,
-    /// A set has what was added, and nothing else.
-    Set,
-    /// All reads of a list agree on one order.
-    Append,
-    /// A counter is within the sums of its additions.
-    Counter,
-    /// Transactions show no anomaly that their level forbids.
-    Isolation,
-    /// Watches deliver each event once and in order.
-    Watch,
-    /// No two clients hold a lock at once.
-    Lock,
-    /// No element of a queue is invented, lost, overtaken or taken twice.
-    Queue,
     /// The first write of the run still exists.
     Data,
     /// All nodes have the same data at the end.
@@ -47,23 +34,25 @@ pub enum CheckName {
     Processes,
     /// No message contradicts Raft.
     Invariants,
+    /// The check that a workload brings with it, such as `isolation`.
+    #[serde(untagged)]
+    OfWorkload(Keyword),
 }
 
 impl CheckName {
+    /// The check of a workload.
+    #[must_use]
+    pub const fn of_workload(name: &str) -> Self {
+        Self::OfWorkload(Keyword::new(name))
+    }
+
     /// Its name in files and in output.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub fn word(&self) -> &str {
         match self {
             Self::Linearizable => "linearizable",
             Self::Durable => "durable",
             Self::StaleReads => "stale reads",
-            Self::Set => "set",
-            Self::Append => "append",
-            Self::Counter => "counter",
-            Self::Isolation => "isolation",
-            Self::Watch => "watch",
-            Self::Lock => "lock",
-            Self::Queue => "queue",
             Self::Data => "data",
             Self::Replicas => "replicas",
             Self::Recovers => "recovers",
@@ -73,6 +62,7 @@ impl CheckName {
             Self::Elections => "elections",
             Self::Processes => "processes",
             Self::Invariants => "invariants",
+            Self::OfWorkload(name) => name.as_str(),
         }
     }
 
@@ -80,14 +70,7 @@ impl CheckName {
     #[must_use]
     pub const fn asked_as(self) -> Self {
         match self {
-            Self::StaleReads
-            | Self::Set
-            | Self::Append
-            | Self::Counter
-            | Self::Isolation
-            | Self::Watch
-            | Self::Lock
-            | Self::Queue => Self::Linearizable,
+            Self::StaleReads | Self::OfWorkload(_) => Self::Linearizable,
             other => other,
         }
     }

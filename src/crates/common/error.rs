@@ -14,7 +14,7 @@ pub struct Error {
 }
 
 /// The result type of nearly every function in this package.
-pub type Result<T> = std::result::Result<T, Error>;
+pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
     /// Creates an error without a further cause.

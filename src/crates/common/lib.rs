@@ -7,7 +7,7 @@
 //! text      text encodings: byte-order marks, UTF-16; text from others on a terminal
 //! slip      common YAML mistakes
 //! schema    JSON schemas from types
-//! workload  what clients do, in scenarios and histories
+//! keyword   short names that are values
 //! check     the names of the checks
 //! host_fault   faults of power, disks, clocks and resources
 //! number    conversions to narrower integer types
@@ -23,11 +23,11 @@ pub mod error;
 pub mod exit_codes;
 pub mod host_fault;
 pub mod input;
+pub mod keyword;
 pub mod number;
 pub mod process;
 pub mod schema;
 pub mod slip;
 pub mod text;
-pub mod workload;
 
 pub use error::{Error, Result};

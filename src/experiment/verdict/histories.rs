@@ -7,7 +7,7 @@ use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::check::{Check, Evidence, Verdict};
 use raftq_harness::clients::Counts;
-use raftq_harness::history::Workload;
+use raftq_harness::workloads::Workload;
 
 impl Recording<'_> {
     /// The checks that were asked for, and every violation.

@@ -28,8 +28,8 @@ use raftq_harness::adapter::Program;
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
 use raftq_harness::cluster::{Death, Excuse};
-use raftq_harness::history::Workload;
 use raftq_harness::starvation::Course;
+use raftq_harness::workloads::Workload;
 
 pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VERSION, schema};
 

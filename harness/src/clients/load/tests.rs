@@ -5,17 +5,20 @@ use super::super::plan::nanos;
 use super::super::store::{Bug, Store};
 use super::super::{From, HistoryWriter, read_back};
 use super::*;
-use crate::check::{Budget, Judgement, Verdict, judge};
+use crate::check::{Budget, Judgement, Verdict};
 use crate::clock::{now, since, wait_for};
 use crate::history::{Event, Function, Header, Kind, VERSION};
 use crate::system::{Answer, Failure, Request, Session};
+use crate::workloads::Workload;
+use crate::workloads::judge;
+use crate::workloads::tests::{APPEND, COUNTER, FILES, REGISTER, SET};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-fn plan(workload: Workload) -> Plan {
+fn plan(workload: &'static dyn Workload) -> Plan {
     Plan {
         workload,
         clients: 4,
@@ -25,9 +28,8 @@ fn plan(workload: Workload) -> Plan {
         mix: Vec::new(),
         think: Duration::ZERO,
         timeout: Duration::from_millis(200),
-        txn_size: 1,
         earlier: 0,
-        watchers: (0, Duration::ZERO),
+        settings: [].into(),
         sticky: false,
         per_key: 60,
         seed: 7,
@@ -110,8 +112,7 @@ fn verdicts(judgement: &Judgement) -> Vec<&Verdict> {
     judgement.checks.iter().map(|check| &check.verdict).collect()
 }
 
-const ALL: [Workload; 5] =
-    [Workload::Register, Workload::Append, Workload::Set, Workload::Counter, Workload::Files];
+const ALL: [&dyn Workload; 5] = [REGISTER, APPEND, SET, COUNTER, FILES];
 
 #[test]
 fn a_system_that_only_loses_things_keeps_its_promises() {
@@ -133,20 +134,20 @@ fn a_system_that_only_loses_things_keeps_its_promises() {
 #[test]
 fn a_system_with_a_bug_is_caught_by_every_workload() {
     for (workload, bug) in [
-        (Workload::Register, Bug::Forgets(9)),
-        (Workload::Register, Bug::Remembers(9)),
-        (Workload::Register, Bug::Denies(9)),
-        (Workload::Register, Bug::Overwrites(3)),
-        (Workload::Append, Bug::Forgets(9)),
-        (Workload::Append, Bug::Denies(9)),
-        (Workload::Append, Bug::Remembers(9)),
-        (Workload::Set, Bug::Forgets(9)),
-        (Workload::Set, Bug::Denies(9)),
-        (Workload::Counter, Bug::Forgets(9)),
-        (Workload::Counter, Bug::Denies(9)),
-        (Workload::Files, Bug::Forgets(9)),
-        (Workload::Files, Bug::Remembers(9)),
-        (Workload::Files, Bug::Denies(9)),
+        (REGISTER, Bug::Forgets(9)),
+        (REGISTER, Bug::Remembers(9)),
+        (REGISTER, Bug::Denies(9)),
+        (REGISTER, Bug::Overwrites(3)),
+        (APPEND, Bug::Forgets(9)),
+        (APPEND, Bug::Denies(9)),
+        (APPEND, Bug::Remembers(9)),
+        (SET, Bug::Forgets(9)),
+        (SET, Bug::Denies(9)),
+        (COUNTER, Bug::Forgets(9)),
+        (COUNTER, Bug::Denies(9)),
+        (FILES, Bug::Forgets(9)),
+        (FILES, Bug::Remembers(9)),
+        (FILES, Bug::Denies(9)),
     ] {
         let store = Store::new(bug, 0);
         // A short pause, so that clients alternate instead of finishing one after the other.
@@ -162,7 +163,7 @@ fn a_system_with_a_bug_is_caught_by_every_workload() {
 #[test]
 fn a_client_whose_call_ended_unknown_continues_as_a_new_process() {
     let unknown = always(|| Err(Failure::Unknown("lost".into())));
-    let mut plan = plan(Workload::Register);
+    let mut plan = plan(REGISTER);
     plan.mix = vec![(Function::Write, 1)];
     let enough = |load: &Load| load.shared.processes.load(Ordering::Relaxed) > 40;
     let ran = run(plan, &unknown, enough);
@@ -184,7 +185,7 @@ fn the_same_seed_makes_the_same_calls() {
     let history = |seed| {
         let store = Store::new(Bug::None, 0);
         // One client only: with several, their timing would affect what each of them reads.
-        let plan = Plan { clients: 1, seed, ..plan(Workload::Register) };
+        let plan = Plan { clients: 1, seed, ..plan(REGISTER) };
         let ran = run(plan, &sessions(&store), calls(200));
         let mine = ran.events.into_iter().filter(|event| event.kind == Kind::Invoke);
         let mut calls = mine.map(|event| (event.f, event.key, event.value)).collect::<Vec<_>>();
@@ -200,7 +201,7 @@ fn each_client_of_a_seed_does_the_same_in_any_order() {
     let of_each = || {
         let store = Store::new(Bug::None, 0);
         // With a rate, so that every client makes calls.
-        let plan = Plan { per_key: 1_000_000, rate: Some(1000), ..plan(Workload::Set) };
+        let plan = Plan { per_key: 1_000_000, rate: Some(1000), ..plan(SET) };
         let ran = run(plan, &sessions(&store), calls(200));
         let mut of: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for event in ran.events.into_iter().filter(|e| e.kind == Kind::Invoke && !e.is_final) {
@@ -220,7 +221,7 @@ fn each_client_of_a_seed_does_the_same_in_any_order() {
 #[test]
 fn a_rate_is_of_all_clients_and_is_not_exceeded() {
     let store = Store::new(Bug::None, 0);
-    let plan = Plan { rate: Some(200), ..plan(Workload::Set) };
+    let plan = Plan { rate: Some(200), ..plan(SET) };
     let ran = run(plan, &sessions(&store), calls(100));
     let most = ran.took.as_secs_f64() * 200.0 + 8.0;
     let made = ran.stopped.counts.totals()[0];
@@ -234,7 +235,7 @@ fn between_a_client_s_calls_is_its_think_time_with_a_rate_or_without() {
     for rate in [None, Some(1000)] {
         let store = Store::new(Bug::None, 0);
         let think = Duration::from_millis(20);
-        let plan = Plan { clients: 1, think, rate, ..plan(Workload::Register) };
+        let plan = Plan { clients: 1, think, rate, ..plan(REGISTER) };
         let ran = run(plan, &sessions(&store), calls(10));
         let own: Vec<&Event> = ran.events.iter().filter(|event| !event.is_final).collect();
         for pair in own.windows(2).filter(|pair| pair[1].kind == Kind::Invoke) {
@@ -246,7 +247,7 @@ fn between_a_client_s_calls_is_its_think_time_with_a_rate_or_without() {
 #[test]
 fn clients_that_sleep_for_hours_stop_at_once() {
     let store = Store::new(Bug::None, 0);
-    let plan = Plan { clients: 100, rate: Some(1), ..plan(Workload::Set) };
+    let plan = Plan { clients: 100, rate: Some(1), ..plan(SET) };
     let begin = now();
     let ran = run(plan, &sessions(&store), calls(1));
     // For most clients, the next call is more than ten seconds away.
@@ -257,7 +258,7 @@ fn clients_that_sleep_for_hours_stop_at_once() {
 #[test]
 fn stamps_of_a_client_never_go_back() {
     let store = Store::new(Bug::None, 3);
-    let ran = run(plan(Workload::Append), &sessions(&store), calls(300));
+    let ran = run(plan(APPEND), &sessions(&store), calls(300));
     let mut last: BTreeMap<u64, u64> = BTreeMap::new();
     for event in &ran.events {
         let before = last.insert(event.process, event.t).unwrap_or_default();
@@ -269,7 +270,7 @@ fn stamps_of_a_client_never_go_back() {
 fn a_client_that_is_to_stay_stays_with_its_node() {
     let refusing = always(|| Err(Failure::NotDone("refused".into())));
     for (sticky, nodes) in [(true, 1), (false, 2)] {
-        let plan = Plan { sticky, clients: 1, ..plan(Workload::Register) };
+        let plan = Plan { sticky, clients: 1, ..plan(REGISTER) };
         let made = |load: &Load| load.shared.keys.used().len() > 1;
         let ran = run(Plan { per_key: 10, ..plan }, &refusing, made);
         let asked = ran.events.iter().filter(|event| !event.is_final);
@@ -282,11 +283,11 @@ fn a_client_that_is_to_stay_stays_with_its_node() {
 fn the_cause_of_missing_answers_is_reported_even_if_no_node_is_reachable() {
     let no_driver: Sessions = Arc::new(|_| Err(Error::new("no driver")));
     let begin = now();
-    let ran = run(plan(Workload::Set), &no_driver, |_| since(begin) > Duration::from_millis(50));
+    let ran = run(plan(SET), &no_driver, |_| since(begin) > Duration::from_millis(50));
     assert_eq!(ran.stopped.counts.totals(), [0; 3]);
     assert_eq!(ran.stopped.counts.error(), Some("no driver"));
     let refusing = always(|| Err(Failure::NotDone("a stone wall".into())));
-    let ran = run(plan(Workload::Set), &refusing, |load| !load.shared.keys.used().is_empty());
+    let ran = run(plan(SET), &refusing, |load| !load.shared.keys.used().is_empty());
     assert_eq!(ran.stopped.counts.totals()[0], 0);
     assert_eq!(ran.stopped.counts.error(), Some("a stone wall"));
 }

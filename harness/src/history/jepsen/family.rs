@@ -1,6 +1,6 @@
 //! Detects the workload of a history by its functions.
 
-use super::super::{CUT_OFF, Calls, Header, Model, Place, VERSION};
+use super::super::{CUT_OFF, Calls, Header, Place, VERSION};
 use super::pair::{Pair, Pairs};
 use super::workload::{Form, Made};
 use super::{Read, Word, queue, txn};
@@ -86,12 +86,12 @@ pub(super) fn calls(pairs: Pairs) -> Read {
     if form.has_versions {
         made.notes.push("values were judged, versions were not".into());
     }
-    let (workload, model) = match family {
-        Family::Txn => (txn::calls(all, &mut made)?, Model::Workload),
-        Family::Adds => (made.adds(all)?, Model::Workload),
-        Family::Register | Family::Lock => (made.registers(all)?, Model::Workload),
-        Family::List => (made.lists(all)?, Model::Workload),
-        Family::Queue => (queue::calls(all, &mut made)?, Model::Workload),
+    let workload = match family {
+        Family::Txn => txn::calls(all, &mut made)?,
+        Family::Adds => made.adds(all)?,
+        Family::Register | Family::Lock => made.registers(all)?,
+        Family::List => made.lists(all)?,
+        Family::Queue => queue::calls(all, &mut made)?,
         Family::Keys => made.keys(all)?,
     };
     let header = Header {
@@ -101,6 +101,6 @@ pub(super) fn calls(pairs: Pairs) -> Read {
         isolation: None,
         seed: 0,
     };
-    let Made { calls, notes, unsure, .. } = made;
-    Ok((Calls { header, calls, notes, unsure, initial: None }, model))
+    let Made { calls, notes, unsure, are_texts, .. } = made;
+    Ok(Calls { header, calls, notes, unsure, initial: None, are_texts })
 }

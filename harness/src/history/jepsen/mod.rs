@@ -35,7 +35,7 @@ mod workload;
 pub(super) use record::{is_operation, read_edn, read_json, read_lines};
 
 use super::edn::{Edn, Reader};
-use super::{Calls, Kind, Model, Place};
+use super::{Calls, Kind, Place};
 use serde_json::Value;
 
 /// The function of an operation, as written in `:f`.
@@ -97,7 +97,7 @@ struct Operation {
 }
 
 /// The result of reading a file.
-pub(super) type Read = Result<(Calls, Model), Place>;
+pub(super) type Read = Result<Calls, Place>;
 
 /// Parses a value that a user wrote: EDN, or a word without quotes.
 pub(super) fn value(text: &str) -> Result<Value, String> {

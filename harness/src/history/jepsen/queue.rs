@@ -1,16 +1,17 @@
 //! Queues: `:enqueue`, `:dequeue`, and `:drain`, which dequeues until the queue is empty.
 
 use super::super::edn::Edn;
-use super::super::shape::DRAIN;
-use super::super::{Function, Kind, Place, Workload};
+use super::super::shape::{DEQUEUE, DRAIN, ENQUEUE};
+use super::super::{Function, Kind, Place};
 use super::Word;
 use super::pair::Pair;
 use super::value::json;
 use super::workload::Made;
+use raftq_common::keyword::Keyword;
 use serde_json::Value;
 
 /// Converts all operations to calls.
-pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place> {
+pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Keyword, Place> {
     for pair in pairs {
         let (key, asked, answer) = made.parts(&pair)?;
         let mut push = |f, asked, answer| made.push(&pair, f, key, asked, answer);
@@ -18,13 +19,13 @@ pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place
             (Word::Enqueue, _) if *asked == Edn::Nil && pair.kind != Kind::Fail => {
                 return Err(Place::line(pair.lines.0, "`:enqueue` needs an element".into()));
             }
-            (Word::Enqueue, _) => push(Function::Enqueue, json(asked), Value::Null),
-            (Word::Dequeue, _) => push(Function::Dequeue, Value::Null, json(answer)),
+            (Word::Enqueue, _) => push(ENQUEUE, json(asked), Value::Null),
+            (Word::Dequeue, _) => push(DEQUEUE, Value::Null, json(answer)),
             (_, Edn::Nil | Edn::List(_)) => push(Function::Read, DRAIN.into(), json(answer)),
             // A set does not show the order in which its elements came out.
             (_, Edn::Set(elements)) => {
                 for element in elements.iter().chain([&Edn::Nil]) {
-                    push(Function::Dequeue, Value::Null, json(element));
+                    push(DEQUEUE, Value::Null, json(element));
                 }
             }
             (_, other) => {
@@ -33,5 +34,5 @@ pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place
             }
         }
     }
-    Ok(Workload::Queue)
+    Ok(Keyword::new("queue"))
 }

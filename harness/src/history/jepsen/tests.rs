@@ -1,8 +1,9 @@
 //! Small histories of Jepsen, and the calls that they are converted to.
 
-use super::super::{Calls, Function, Kind, Model, Workload};
+use super::super::{Calls, Function, Kind};
 use super::{Read, read_edn, read_lines, value};
 use proptest::prelude::*;
+use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 
 fn edn(text: &str) -> Calls {
@@ -30,7 +31,7 @@ fn the_same_operations_are_the_same_calls_in_every_form() {
     let maps = done(&[("write", "1", "1"), ("cas", "[1 2]", "[1 2]"), ("read", "nil", "2")]);
     let nemesis = "{:process :nemesis, :type :info, :f :start, :value nil}\n";
     let whole = edn(&maps);
-    assert_eq!(whole.header.workload, Workload::Register);
+    assert_eq!(whole.header.workload, Keyword::new("register"));
     assert_eq!(whole.calls.len(), 3);
     assert_eq!(whole.calls[1].asked, json!([1, 2]));
     assert_eq!(whole.calls[2].answer, json!(2));
@@ -63,14 +64,17 @@ fn the_same_operations_are_the_same_calls_in_every_form() {
 #[test]
 fn functions_and_reads_decide_about_the_workload() {
     let workload = |operations: &[(&str, &str, &str)]| edn(&done(operations)).header.workload;
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "#{1}")]), Workload::Set);
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "[1]")]), Workload::Set);
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "1")]), Workload::Counter);
-    assert_eq!(workload(&[("append", "1", "1"), ("read", "nil", "[1]")]), Workload::Append);
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "#{1}")]), Keyword::new("set"));
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "[1]")]), Keyword::new("set"));
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "1")]), Keyword::new("counter"));
+    assert_eq!(workload(&[("append", "1", "1"), ("read", "nil", "[1]")]), Keyword::new("append"));
     let lists =
         [("txn", "[[:append 3 1]]", "[[:append 3 1]]"), ("txn", "[[:r 3 nil]]", "[[:r 3 [1]]]")];
-    assert_eq!(workload(&lists), Workload::Txn);
-    assert_eq!(workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]), Workload::Txn);
+    assert_eq!(workload(&lists), Keyword::new("txn"));
+    assert_eq!(
+        workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]),
+        Keyword::new("txn")
+    );
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! Transactions: `[[:append k v] [:r k nil]]` on lists, `[[:w k v] [:r k nil]]` on registers.
 
 use super::super::edn::Edn;
-use super::super::shape::Step;
-use super::super::{Function, Kind, Place, Workload};
+use super::super::shape::{Step, TXN};
+use super::super::{Function, Kind, Place};
 use super::pair::Pair;
 use super::value::json;
 use super::workload::{Made, list};
+use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 
 /// Functions within transactions, with the names used by Elle and by Knossos.
@@ -18,8 +19,8 @@ const OPERATIONS: [(&str, Function); 5] = [
 ];
 
 /// Converts all transactions to calls.
-pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place> {
-    let workload = workload(&pairs)?;
+pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Keyword, Place> {
+    let change = change(&pairs)?;
     for pair in pairs {
         let asked = operations(&pair.asked, pair.lines.0)?;
         let answered = match pair.kind {
@@ -39,36 +40,31 @@ pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Workload, Place
             }
             let returned = answer.map_or(&Edn::Nil, |(_, _, value)| value);
             let value = if *f == Function::Read { Value::Null } else { json(value) };
-            let returned = match (f, workload) {
-                (Function::Read, Workload::Append) => list(returned, pair.lines.1)?,
+            let returned = match (f, change) {
+                (Function::Read, Function::Append) => list(returned, pair.lines.1)?,
                 (Function::Read, _) => json(returned),
                 _ => value.clone(),
             };
             before.push(Step(*f, json(key), value));
             after.push(Step(*f, json(key), returned));
         }
-        made.push(&pair, Function::Txn, &Edn::Nil, json!(before), json!(after));
+        made.push(&pair, TXN, &Edn::Nil, json!(before), json!(after));
     }
-    Ok(Workload::Txn)
+    Ok(Keyword::new("txn"))
 }
 
-/// Detects what the transactions change: lists or registers.
-fn workload(pairs: &[Pair]) -> Result<Workload, Place> {
-    let mut workload = None;
+/// Detects how the transactions change keys: they append to lists, or write registers.
+fn change(pairs: &[Pair]) -> Result<Function, Place> {
+    let mut change = None;
     for pair in pairs {
         for (f, ..) in operations(&pair.asked, pair.lines.0)? {
-            let of = match f {
-                Function::Read => continue,
-                Function::Append => Workload::Append,
-                _ => Workload::Register,
-            };
-            if *workload.get_or_insert(of) != of {
+            if f != Function::Read && *change.get_or_insert(f) != f {
                 let what = "transactions append to lists or write registers, not both";
                 return Err(Place::line(pair.lines.0, what.into()));
             }
         }
     }
-    Ok(workload.unwrap_or(Workload::Register))
+    Ok(change.unwrap_or(Function::Write))
 }
 
 /// Whether a value is the operations of a transaction.

@@ -3,13 +3,17 @@
 //! have versions, as in Jepsen's tests of etcd, the last `nil` is `[nil nil]`.
 
 use super::super::edn::Edn;
-use super::super::{Call, Function, Kind, Model, Place, Workload};
+use super::super::{Call, Function, Kind, Place};
 use super::Word;
 use super::pair::Pair;
 use super::value::json;
+use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
+
+const SET: Keyword = Keyword::new("set");
+const COUNTER: Keyword = Keyword::new("counter");
 
 /// The form of values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -68,6 +72,7 @@ pub(super) struct Made {
     names: HashSet<Arc<str>>,
     pub(super) notes: Vec<String>,
     pub(super) unsure: Option<String>,
+    pub(super) are_texts: bool,
 }
 
 impl Made {
@@ -164,7 +169,7 @@ impl Made {
     }
 
     /// Converts registers, and locks as registers that are either null or "held".
-    pub(super) fn registers(&mut self, pairs: Vec<Pair>) -> Result<Workload, Place> {
+    pub(super) fn registers(&mut self, pairs: Vec<Pair>) -> Result<Keyword, Place> {
         for pair in pairs {
             let (key, asked, answer) = self.parts(&pair)?;
             let held = "held";
@@ -185,23 +190,23 @@ impl Made {
             };
             self.push(&pair, f, key, asked, answer);
         }
-        Ok(Workload::Register)
+        Ok(Keyword::new("register"))
     }
 
     /// Converts a set or a counter.
-    pub(super) fn adds(&mut self, pairs: Vec<Pair>) -> Result<Workload, Place> {
+    pub(super) fn adds(&mut self, pairs: Vec<Pair>) -> Result<Keyword, Place> {
         let mut workload = None;
         for pair in &pairs {
             if workload.is_none() && pair.word == Word::Read && pair.kind == Kind::Ok {
                 workload = match self.parts(pair)?.2 {
                     Edn::Nil => None,
-                    Edn::Integer(_) => Some(Workload::Counter),
-                    _ => Some(Workload::Set),
+                    Edn::Integer(_) => Some(COUNTER),
+                    _ => Some(SET),
                 };
             }
         }
         // Without a read nothing can be checked.
-        let workload = workload.unwrap_or(Workload::Set);
+        let workload = workload.unwrap_or(SET);
         for pair in pairs {
             let (key, asked, answer) = self.parts(&pair)?;
             let (f, value, line) = match pair.word {
@@ -215,8 +220,8 @@ impl Made {
                     self.doubt(line, "a read returned nil, which proves nothing");
                     continue;
                 }
-                (Workload::Counter, Edn::Integer(_)) => json(value),
-                (Workload::Counter, other) => {
+                (COUNTER, Edn::Integer(_)) => json(value),
+                (COUNTER, other) => {
                     let what = format!("a counter holds an integer, not `{other}`");
                     return Err(Place::line(line, what));
                 }
@@ -244,7 +249,7 @@ impl Made {
         Ok(elements.into())
     }
 
-    pub(super) fn lists(&mut self, pairs: Vec<Pair>) -> Result<Workload, Place> {
+    pub(super) fn lists(&mut self, pairs: Vec<Pair>) -> Result<Keyword, Place> {
         for pair in pairs {
             let (key, asked, answer) = self.parts(&pair)?;
             if pair.word == Word::Append {
@@ -254,11 +259,11 @@ impl Made {
                 self.push(&pair, Function::Read, key, Value::Null, answer);
             }
         }
-        Ok(Workload::Append)
+        Ok(Keyword::new("append"))
     }
 
     /// Converts keys that are read and set. If any value is appended to, all values are texts.
-    pub(super) fn keys(&mut self, pairs: Vec<Pair>) -> Result<(Workload, Model), Place> {
+    pub(super) fn keys(&mut self, pairs: Vec<Pair>) -> Result<Keyword, Place> {
         let are_texts = pairs.iter().any(|pair| pair.word == Word::Append);
         for pair in pairs {
             let (key, asked, answer) = self.parts(&pair)?;
@@ -282,7 +287,8 @@ impl Made {
                 if f == Function::Read { (Value::Null, value) } else { (value, Value::Null) };
             self.push(&pair, f, key, asked, answer);
         }
-        Ok((Workload::Register, if are_texts { Model::Texts } else { Model::Workload }))
+        self.are_texts = are_texts;
+        Ok(Keyword::new("register"))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::time::Nanos;
 use clap::ValueEnum;
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
-use raftq_common::workload::Workload;
+use raftq_harness::history::function::Workload;
 use serde_json::json;
 use std::path::PathBuf;
 

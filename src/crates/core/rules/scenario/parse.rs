@@ -14,7 +14,7 @@ use crate::rules::scalar::{self, Refused};
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
-use raftq_common::workload::{Function, Workload};
+use raftq_harness::history::function::{Function, Workload};
 
 const KEYS: &[&str] = &[
     "about",

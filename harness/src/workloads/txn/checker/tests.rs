@@ -1,8 +1,9 @@
 //! Each anomaly at each level.
 
 use super::*;
-use crate::check::{Judgement, judge_calls};
+use crate::check::Judgement;
 use crate::history::VERSION;
+use crate::workloads::judge_calls;
 use Isolation::{
     ReadCommitted, ReadUncommitted, RepeatableRead, Serializable, SnapshotIsolation,
     StrictSerializable, StrongSessionSerializable,
@@ -13,7 +14,7 @@ use std::ops::ControlFlow;
 pub(super) fn call(process: u64, (begin, end): (u64, u64), kind: Kind, steps: &[Step]) -> Call {
     Call {
         process,
-        f: Function::Txn,
+        f: shape::TXN,
         key: "".into(),
         asked: json!(steps),
         answer: json!(steps),
@@ -30,7 +31,7 @@ pub(super) fn call(process: u64, (begin, end): (u64, u64), kind: Kind, steps: &[
 pub(super) fn judged(calls: &[Call], level: Isolation) -> Judgement {
     let header = Header {
         raftq_history: VERSION,
-        workload: Workload::Txn,
+        workload: raftq_common::keyword::Keyword::new("txn"),
         promises: [].into(),
         isolation: Some(level),
         seed: 0,
@@ -43,7 +44,7 @@ pub(super) fn judged(calls: &[Call], level: Isolation) -> Judgement {
         initial: Some(Value::Null),
     };
     let watch = &mut |_: &_| ControlFlow::Continue(());
-    judge_calls(&calls, Model::Workload, Budget::default(), watch).expect("a valid history")
+    judge_calls(&calls, Budget::default(), watch).expect("a valid history")
 }
 
 fn verdict(calls: &[Call], level: Isolation) -> Verdict {

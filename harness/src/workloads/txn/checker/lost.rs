@@ -5,7 +5,7 @@ use super::by_key;
 use super::reads::{History, Txn};
 use crate::check::{Check, Verdict, durable, operation};
 use crate::history::shape::{Step, text};
-use crate::history::{Calls, Function, Model};
+use crate::history::{Calls, Function};
 use crate::system::Isolation;
 use raftq_common::check::CheckName;
 
@@ -15,7 +15,7 @@ pub(super) fn check(calls: &Calls, history: &History<'_>, level: Isolation) -> O
         return None;
     }
     let steps = by_key(calls, history, |call, step| call.is_final || step.0 != Function::Read);
-    let objects = match operation::objects(&steps, Model::Workload) {
+    let objects = match operation::objects(&steps, &mut *super::model(history)) {
         Ok(objects) => objects,
         Err(e) => {
             return Some(Check::of(
@@ -59,6 +59,6 @@ fn overwritten(history: &History<'_>) -> Option<Verdict> {
         let is_certain = *f == Function::Read && history.repeated.is_none();
         let lost = writers.filter(|_| is_certain).find(replaces)?;
         let what = "a write was acknowledged; at the end the key has the value before it.";
-        Some(Verdict::violated(&format!("key {}", text(name)), what, &[lost.call, read]))
+        Some(super::violated(&format!("key {}", text(name)), what, &[lost.call, read]))
     })
 }

@@ -13,23 +13,26 @@
 //! lost       the check `durable`: writes that the final reads do not have
 //! ```
 
+#[cfg(test)]
+mod brute_force;
 mod graph;
 mod lost;
 mod reads;
 mod serial;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod twin;
 mod versions;
 
-use super::{Budget, Check, Verdict, Watch, judge_objects};
-use crate::history::shape::{Step, text};
-use crate::history::{Call, Calls, Function, Header, Kind, Model, Workload};
+use super::DESCRIPTION;
+use crate::check::operation::Model;
+use crate::check::{Budget, Check, Verdict, Watch, objects, value_text};
+use crate::history::shape::{self, Step, text};
+use crate::history::{Call, Calls, Function, Header, Kind};
 use crate::system::Isolation;
+use crate::workloads::append::Append;
+use crate::workloads::register::Register;
 use clap::ValueEnum;
 use graph::{Edge, Graph, Order, Reason};
-use raftq_common::check::CheckName;
 use reads::{History, Txn};
 use serde_json::Value;
 use serial::Goal;
@@ -53,7 +56,7 @@ pub(super) fn checks(calls: &Calls, budget: Budget, watch: Watch<'_>) -> crate::
         result = implied.unwrap_or(result);
     }
     let check =
-        Check { objects: history.keys.len(), ..Check::of(CheckName::Isolation, calls, result) };
+        Check { objects: history.keys.len(), ..Check::of(DESCRIPTION.check, calls, result) };
     Ok(std::iter::once(check).chain(lost::check(calls, &history, level)).collect())
 }
 
@@ -69,7 +72,7 @@ fn decide(
     let is_single = whole.txns.iter().all(|txn| txn.steps.len() <= 1);
     let mut each_key = || {
         let calls = by_key(calls, whole, |_, _| true);
-        let checks = judge_objects(&calls, Model::Workload, budget, watch);
+        let checks = objects::judge(&calls, &mut *model(whole), budget, watch);
         match checks.map_err(|e| Verdict::undecided(e.to_string()))?.checks.swap_remove(0).verdict {
             Verdict::Holds => Ok(()),
             other => Err(other),
@@ -82,7 +85,7 @@ fn decide(
                 return Ok(());
             }
         }
-        let what = super::shortened(format!("{} is written to {}", text(value), text(key)));
+        let what = crate::check::shortened(format!("{} is written to {}", text(value), text(key)));
         let why = format!("{what} more than once, so the order between keys was not judged");
         return Err(Verdict::undecided(why));
     }
@@ -156,7 +159,7 @@ fn order(
         let calls: Vec<&Call> = stuck.iter().map(|&txn| history.txns[txn].call).collect();
         let summary =
             format!("no {what} explains all reads. The longest one ends at these transactions.");
-        Verdict::violated(name, &summary, &calls)
+        violated(name, &summary, &calls)
     })
 }
 
@@ -181,13 +184,17 @@ fn explain(history: &History<'_>, cycle: &[(usize, Edge)]) -> Verdict {
     let sentences: Vec<String> = cycle.iter().enumerate().take(50).map(sentence).collect();
     let summary =
         format!("these transactions (T1 at the top) form a cycle: {}.", sentences.join("; "));
-    Verdict::violated(&Graph::name(cycle), &summary, &calls)
+    violated(&Graph::name(cycle), &summary, &calls)
+}
+
+/// What the calls of [`by_key`] mean.
+fn model<'c>(history: &History<'_>) -> Box<dyn Model<'c>> {
+    if history.has_lists { Box::new(Append) } else { Box::new(Register) }
 }
 
 /// Makes a call of each chosen step. What contradicts itself within a key is not strictly
 /// serializable.
 fn by_key(calls: &Calls, history: &History<'_>, chosen: fn(&Call, &Step) -> bool) -> Calls {
-    let workload = if history.has_lists { Workload::Append } else { Workload::Register };
     let steps = history.txns.iter().flat_map(|txn| txn.steps.iter().map(|step| (txn.call, step)));
     let steps = steps.filter(|(call, step)| chosen(call, step));
     let call = |(call, Step(f, key, value)): (&Call, &Step)| {
@@ -202,10 +209,28 @@ fn by_key(calls: &Calls, history: &History<'_>, chosen: fn(&Call, &Step) -> bool
         Call { f: *f, key, asked, answer, kind, node: call.node.clone(), promise: None, ..*call }
     };
     Calls {
-        header: Header { workload, promises: [].into(), ..calls.header },
+        header: Header { promises: [].into(), ..calls.header },
         calls: steps.map(call).collect(),
         notes: Vec::new(),
         unsure: None,
+        are_texts: false,
         initial: Some(history.initial.clone()),
     }
+}
+
+fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {
+    Verdict::violated(object, summary, calls, describe)
+}
+
+pub(super) fn describe(call: &Call, answered: bool) -> String {
+    let unknown = if answered { "" } else { " (unknown)" };
+    let steps = if call.kind == Kind::Ok { &call.answer } else { &call.asked };
+    let step = |Step(f, key, data): &Step| match (f, value_text(key), value_text(data)) {
+        (Function::Read, key, _) if call.kind != Kind::Ok => format!("read {key}"),
+        (Function::Read, key, data) => format!("read {key}: {data}"),
+        (Function::Append, key, data) => format!("{key} + {data}"),
+        (_, key, data) => format!("{key} = {data}"),
+    };
+    let steps: Vec<Step> = shape::of(steps).unwrap_or_default();
+    steps.iter().map(step).collect::<Vec<_>>().join("; ") + unknown
 }

@@ -3,10 +3,9 @@
 //! A lease lasts at least its time from the beginning of the call that granted or renewed it,
 //! unless its client begins to release it.
 
-use super::{Check, Verdict};
-use crate::history::shape::{self, Lease};
-use crate::history::{Call, Calls, Function, Kind};
-use raftq_common::check::CheckName;
+use super::{ACQUIRE, DESCRIPTION, Lease, RELEASE, RENEW};
+use crate::check::{Check, Verdict, key_text, value_text};
+use crate::history::{Call, Calls, Kind, shape};
 use std::collections::{BTreeMap, HashMap};
 
 /// A lock that was acquired.
@@ -31,7 +30,7 @@ impl Hold<'_> {
 }
 
 pub(super) fn check(calls: &Calls) -> Check {
-    Check::of(CheckName::Lock, calls, holds(calls).and_then(exclude))
+    Check::of(DESCRIPTION.check, calls, holds(calls).and_then(exclude))
 }
 
 fn holds(calls: &Calls) -> Result<Vec<Hold<'_>>, Verdict> {
@@ -41,23 +40,23 @@ fn holds(calls: &Calls) -> Result<Vec<Hold<'_>>, Verdict> {
         let Lease { lease, ttl_ms } = shape::of(&call.asked).expect("checked when it was read");
         let expires = call.begin.saturating_add(ttl_ms.saturating_mul(1_000_000));
         match (call.f, holds.get_mut(&lease)) {
-            (Function::Release, Some(hold)) => hold.released = hold.released.min(call.begin),
-            (Function::Acquire, Some(_)) => {
+            (RELEASE, Some(hold)) => hold.released = hold.released.min(call.begin),
+            (ACQUIRE, Some(_)) => {
                 return Err(Verdict::undecided(format!(
                     "lease {lease} is acquired twice; each needs a new number"
                 )));
             }
             _ if call.kind != Kind::Ok => {}
-            (Function::Acquire, None) if call.done => {
+            (ACQUIRE, None) if call.done => {
                 holds.insert(
                     lease,
                     Hold { acquired: call, renewed: call, expires, released: u64::MAX },
                 );
             }
-            (Function::Renew, Some(hold)) if call.done => {
+            (RENEW, Some(hold)) if call.done => {
                 (hold.renewed, hold.expires) = (call, expires);
             }
-            (Function::Renew, Some(hold)) if hold.from() < call.begin => {
+            (RENEW, Some(hold)) if hold.from() < call.begin => {
                 refused.push((lease, call));
             }
             _ => {}
@@ -67,7 +66,7 @@ fn holds(calls: &Calls) -> Result<Vec<Hold<'_>>, Verdict> {
         let hold = &holds[&lease];
         if let Some(early) = call.end.and_then(|end| hold.until().checked_sub(end)) {
             let summary = format!("its lease was gone {} ms before its time.", early / 1_000_000);
-            return Err(Verdict::violated(
+            return Err(violated(
                 &format!("lock {}", call.key),
                 &summary,
                 &[hold.acquired, hold.renewed, call],
@@ -93,11 +92,22 @@ fn exclude(mut holds: Vec<Hold<'_>>) -> Result<(), Verdict> {
             let summary =
                 "two clients held it at once: it was not released, and its lease had not run out.";
             let calls = [other.acquired, other.renewed, hold.acquired];
-            return Err(Verdict::violated(&format!("lock {key}"), summary, &calls));
+            return Err(violated(&format!("lock {key}"), summary, &calls));
         }
         if earlier.last().is_none_or(|last| last.until() < hold.until()) {
             earlier.push(hold);
         }
     }
     Ok(())
+}
+
+fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {
+    Verdict::violated(object, summary, calls, describe)
+}
+
+pub(super) fn describe(call: &Call, answered: bool) -> String {
+    let unknown = if answered { "" } else { " (unknown)" };
+    let (f, lease) = (call.f.word(), value_text(&call.asked["lease"]));
+    let refused = if call.done { "" } else { ": refused" };
+    format!("{f}{}, lease {lease}{refused}{unknown}", key_text(call))
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Every path of a history, with its number.
 #[derive(Debug, Default)]
-pub(super) struct Tree<'c> {
+pub(crate) struct Tree<'c> {
     files: BTreeMap<&'c str, u32>,
     directories: BTreeMap<&'c str, u32>,
     listed: BTreeSet<&'c str>,
@@ -24,7 +24,7 @@ pub(super) struct Tree<'c> {
 
 impl<'c> Tree<'c> {
     /// Collects all paths in the calls.
-    pub(super) fn of(calls: &'c [Call]) -> Self {
+    pub(crate) fn of(calls: &'c [Call]) -> Self {
         let mut tree = Self::default();
         for (i, call) in calls.iter().enumerate() {
             let (number, key) = (to_u32(i), &*call.key);
@@ -41,7 +41,7 @@ impl<'c> Tree<'c> {
     }
 
     /// The object of a call: the topmost listed directory above it, or else its own directory.
-    pub(super) fn object_of(&self, call: &'c Call) -> &'c str {
+    pub(crate) fn object_of(&self, call: &'c Call) -> &'c str {
         let own = match call.f {
             Function::Make | Function::List => &*call.key,
             _ => call.key.rsplit_once('/').map_or("", |(directory, _)| directory),
@@ -54,18 +54,18 @@ impl<'c> Tree<'c> {
     }
 
     /// The number of a file.
-    pub(super) fn file(&self, path: &str) -> u32 {
+    pub(crate) fn file(&self, path: &str) -> u32 {
         self.files[path]
     }
 
     /// The number of a directory. It differs from every file's number, because each number is the
     /// index of the call that used the path first.
-    pub(super) fn directory(&self, path: &str) -> u32 {
+    pub(crate) fn directory(&self, path: &str) -> u32 {
         self.directories[path]
     }
 
     /// The names in the answer to a listing, sorted by number. `None` for an absent directory.
-    pub(super) fn names(&mut self, answer: &Value) -> Option<Vec<u32>> {
+    pub(crate) fn names(&mut self, answer: &Value) -> Option<Vec<u32>> {
         let names = answer.as_array()?;
         let mut names: Vec<u32> =
             names.iter().map(|name| self.name(name.as_str().unwrap_or_default())).collect();
@@ -75,7 +75,7 @@ impl<'c> Tree<'c> {
     }
 
     /// All paths below a directory, each with the name that a listing shows for it.
-    pub(super) fn below(&mut self, directory: &'c str) -> Arc<BTreeMap<u32, u32>> {
+    pub(crate) fn below(&mut self, directory: &'c str) -> Arc<BTreeMap<u32, u32>> {
         if let Some(known) = self.below.get(directory) {
             return Arc::clone(known);
         }

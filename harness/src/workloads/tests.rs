@@ -1,8 +1,19 @@
 //! The result of a call for each possible answer, and with systems that lose some requests.
 
-use super::super::store::{Bug, Store};
 use super::*;
+use crate::clients::store::{Bug, Store};
+use crate::clock::{now, since};
+use crate::history::{Function, Kind};
+use crate::system::{Answer, Failure, Request, Session};
+use serde_json::{Value, json};
 use std::collections::VecDeque;
+use std::time::Duration;
+
+pub(crate) const REGISTER: &dyn Workload = &register::Register;
+pub(crate) const APPEND: &dyn Workload = &append::Append;
+pub(crate) const SET: &dyn Workload = &set::Set;
+pub(crate) const COUNTER: &dyn Workload = &counter::Counter;
+pub(crate) const FILES: &dyn Workload = &files::Files;
 
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -21,10 +32,10 @@ impl Session for Script {
     }
 }
 
-fn called(workload: Workload, f: Function, value: Value, answers: &[Answered]) -> Ran {
+fn called(workload: &'static dyn Workload, f: Function, value: Value, answers: &[Answered]) -> Ran {
     let mut script = Script { answers: answers.to_vec().into(), asked: Vec::new() };
     let call = Call { f, key: "k".into(), value };
-    let outcome = perform(&mut script, workload, &call, LIMIT);
+    let outcome = workload.perform(&mut script, &call, LIMIT);
     assert!(script.answers.is_empty(), "not everything was asked: {:?}", script.asked);
     (outcome, script.asked)
 }
@@ -55,16 +66,15 @@ const REFUSED: Answered = Ok(Answer::Refused);
 #[test]
 fn what_changes_something_is_unknown_unless_the_system_decided_it() {
     use Function::{Add, Cas, Make, Remove, Write};
-    use Workload::{Files, Register, Set};
     let cases = [
-        (Register, Write, json!("v")),
-        (Register, Cas, json!(["a", "b"])),
-        (Register, Cas, json!([null, "b"])),
-        (Register, Remove, Value::Null),
-        (Set, Add, json!("v")),
-        (Files, Make, Value::Null),
-        (Files, Write, json!("v")),
-        (Files, Remove, Value::Null),
+        (REGISTER, Write, json!("v")),
+        (REGISTER, Cas, json!(["a", "b"])),
+        (REGISTER, Cas, json!([null, "b"])),
+        (REGISTER, Remove, Value::Null),
+        (SET, Add, json!("v")),
+        (FILES, Make, Value::Null),
+        (FILES, Write, json!("v")),
+        (FILES, Remove, Value::Null),
     ];
     for (workload, f, argument) in cases {
         for (answer, kind, done) in [
@@ -87,8 +97,7 @@ fn what_changes_something_is_unknown_unless_the_system_decided_it() {
 
 #[test]
 fn a_read_is_answered_or_did_nothing_and_shows_nothing_then() {
-    use Workload::{Append, Counter, Files, Register, Set};
-    for workload in [Register, Append, Counter, Set, Files] {
+    for workload in [REGISTER, APPEND, COUNTER, SET, FILES] {
         for answer in [not_done(), unknown(), DONE, REFUSED] {
             let (outcome, _) =
                 called(workload, Function::Read, Value::Null, std::slice::from_ref(&answer));
@@ -97,35 +106,34 @@ fn a_read_is_answered_or_did_nothing_and_shows_nothing_then() {
         }
     }
     let read = |workload, answer| called(workload, Function::Read, Value::Null, &[answer]).0.value;
-    assert_eq!(read(Register, value("v")), json!("v"));
-    assert_eq!(read(Register, ABSENT), Value::Null);
+    assert_eq!(read(REGISTER, value("v")), json!("v"));
+    assert_eq!(read(REGISTER, ABSENT), Value::Null);
     // A register contains text, even if it looks like a number.
-    assert_eq!(read(Register, value("7")), json!("7"));
-    assert_eq!(read(Counter, value("7")), json!(7));
-    assert_eq!(read(Counter, ABSENT), json!(0));
-    assert_eq!(read(Append, value("[\"a\",\"b\"]")), json!(["a", "b"]));
-    assert_eq!(read(Append, ABSENT), Value::Null);
+    assert_eq!(read(REGISTER, value("7")), json!("7"));
+    assert_eq!(read(COUNTER, value("7")), json!(7));
+    assert_eq!(read(COUNTER, ABSENT), json!(0));
+    assert_eq!(read(APPEND, value("[\"a\",\"b\"]")), json!(["a", "b"]));
+    assert_eq!(read(APPEND, ABSENT), Value::Null);
     // A value that is not a list is returned unchanged. No order of appends can explain it.
-    assert_eq!(read(Append, value("[\"a\"")), json!("[\"a\""));
+    assert_eq!(read(APPEND, value("[\"a\"")), json!("[\"a\""));
 }
 
 #[test]
 fn a_compare_and_set_of_an_absent_key_creates_it() {
-    let (_, asked) = called(Workload::Register, Function::Cas, json!([null, "b"]), &[DONE]);
+    let (_, asked) = called(REGISTER, Function::Cas, json!([null, "b"]), &[DONE]);
     assert_eq!(asked, [Request::Create { key: "k".into(), value: "b".into() }]);
-    let (_, asked) = called(Workload::Register, Function::Cas, json!(["a", "b"]), &[DONE]);
+    let (_, asked) = called(REGISTER, Function::Cas, json!(["a", "b"]), &[DONE]);
     assert_eq!(asked, [cas("a", "b")]);
 }
 
 #[test]
 fn appends_and_additions_are_retried_until_no_other_client_interferes() {
-    let append =
-        |answers: &[Answered]| called(Workload::Append, Function::Append, json!("x"), answers);
+    let append = |answers: &[Answered]| called(APPEND, Function::Append, json!("x"), answers);
     let (outcome, asked) = append(&[ABSENT, REFUSED, value("[\"y\"]"), DONE]);
     assert_eq!(outcome, Outcome::ok(json!("x")));
     assert_eq!(asked[1], Request::Create { key: "k".into(), value: "[\"x\"]".into() });
     assert_eq!(asked[3], cas("[\"y\"]", "[\"y\",\"x\"]"));
-    let add = |answers: &[Answered]| called(Workload::Counter, Function::Add, json!(-2), answers);
+    let add = |answers: &[Answered]| called(COUNTER, Function::Add, json!(-2), answers);
     let (outcome, asked) = add(&[value("5"), REFUSED, value("7"), DONE]);
     assert_eq!(outcome, Outcome::ok(json!(-2)));
     assert_eq!((&asked[1], &asked[3]), (&cas("5", "3"), &cas("7", "5")));
@@ -133,10 +141,9 @@ fn appends_and_additions_are_retried_until_no_other_client_interferes() {
 
 #[test]
 fn an_update_has_surely_not_happened_until_a_compare_and_set_is_unknown_and_then_ends() {
-    for (workload, f, argument) in [
-        (Workload::Append, Function::Append, json!("x")),
-        (Workload::Counter, Function::Add, json!(3)),
-    ] {
+    for (workload, f, argument) in
+        [(APPEND, Function::Append, json!("x")), (COUNTER, Function::Add, json!(3))]
+    {
         for (answers, kind) in [
             (vec![unknown()], Kind::Fail),
             (vec![not_done()], Kind::Fail),
@@ -170,7 +177,7 @@ fn an_update_that_is_always_too_slow_gives_up_and_did_nothing() {
     }
     let call = Call { f: Function::Append, key: "k".into(), value: json!("x") };
     let limit = Duration::from_millis(30);
-    let outcome = perform(&mut Busy, Workload::Append, &call, limit);
+    let outcome = APPEND.perform(&mut Busy, &call, limit);
     assert_eq!(outcome.kind, Kind::Fail);
 }
 
@@ -185,11 +192,11 @@ fn no_loss_makes_an_outcome_wrong() {
         for i in 0..20 {
             let element = json!(format!("e{i}"));
             let list = Call { f: Function::Append, key: "list".into(), value: element.clone() };
-            let list = perform(&mut *session, Workload::Append, &list, LIMIT).kind;
+            let list = APPEND.perform(&mut *session, &list, LIMIT).kind;
             let sum = Call { f: Function::Add, key: "sum".into(), value: json!(1 << i) };
-            let sum = perform(&mut *session, Workload::Counter, &sum, LIMIT).kind;
+            let sum = COUNTER.perform(&mut *session, &sum, LIMIT).kind;
             let set = Call { f: Function::Add, key: "s".into(), value: element.clone() };
-            let set = perform(&mut *session, Workload::Set, &set, LIMIT).kind;
+            let set = SET.perform(&mut *session, &set, LIMIT).kind;
             outcomes.push((element, list, sum, set));
         }
         let list = store.value("list").map_or(json!([]), |text| json_of(Some(text)));

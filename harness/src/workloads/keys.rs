@@ -1,8 +1,9 @@
 //! Chooses keys for clients. A limited number of keys is in use at a time, each for a limited
 //! number of calls, so that clients access the same keys.
 
-use super::revisions::Revisions;
 use fastrand::Rng;
+use std::any::Any;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The exponent of Zipf's law for choosing among the keys in use. 0 chooses evenly.
@@ -19,8 +20,7 @@ pub struct Keys {
     per_key: u64,
     /// The cumulative weight up to each place.
     weights: Vec<f64>,
-    /// What the clients know about the revisions of these keys.
-    pub(super) revisions: Revisions,
+    shared: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 impl Keys {
@@ -40,8 +40,14 @@ impl Keys {
             calls,
             per_key: per_key.max(1),
             weights,
-            revisions: Revisions::default(),
+            shared: OnceLock::new(),
         }
+    }
+
+    /// What else the clients share. A workload always asks for the same type.
+    pub fn shared<T: Any + Default + Send + Sync>(&self) -> &T {
+        let shared = self.shared.get_or_init(|| Box::new(T::default()));
+        shared.downcast_ref().expect("a workload shares one type")
     }
 
     /// Chooses the key of the next call.

@@ -3,8 +3,9 @@
 //! A dequeue without an answer may have taken any element, so each excuses one that is missing.
 //! After a drain without an answer, a missing element is undecided.
 
-use super::{Check, Verdict, durable, shortened};
-use crate::history::shape::{DRAIN, text};
+use super::DESCRIPTION;
+use crate::check::{Check, Verdict, call_text, durable, key_text, shortened, value_text};
+use crate::history::shape::{DEQUEUE, DRAIN, ENQUEUE, text};
 use crate::history::{Call, Calls, Function, Kind};
 use crate::system::{Operation, Promise};
 use raftq_common::check::CheckName;
@@ -39,10 +40,10 @@ pub(super) fn checks(calls: &Calls) -> Vec<Check> {
         }
     }
     let mut result = worst(&queues, queue);
-    if queues.values().flatten().all(|call| call.f == Function::Enqueue || call.kind != Kind::Ok) {
+    if queues.values().flatten().all(|call| call.f == ENQUEUE || call.kind != Kind::Ok) {
         result = Err(Verdict::undecided("no dequeue succeeded, so nothing was judged"));
     }
-    let mut checks = vec![Check::of(CheckName::Queue, calls, result)];
+    let mut checks = vec![Check::of(DESCRIPTION.check, calls, result)];
     let finals = || calls.calls.iter().filter(|call| call.is_final);
     if queues.values().flatten().any(|call| call.is_final) {
         checks.push(Check::of(CheckName::Durable, calls, worst(&queues, keeps_all)));
@@ -73,26 +74,25 @@ fn is_drain(call: &Call) -> bool {
 /// Checks that each acknowledged element came out, or is in the final read.
 fn keeps_all(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
     let of = |f| calls.iter().copied().filter(move |call| call.f == f);
-    let acknowledged = || of(Function::Enqueue).filter(|call| call.end.is_some());
+    let acknowledged = || of(ENQUEUE).filter(|call| call.end.is_some());
     let Some(until) = acknowledged().filter_map(|call| call.end).max() else { return Ok(()) };
     let read = of(Function::Read).rfind(|call| call.is_final && until < call.begin);
     let read = read.ok_or_else(|| durable::not_read(key, 0))?;
     let there = read.answer.as_array().into_iter().flatten();
-    let out: HashSet<&Value> =
-        of(Function::Dequeue).map(|call| &call.answer).chain(there).collect();
+    let out: HashSet<&Value> = of(DEQUEUE).map(|call| &call.answer).chain(there).collect();
     let missing: Vec<&Call> = acknowledged().filter(|call| !out.contains(&call.asked)).collect();
-    let unknown: Vec<&Call> = of(Function::Dequeue).filter(|call| call.end.is_none()).collect();
+    let unknown: Vec<&Call> = of(DEQUEUE).filter(|call| call.end.is_none()).collect();
     let Some(lost) = missing.get(unknown.len()) else { return Ok(()) };
     let what = format!("{} was enqueued, never came out, and is gone.", text(&lost.asked));
     let calls = [&missing[..=unknown.len()], &unknown, &[read]].concat();
-    Err(Verdict::violated(&name(key), &what, &calls))
+    Err(violated(&name(key), &what, &calls))
 }
 
 /// A final read counts as taking out all elements, until the queue is empty.
 fn taken<'c>(calls: &[&'c Call]) -> Result<Vec<Taken<'c>>, Verdict> {
     let mut all = Vec::new();
     for (i, &call) in calls.iter().enumerate().filter(|(_, call)| call.kind == Kind::Ok) {
-        if call.f == Function::Dequeue {
+        if call.f == DEQUEUE {
             all.push(Taken { element: &call.answer, call, position: 0 });
         } else if call.f == Function::Read {
             let overlaps = || calls[..i].iter().any(|other| other.end > Some(call.begin));
@@ -116,12 +116,11 @@ fn taken<'c>(calls: &[&'c Call]) -> Result<Vec<Taken<'c>>, Verdict> {
 
 fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
     let wrong = |element: &Value, what: &str, calls: &[&Call]| {
-        Err(Verdict::violated(&name(key), &format!("{} {what}.", text(element)), calls))
+        Err(violated(&name(key), &format!("{} {what}.", text(element)), calls))
     };
     let of = |f| calls.iter().copied().filter(move |call| call.f == f);
-    let added: HashMap<&Value, &Call> =
-        of(Function::Enqueue).map(|call| (&call.asked, call)).collect();
-    if added.len() < of(Function::Enqueue).count() {
+    let added: HashMap<&Value, &Call> = of(ENQUEUE).map(|call| (&call.asked, call)).collect();
+    if added.len() < of(ENQUEUE).count() {
         return Err(Verdict::undecided("an element is enqueued twice; each has to be unique"));
     }
     let mut all = taken(calls)?;
@@ -137,11 +136,10 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
     // What was enqueued before this call has to come out first.
     let after = |one: &Taken<'_>| added.get(one.element).map_or(one.call.begin, |add| add.begin);
     all.sort_by_key(after);
-    let mut acknowledged: Vec<&Call> =
-        of(Function::Enqueue).filter(|call| call.end.is_some()).collect();
+    let mut acknowledged: Vec<&Call> = of(ENQUEUE).filter(|call| call.end.is_some()).collect();
     acknowledged.sort_by_key(|call| call.end);
     let mut acknowledged = acknowledged.into_iter().peekable();
-    let unknown: Vec<&Call> = of(Function::Dequeue).filter(|call| call.end.is_none()).collect();
+    let unknown: Vec<&Call> = of(DEQUEUE).filter(|call| call.end.is_none()).collect();
     let drain = of(Function::Read).find(|call| call.end.is_none());
     let mut result = Ok(());
     let (mut missing, mut last) = (Vec::new(), None::<Taken<'_>>);
@@ -180,4 +178,20 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
         }
     }
     result
+}
+
+fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {
+    Verdict::violated(object, summary, calls, describe)
+}
+
+pub(super) fn describe(call: &Call, answered: bool) -> String {
+    let unknown = if answered { "" } else { " (unknown)" };
+    let key = key_text(call);
+    match call.f {
+        ENQUEUE => format!("enqueue{key} + {}{unknown}", value_text(&call.asked)),
+        DEQUEUE if call.kind != Kind::Ok => format!("dequeue{key}{unknown}"),
+        DEQUEUE => format!("dequeue{key}: {}", value_text(&call.answer)),
+        _ if call.asked == DRAIN => format!("drain{key}: {}", value_text(&call.answer)),
+        _ => call_text(call, answered),
+    }
 }

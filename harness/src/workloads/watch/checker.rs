@@ -4,10 +4,11 @@
 //! not contradict each other, or the order of real time. Each watch then has to be a part of that
 //! log without a gap, and each read at a revision has to agree with it.
 
-use super::{Check, Verdict, shortened};
-use crate::history::shape::{self, Change, Range, text};
+use super::revisions::{Change, Range};
+use super::{COMPACT, DESCRIPTION, WATCH};
+use crate::check::{Check, Verdict, call_text, key_text, shortened, value_text};
+use crate::history::shape::{self, text};
 use crate::history::{Call, Calls, Function, Kind};
-use raftq_common::check::CheckName;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
@@ -23,7 +24,7 @@ struct Log<'c> {
 }
 
 pub(super) fn check(calls: &Calls) -> Check {
-    Check::of(CheckName::Watch, calls, judge(&calls.calls))
+    Check::of(DESCRIPTION.check, calls, judge(&calls.calls))
 }
 
 fn judge(calls: &[Call]) -> Result<(), Verdict> {
@@ -42,7 +43,7 @@ fn judge(calls: &[Call]) -> Result<(), Verdict> {
         }
     }
     let mut watches = Vec::new();
-    for call in answered(Function::Watch) {
+    for call in answered(WATCH) {
         let Range { from, until } = shape::of(&call.asked).expect("checked when it was read");
         let events: Vec<Change> = shape::of(&call.answer).expect("checked when it was read");
         let revisions: Vec<u64> = events.iter().map(|event| event.0).collect();
@@ -72,7 +73,7 @@ fn judge(calls: &[Call]) -> Result<(), Verdict> {
         }
     }
     log.explains(answered(Function::Read))?;
-    if calls.iter().any(|call| call.is_final) && !answered(Function::Watch).any(|it| it.is_final) {
+    if calls.iter().any(|call| call.is_final) && !answered(WATCH).any(|it| it.is_final) {
         let why = "the final watch did not succeed, so a loss of the last events would not be seen";
         return Err(Verdict::undecided(why));
     }
@@ -83,7 +84,7 @@ fn judge(calls: &[Call]) -> Result<(), Verdict> {
 }
 
 fn wrong(revision: u64, what: &str, calls: &[&Call]) -> Result<(), Verdict> {
-    Err(Verdict::violated(&format!("revision {revision}"), &format!("{what}."), calls))
+    Err(violated(&format!("revision {revision}"), &format!("{what}."), calls))
 }
 
 fn said(Change(_, key, value): &Change) -> String {
@@ -119,7 +120,7 @@ impl<'c> Log<'c> {
     fn add(&mut self, change: Change, call: &'c Call) -> Result<(), Verdict> {
         let at = change.0;
         match self.changes.get(&at) {
-            Some((known, _)) if *known == change && call.f == Function::Watch => return Ok(()),
+            Some((known, _)) if *known == change && call.f == WATCH => return Ok(()),
             Some((known, by)) => {
                 let what = format!("two changes have it ({}, and {})", said(known), said(&change));
                 return wrong(at, &what, &[by, call]);
@@ -157,7 +158,7 @@ impl<'c> Log<'c> {
                     &[call, late],
                 );
             }
-            if call.f != Function::Watch && latest.is_none_or(|(_, late)| late.begin < call.begin) {
+            if call.f != WATCH && latest.is_none_or(|(_, late)| late.begin < call.begin) {
                 latest = Some((at, call));
             }
         }
@@ -186,5 +187,25 @@ impl<'c> Log<'c> {
             }
         }
         Ok(())
+    }
+}
+
+fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {
+    Verdict::violated(object, summary, calls, describe)
+}
+
+pub(super) fn describe(call: &Call, answered: bool) -> String {
+    let unknown = if answered { "" } else { " (unknown)" };
+    match call.f {
+        WATCH => {
+            let events: Vec<Change> = shape::of(&call.answer).unwrap_or_default();
+            let revisions = events.iter().map(|event| event.0).collect();
+            format!("watch from {}: {}", value_text(&call.asked["from"]), value_text(&revisions))
+        }
+        COMPACT => format!("compact at {}{unknown}", value_text(&call.asked)),
+        Function::Read => {
+            format!("read{} at {}: {}", key_text(call), call.asked["at"], value_text(&call.answer))
+        }
+        _ => call_text(call, answered),
     }
 }

@@ -1,0 +1,190 @@
+//! Chooses the next call of a client. The choices depend only on a seed, not on time or the
+//! network.
+//!
+//! Each client has its own [`Generator`] and [`Choices`]. All clients share the keys, so that their
+//! calls conflict. Every value is written only once, so that a read shows which write it observed.
+
+use super::keys::Keys;
+use crate::history::Function;
+use fastrand::Rng;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The weight of each function.
+pub type Mix = [(Function, u32)];
+
+/// The values of a workload's own keys in a scenario.
+pub type Settings = BTreeMap<&'static str, u64>;
+
+/// One call, as recorded in the history.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Call {
+    /// The function that is called.
+    pub f: Function,
+    /// The key that it is called on.
+    pub key: String,
+    /// The value in its invocation.
+    pub value: Value,
+}
+
+impl Call {
+    /// A call whose value is null.
+    #[must_use]
+    pub fn without_value(f: Function, key: String) -> Self {
+        Self { f, key, value: Value::Null }
+    }
+}
+
+/// Chooses the calls of one client. A function is a generator without state.
+pub trait Generator {
+    /// Chooses the next call.
+    fn call(&mut self, choices: &mut Choices<'_>) -> Call;
+
+    /// Receives the response to a call whose condition held, or did not.
+    fn answered(&mut self, _keys: &Keys, _call: &Call, _value: &Value, _done: bool) {}
+}
+
+impl<F: FnMut(&mut Choices<'_>) -> Call> Generator for F {
+    fn call(&mut self, choices: &mut Choices<'_>) -> Call {
+        self(choices)
+    }
+}
+
+/// The random choices of one client.
+#[derive(Debug)]
+pub struct Choices<'l> {
+    /// The number of the client.
+    pub client: u64,
+    /// Whether it is one of the workload's observers.
+    pub observes: bool,
+    /// Its random numbers.
+    pub rng: Rng,
+    /// The keys of its load.
+    pub keys: &'l Keys,
+    /// The settings of its load, defaults included.
+    pub settings: &'l Settings,
+    mix: &'l Mix,
+    written: u64,
+}
+
+impl<'l> Choices<'l> {
+    /// The same arguments and the same order of calls on shared keys produce the same choices.
+    #[must_use]
+    pub fn new(
+        mix: &'l Mix,
+        keys: &'l Keys,
+        settings: &'l Settings,
+        seed: u64,
+        client: u64,
+    ) -> Self {
+        let rng = Rng::with_seed(seed ^ client.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        Self { client, observes: false, rng, keys, settings, mix, written: 0 }
+    }
+
+    /// Chooses a function by the weights, and a key.
+    pub fn operation(&mut self) -> (Function, String) {
+        let total: u32 = self.mix.iter().map(|(_, weight)| weight).sum();
+        let mut left = i64::from(self.rng.u32(0..total.max(1)));
+        let chosen = self.mix.iter().find(|(_, weight)| {
+            left -= i64::from(*weight);
+            left < 0
+        });
+        (chosen.unwrap_or(&self.mix[0]).0, self.keys.choose(&mut self.rng))
+    }
+
+    /// Chooses a call. If its function is `change`, it has a new value.
+    pub fn call_with_value_for(&mut self, change: Function) -> Call {
+        let (f, key) = self.operation();
+        Call { f, key, value: if f == change { self.unique() } else { Value::Null } }
+    }
+
+    /// A number that this client has not used yet.
+    pub fn serial(&mut self) -> u64 {
+        self.written += 1;
+        self.written
+    }
+
+    /// A value that no client has used yet.
+    pub fn unique(&mut self) -> Value {
+        let serial = self.serial();
+        json!(format!("c{}.{serial}", self.client))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{ALL, Skew, Workload, files::Files, register::Register};
+    use super::*;
+    use std::collections::HashSet;
+
+    fn generate(
+        workload: &dyn Workload,
+        mix: &Mix,
+        keys: &Keys,
+        (seed, client): (u64, u64),
+    ) -> Vec<Call> {
+        let description = workload.description();
+        let settings = description.settings.iter().map(|it| (it.key, it.default)).collect();
+        let mut choices = Choices::new(mix, keys, &settings, seed, client);
+        let mut generator = workload.generator();
+        (0..4000).map(|_| generator.call(&mut choices)).collect()
+    }
+
+    fn keys() -> Keys {
+        Keys::new("k", 3, Skew(0.0), 50)
+    }
+
+    fn calls(workload: &dyn Workload, seed: u64, client: u64) -> Vec<Call> {
+        generate(workload, workload.description().mix, &keys(), (seed, client))
+    }
+
+    #[test]
+    fn every_workload_follows_its_seed_and_its_own_format() {
+        use crate::history::{Kind, shape::Entry};
+        let mut prefixes = HashSet::new();
+        for &workload in ALL {
+            let (description, all) = (workload.description(), calls(workload, 7, 1));
+            assert!(prefixes.insert(description.key_prefix), "{workload:?}");
+            assert!(all == calls(workload, 7, 1), "{workload:?}");
+            assert!(all != calls(workload, 8, 1) && all != calls(workload, 7, 2), "{workload:?}");
+            for Call { f, value, .. } in &all {
+                let entry = Entry { kind: Kind::Invoke, f: *f, value, done: true };
+                assert!(description.format.functions.contains(f), "{workload:?}: {f:?}");
+                assert_eq!((description.format.expected)(&entry), None, "{workload:?}: {value}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_text_is_written_twice() {
+        for &workload in ALL {
+            let all = (0..4).flat_map(|client| calls(workload, 1, client));
+            let values =
+                all.map(|it| if it.f == Function::Cas { it.value[1].clone() } else { it.value });
+            let mut seen = HashSet::new();
+            assert!(
+                values.filter(Value::is_string).all(|value| seen.insert(value)),
+                "{workload:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_mix_is_kept_and_a_weight_of_zero_means_never() {
+        let mix = [(Function::Read, 3), (Function::Write, 1), (Function::Cas, 0)];
+        let calls = generate(&Register, &mix, &keys(), (3, 0));
+        let count = |f| calls.iter().filter(|call| call.f == f).count();
+        assert_eq!(count(Function::Cas), 0);
+        assert!((2850..3150).contains(&count(Function::Read)), "about 3000 reads");
+    }
+
+    #[test]
+    fn files_are_in_nested_directories_and_all_are_read_at_the_end() {
+        let keys = keys();
+        let all = generate(&Files, Files.description().mix, &keys, (5, 1));
+        assert!(all.iter().any(|c| c.f == Function::Make && c.key == "k0.0/s0"));
+        assert!(all.iter().any(|c| c.f == Function::Write && c.key.contains("/s0/s1/f")));
+        let read: HashSet<String> = Files.final_calls(&keys).into_iter().map(|it| it.key).collect();
+        assert!(all.iter().all(|call| read.contains(&call.key)));
+    }
+}

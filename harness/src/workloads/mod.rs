@@ -1,0 +1,86 @@
+//! The workloads: what clients do, and how their history is judged.
+//!
+//! Each directory is one workload, with its generator, its requests, the format of its history and
+//! its checker. To add one, implement [`Workload`] in a new directory, and list it in [`ALL`].
+//!
+//! ```text
+//! workload    the trait, and the facts that scenarios, hunts and reports need
+//! generator   the random choices of one client; keys: the keys that all clients share
+//! requests    from the responses of a system to the result of a call
+//! ```
+
+pub mod append;
+pub mod counter;
+pub mod files;
+mod generator;
+mod keys;
+pub mod lock;
+pub mod queue;
+pub mod register;
+mod requests;
+pub mod set;
+#[cfg(test)]
+pub(crate) mod tests;
+pub mod txn;
+pub mod watch;
+mod workload;
+
+use crate::check::{Budget, Judgement, Verdict, Watch};
+use crate::history::{self, Calls};
+use crate::{Error, Result};
+use raftq_common::keyword::Keyword;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+pub use generator::{Call, Choices, Generator, Mix, Settings};
+pub use keys::{Keys, Skew};
+pub use requests::Outcome;
+pub use workload::{Description, Durability, Setting, Unit, Workload};
+
+/// Every workload. A hunt tries them in this order.
+pub const ALL: &[&dyn Workload] = &[
+    &register::Register,
+    &set::Set,
+    &txn::Txn,
+    &watch::Watch,
+    &lock::Lock,
+    &queue::Queue,
+    &append::Append,
+    &counter::Counter,
+    &files::Files,
+];
+
+/// The workload with this name.
+pub fn named(name: Keyword) -> Result<&'static dyn Workload> {
+    ALL.iter().copied().find(|workload| workload.name() == name).ok_or_else(|| {
+        let known: Vec<String> = ALL.iter().map(|workload| workload.name().to_string()).collect();
+        Error::new(format!("unknown workload `{name}`; known are {}", known.join(", ")))
+    })
+}
+
+/// Reads a history. The path `-` means standard input. Errors contain the file and the line.
+pub fn read_history(path: &Path) -> Result<Calls> {
+    history::read(path, |name| Ok(named(name).map_err(|e| e.to_string())?.description().format))
+}
+
+/// Judges the history in a file.
+pub fn judge(path: &Path, budget: Budget) -> Result<Judgement> {
+    judge_watched(path, budget, &mut |_| ControlFlow::Continue(()))
+}
+
+/// Judges the history in a file and reports progress. If `watch` stops a check, its verdict is
+/// undecided.
+pub fn judge_watched(path: &Path, budget: Budget, watch: Watch<'_>) -> Result<Judgement> {
+    judge_calls(&read_history(path)?, budget, watch)
+}
+
+/// Judges a history. Returns an error for a call that makes no sense in it.
+pub fn judge_calls(calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement> {
+    let mut judgement = named(calls.header.workload)?.check(calls, budget, watch)?;
+    if let Some(why) = &calls.unsure {
+        for check in judgement.checks.iter_mut().filter(|check| check.verdict == Verdict::Holds) {
+            check.verdict = Verdict::undecided(why);
+        }
+    }
+    Ok(judgement)
+}

@@ -1,0 +1,155 @@
+//! What every workload provides.
+
+use super::generator::{Call, Generator, Mix};
+use super::keys::Keys;
+use super::requests::Outcome;
+use crate::Result;
+use crate::check::{Budget, Judgement, Watch, call_text};
+use crate::history::shape::Format;
+use crate::history::{self, Calls, Function, Kind};
+use crate::system::{Extra, Operation, Session};
+use raftq_common::check::CheckName;
+use raftq_common::keyword::Keyword;
+use std::time::Duration;
+
+/// What clients do, and how their history is judged.
+pub trait Workload: std::fmt::Debug + Sync {
+    /// Its name, its history format and other facts.
+    fn description(&self) -> &'static Description;
+
+    /// The `operations` that an adapter needs for these weights.
+    fn operations(&self, _mix: &Mix) -> Vec<Operation> {
+        Vec::new()
+    }
+
+    /// The `extras` that an adapter needs for these weights.
+    fn extras(&self, _mix: &Mix) -> Vec<Extra> {
+        Vec::new()
+    }
+
+    /// Creates the generator of one client.
+    fn generator(&self) -> Box<dyn Generator>;
+
+    /// Sends the requests of one call. Returns after about `limit` at the latest.
+    fn request(&self, session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome;
+
+    /// The calls that read the final state, after all faults are healed.
+    fn final_calls(&self, keys: &Keys) -> Vec<Call> {
+        keys.used().into_iter().map(|key| Call::without_value(Function::Read, key)).collect()
+    }
+
+    /// A call of the history as text, with its response or as unknown.
+    fn describe(&self, call: &history::Call, answered: bool) -> String {
+        call_text(call, answered)
+    }
+
+    /// Judges a history. Returns an error for a call that makes no sense in it.
+    fn check(&self, calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement>;
+}
+
+impl dyn Workload {
+    /// Its name in scenarios and histories.
+    #[must_use]
+    pub fn name(&self) -> Keyword {
+        Keyword::new(self.description().name)
+    }
+
+    /// Makes one call. Returns after about `limit` at the latest.
+    pub fn perform(&self, session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome {
+        let outcome = self.request(session, call, limit);
+        let promise = session.promise().filter(|_| outcome.kind == Kind::Ok);
+        Outcome { promise, ..outcome }
+    }
+}
+
+/// The facts about a workload. Start from [`Description::USUAL`].
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+pub struct Description {
+    /// Its name in scenarios and histories.
+    pub name: &'static str,
+    /// The letter with which its keys begin. No other workload has it.
+    pub key_prefix: char,
+    /// The lines of its history.
+    pub format: Format,
+    /// The functions that a scenario's `mix` may have, with their default weights.
+    pub mix: &'static Mix,
+    /// Its own keys in a scenario's `load`.
+    pub settings: &'static [Setting],
+    /// The settings with the number of further clients that only observe, and with how long each of
+    /// their calls lasts.
+    pub observers: Option<(&'static Setting, &'static Setting)>,
+    /// Whether a scenario can have only one load of it, since its clients would see those of
+    /// another.
+    pub is_exclusive: bool,
+    /// Its main check.
+    pub check: CheckName,
+    /// What the report advises if that check is violated.
+    pub advice: &'static str,
+    /// How lost writes are found.
+    pub durability: Durability,
+    /// Whether its check assumes that the monotonic clocks of nodes do not run fast.
+    pub needs_true_clocks: bool,
+    /// Whether the adapter's `isolation` applies to it.
+    pub has_transactions: bool,
+    /// The extras with which `replicas` reads its keys from each node; none if only a digest can
+    /// compare them.
+    pub local_reads: &'static [Extra],
+    /// Whether a hunt without a scenario chooses it.
+    pub is_hunted: bool,
+    /// The weights that a hunt prefers, if the adapter has what they need.
+    pub hunt_mix: &'static Mix,
+}
+
+impl Description {
+    /// What most workloads have. `name`, `key_prefix`, `format` and `mix` have to be set.
+    pub const USUAL: Self = Self {
+        name: "",
+        key_prefix: '?',
+        format: Format { functions: &[], with_result: &[], expected: |_| None },
+        mix: &[],
+        settings: &[],
+        observers: None,
+        is_exclusive: false,
+        check: CheckName::Linearizable,
+        advice: "See the contradiction below; zoom to its calls, and check who led and what was \
+                 cut just before.",
+        durability: Durability::FinalReads,
+        needs_true_clocks: false,
+        has_transactions: false,
+        local_reads: &[],
+        is_hunted: true,
+        hunt_mix: &[],
+    };
+}
+
+/// How the lost writes of a workload are found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Durability {
+    /// Its checker also makes the check `durable`.
+    FinalReads,
+    /// Its main check finds them.
+    MainCheck,
+    /// It has no data that could be lost.
+    NoData,
+}
+
+/// A key in a scenario's `load` that only one workload has.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Setting {
+    /// The key.
+    pub key: &'static str,
+    /// The kind of its value.
+    pub unit: Unit,
+    /// Its value if the scenario has none.
+    pub default: u64,
+}
+
+/// The kind of a setting's value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    /// A number from 1 to this.
+    Count(u64),
+    /// A duration, in nanoseconds.
+    Duration,
+}
