@@ -26,6 +26,7 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod attach;
+pub mod scenario;
 
 pub mod cli;
 pub mod control;
@@ -38,7 +39,7 @@ pub mod results;
 pub mod search;
 pub mod simulate;
 
-pub use raftq_core::{engine, observe, packet, rules, time, wire};
+pub use raftq_core::{engine, observe, packet, rules, time, wire, yaml};
 pub use raftq_kernel as kernel;
 pub use raftq_watch as watch;
 

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::decoder::KEPT_MAX;
-use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way};
+use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way, protocols};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -187,7 +187,7 @@ proptest! {
         let seeds = seeds();
         let dice = &mut Dice(seed);
         let end = Endpoint { addr: 1, port: 1 };
-        for protocol in Protocol::ALL {
+        for &protocol in protocols::ALL {
             let connection = Connection { ends: [end, end], dialler, whole: seed % 2 == 0 };
             let own: Vec<_> = seeds.iter().filter(|(own, _)| *own == protocol).collect();
             let mut bytes = own[which.index(own.len())].1.clone();
@@ -280,7 +280,7 @@ fn a_reader_that_is_flooded_keeps_so_much_and_no_more() {
     head.resize(1_000, 0);
     let (mut flows, mut lost) = (0, 0);
     let most = most(|| {
-        let mut reader = Reader::new(Protocol::Embedded, &[peer]);
+        let mut reader = Reader::new(protocols::embedded::PROTOCOL, &[peer]);
         for port in 1..=3_000 {
             let src = Endpoint { addr: 1, port };
             let mut take = |seq, flags, payload: &[u8]| {

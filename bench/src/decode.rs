@@ -12,7 +12,7 @@ use crate::stats::median;
 use pcap_file::pcap::PcapReader;
 use raftq::packet::{Endpoint, PacketView, Proto, tcp_flags};
 use raftq::time::Nanos;
-use raftq::wire::{Protocol, Reader, Segment};
+use raftq::wire::{Protocol, Reader, Segment, protocols};
 use raftq_harness::number::{to_u32, to_u64};
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
@@ -23,10 +23,10 @@ const TARGET_NS: f64 = 1_000.0;
 
 /// The title, capture, protocol, and port of the nodes.
 const LOADS: [(&str, &str, Protocol, u16); 4] = [
-    ("etcd, heartbeats", "etcd34-1-idle-heartbeats", Protocol::Etcd, 2380),
-    ("etcd, writes", "etcd34-2-writes", Protocol::Etcd, 2380),
-    ("embedded, heartbeats", "raftrs-1-idle-heartbeats", Protocol::Embedded, 7000),
-    ("embedded, writes", "raftrs-2-writes", Protocol::Embedded, 7000),
+    ("etcd, heartbeats", "etcd34-1-idle-heartbeats", protocols::etcd::PROTOCOL, 2380),
+    ("etcd, writes", "etcd34-2-writes", protocols::etcd::PROTOCOL, 2380),
+    ("embedded, heartbeats", "raftrs-1-idle-heartbeats", protocols::embedded::PROTOCOL, 7000),
+    ("embedded, writes", "raftrs-2-writes", protocols::embedded::PROTOCOL, 7000),
 ];
 
 #[derive(Clone, Debug, clap::Args)]

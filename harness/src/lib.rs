@@ -41,7 +41,7 @@ pub mod starvation;
 pub mod system;
 pub mod workloads;
 
-pub use raftq_common::{Error, Result, clock, error, input, number, schema, slip, text};
+pub use raftq_common::{Error, Result, clock, error, input, number, schema, text};
 
 /// Removes what killed owners left on this host: node processes, namespaces with the processes in
 /// them, and folders. Returns a description of each removed object. Objects of living processes are

@@ -11,10 +11,9 @@ use crate::kernel::signals::{Signals, Wish};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
 use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
-use raftq_harness::history;
 use raftq_harness::system::Isolation;
 use raftq_harness::text::shown;
-use raftq_harness::workloads::judge_calls;
+use raftq_harness::workloads::{self, judge_calls};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::fmt::Write as _;
@@ -127,10 +126,10 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     let (file, initial, budget) = (path.to_owned(), args.initial.clone(), args.budget.into());
     let isolation = args.isolation;
     let work = move |watch: Watch<'_>| {
-        let (mut calls, model) = history::read(&file)?;
+        let mut calls = workloads::read_history(&file)?;
         calls.initial = initial.or(calls.initial);
         calls.header.isolation = isolation.or(calls.header.isolation);
-        judge_calls(&calls, model, budget, watch)
+        judge_calls(&calls, budget, watch)
     };
     let judged = judge(path, &mut Status::new(args.quiet), interrupted, work);
     interrupted();

@@ -105,8 +105,8 @@ fn with_adapter(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::scenario::{Replacements, Scenario};
     use crate::rules::{Inputs, Source};
+    use crate::scenario::{Replacements, Scenario};
     use raftq_harness::adapter::Adapter;
     use std::path::Path;
 

@@ -1,14 +1,14 @@
 //! The clients of an experiment: starts them, measures their rate, and collects their histories.
 
 use crate::experiment::{Experiment, Failure};
-use crate::rules::scenario::Load as Spec;
+use crate::scenario::Load as Spec;
 use crate::time::Nanos;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::{self, Counts, HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::history::{Function, Header, VERSION};
 use raftq_harness::system::{Extra, Operation};
-use raftq_harness::workloads::{self, Keys, Workload, default_mix};
+use raftq_harness::workloads::{Keys, Workload};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub(crate) struct Loads {
 
 /// A running load and its history file.
 struct Running {
-    workload: Workload,
+    workload: &'static dyn Workload,
     load: Load,
     value_size: usize,
     timeout: Duration,
@@ -40,7 +40,7 @@ struct Running {
 
 /// The result of a load.
 pub(crate) struct LoadResults {
-    pub(crate) workload: Workload,
+    pub(crate) workload: &'static dyn Workload,
     pub(crate) counts: Counts,
     pub(crate) history: PathBuf,
     pub(crate) keys: Arc<Keys>,
@@ -75,14 +75,19 @@ impl Loads {
             let path = path(run, i);
             let header = Header {
                 raftq_history: VERSION,
-                workload: spec.workload,
+                workload: spec.workload.name(),
                 promises: run.adapter.promises(),
-                isolation: run.adapter.isolation().filter(|_| spec.workload == Workload::Txn),
+                isolation: run
+                    .adapter
+                    .isolation()
+                    .filter(|_| spec.workload.description().has_transactions),
                 seed: run.scenario.seed,
             };
             let writer = HistoryWriter::create(&path, &header)?;
             let seed = run.scenario.seed.wrapping_add(i as u64);
-            let earlier = run.scenario.loads[..i].iter().filter(|it| it.workload == spec.workload);
+            let earlier = run.scenario.loads[..i]
+                .iter()
+                .filter(|it| it.workload.name() == spec.workload.name());
             let plan = plan(spec, earlier.count(), cluster, seed, epoch);
             let value_size = spec.value_size as usize;
             let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
@@ -161,20 +166,19 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
     if !spec.mix.is_empty() {
         return spec.mix.clone();
     }
-    let own = default_mix(spec.workload).into_iter();
+    let own = spec.workload.description().mix.iter().copied();
     own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
 }
 
 /// The calls that a workload needs, and the adapter does not have.
 pub(crate) fn missing(
     adapter: &Adapter,
-    workload: Workload,
+    workload: &'static dyn Workload,
     mix: &[(Function, u32)],
 ) -> Vec<&'static str> {
     let offers = adapter.promises();
-    let operations =
-        workloads::needs(workload, mix).into_iter().filter(|one| !offers.contains_key(one));
-    let extras = workloads::extras(workload, mix).into_iter().filter(|one| !adapter.has(*one));
+    let operations = workload.operations(mix).into_iter().filter(|one| !offers.contains_key(one));
+    let extras = workload.extras(mix).into_iter().filter(|one| !adapter.has(*one));
     operations.map(Operation::word).chain(extras.map(Extra::word)).collect()
 }
 
@@ -189,8 +193,7 @@ fn plan(spec: &Spec, earlier: usize, cluster: &Cluster, seed: u64, epoch: Durati
         mix: mix(spec, cluster.adapter()),
         think: spec.think.into(),
         timeout: spec.timeout.into(),
-        txn_size: spec.txn_size,
-        watchers: (spec.watchers as usize, spec.watch_for.into()),
+        settings: spec.settings.clone(),
         sticky: spec.sticky,
         per_key: u64::from(spec.per_key),
         seed,

@@ -43,7 +43,7 @@ use crate::nemesis::cluster_host::{ClusterHost, check_offered};
 use crate::results::folder::{NODES, RunFolder};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
-use crate::rules::scenario::{Scenario, TopologyWord};
+use crate::scenario::{Scenario, TopologyWord};
 use crate::time::Nanos;
 use aside::Hurry;
 use disturbing::Disturbed;

@@ -6,13 +6,13 @@ use crate::results::run_record::Checked;
 use crate::results::words::CheckVerdict;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::check::{call_text, shortened};
+use raftq_harness::check::shortened;
 use raftq_harness::clients::replicas::{Compared, Comparison, Difference, Reads, missing};
 use raftq_harness::clients::{Sessions, layered, padded};
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::history::{self, Function, shape};
 use raftq_harness::system::{Extra, Request};
-use raftq_harness::workloads::{Workload, final_calls};
+use raftq_harness::workloads::{self, Workload};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -31,14 +31,9 @@ pub(super) fn check(
 ) -> raftq_harness::Result<Option<Checked>> {
     let (adapter, is_asked) = (&run.adapter, run.scenario.checks.contains(&CheckName::Replicas));
     let has_digest = adapter.has(Extra::Digest);
-    let is_local = |workload| match workload {
-        Workload::Register | Workload::Append | Workload::Counter | Workload::Queue => {
-            adapter.has(Extra::LocalRead)
-        }
-        Workload::Set | Workload::Files => {
-            adapter.has(Extra::LocalRead) && adapter.has(Extra::LocalList)
-        }
-        Workload::Txn | Workload::Watch | Workload::Lock => false,
+    let is_local = |workload: &dyn Workload| {
+        let extras = workload.description().local_reads;
+        !extras.is_empty() && extras.iter().all(|extra| adapter.has(*extra))
     };
     let sees_all = has_digest || loads.iter().all(|load| is_local(load.workload));
     let members = (0..cluster.size()).filter(|&i| cluster.is_member(i));
@@ -49,7 +44,7 @@ pub(super) fn check(
     }
     let sessions = local(adapter, sessions);
     let reads = loads.iter().zip(&run.scenario.loads).map(|(load, spec)| {
-        let mut calls = final_calls(load.workload, &load.keys);
+        let mut calls = load.workload.final_calls(&load.keys);
         // Other reads may be answered by any node, so a digest says more.
         let is_read = is_local(load.workload) || !has_digest;
         calls.retain(|call| is_read && matches!(call.f, Function::Read | Function::List));
@@ -135,7 +130,8 @@ fn describe(
     let (node, other) = (cluster.name(odd.0), cluster.name(usual.0));
     let both = format!("{node} has {}, {other} has {}", value(&odd.1), value(&usual.1));
     let Some((load, key)) = key else { return format!("the digest of {node} differs: {both}") };
-    let calls = history::read(&loads[*load].history).map(|read| read.0.calls).unwrap_or_default();
+    let calls =
+        workloads::read_history(&loads[*load].history).map(|read| read.calls).unwrap_or_default();
     let lost = [(usual, odd), (odd, usual)].into_iter().filter_map(|(has, without)| {
         let first = missing(&has.1, &without.1).into_iter().next()?;
         let wrote = |call: &&history::Call| {
@@ -148,7 +144,7 @@ fn describe(
         let when = call.end.map_or("never acknowledged".into(), |end| {
             format!("acknowledged at {:.3} s", end as f64 / 1e9)
         });
-        format!("; {node} is missing `{}` ({when})", call_text(call, true))
+        format!("; {node} is missing `{}` ({when})", loads[*load].workload.describe(call, true))
     });
     format!("{node} differs in {key}: {both}{}", write.unwrap_or_default())
 }

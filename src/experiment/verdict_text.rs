@@ -6,10 +6,10 @@ use crate::experiment::WIRE;
 use crate::kernel::tone::{Tone, paint};
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
+use raftq_common::keyword::Keyword;
 use raftq_harness::clients::{Counts, Window};
 use raftq_harness::starvation::Starved;
 use raftq_harness::text::on_terminal;
-use raftq_harness::workloads::Workload;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -77,9 +77,8 @@ fn felt(text: &mut String, summary: &Summary) {
     }
 }
 
-fn calls(text: &mut String, workload: Workload, counts: &Counts) {
+fn calls(text: &mut String, name: Keyword, counts: &Counts) {
     let [ok, failed, unknown] = counts.totals();
-    let name = format!("{workload:?}").to_lowercase();
     let _ = write!(
         text,
         "  {name}: {ok} calls answered, {failed} certainly not done, {unknown} unknown"
@@ -232,7 +231,7 @@ mod tests {
         let mut counts = Counts::default();
         counts.errors.insert("no JSON".into(), 7);
         let mut text = String::new();
-        calls(&mut text, Workload::Set, &counts);
+        calls(&mut text, Keyword::new("set"), &counts);
         assert!(text.contains("no JSON (7 times)") && !text.contains("half"), "{text}");
     }
 }

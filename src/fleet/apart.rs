@@ -3,7 +3,6 @@
 use crate::kernel::topology::ips;
 use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
-use crate::wire::Protocol;
 use raftq_bus::{Access, ServerAddr};
 use std::net::{SocketAddr, ToSocketAddrs};
 
@@ -46,7 +45,8 @@ pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Resu
                 ));
             }
             // Such a node serves clients at another port.
-            let is_nats = table.protocol == Some(Protocol::Nats);
+            let usual = table.protocol.and_then(|protocol| protocol.usual_ports);
+            let is_nats = usual.is_some_and(|ports| ports.clients == NATS_PORT);
             let is_member = is_clustered.unwrap_or(server.port() == NATS_PORT);
             if is_nats && is_member && is_there {
                 return Err(refuse(server, &format!("belongs to node {}", node.name)));

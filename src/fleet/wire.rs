@@ -50,7 +50,7 @@ impl Merged {
         let nodes = table.nodes.iter().map(|node| node.name.clone()).collect();
         Some(Self {
             hosts: (0..hosts).map(|_| Source::default()).collect(),
-            header: Header::new(table.protocol?.word(), nodes),
+            header: Header::of(table.protocol?, nodes),
             coverage: Coverage::default(),
             to,
             missed: 0,

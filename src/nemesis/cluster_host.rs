@@ -200,10 +200,9 @@ mod tests {
     use super::*;
     use crate::nemesis::schedule::Schedule;
     use crate::packet::NodeId;
-    use crate::rules::scenario::{Replacements, Scenario};
     use crate::rules::table::OpenSet;
+    use crate::scenario::{Replacements, Scenario};
     use raftq_harness::system::Operation;
-    use raftq_harness::workloads;
     use std::collections::{BTreeMap, BTreeSet};
 
     fn table(action: ProcessAction, lasts: Option<Nanos>, optional: bool) -> Table {
@@ -264,10 +263,13 @@ mod tests {
             let (scenario, _) =
                 Scenario::load(&path, &Replacements::default()).expect("it is right");
             let loads = scenario.loads.iter();
-            let operations = loads.flat_map(|load| workloads::needs(load.workload, &load.mix));
+            let operations = loads.flat_map(|load| load.workload.operations(&load.mix));
             // The probe writes all the time, whatever the workload is.
             let operations = operations.chain([Operation::Write]).map(|one| one.word().to_owned());
-            let table = scenario.rehearse(Some("embedded")).expect("it compiles").table;
+            let table = scenario
+                .rehearse(Some(crate::wire::protocols::embedded::PROTOCOL))
+                .expect("it compiles")
+                .table;
             let faults = table.faults.iter().filter(|fault| !fault.optional);
             let calls = faults.flat_map(needs).map(ToString::to_string);
             let needed: BTreeSet<String> = operations.chain(calls).collect();

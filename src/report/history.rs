@@ -5,9 +5,9 @@ use super::events::Near;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
 use super::thin::Thin;
 use hdrhistogram::Histogram;
-use raftq_harness::check::call_text;
 use raftq_harness::history::{Call, Event, Function, Header, Kind};
 use raftq_harness::input::{self, Input};
+use raftq_harness::workloads::{self, Workload};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -125,7 +125,8 @@ impl Histories {
         next(&mut line)?;
         let header: Header =
             serde_json::from_str(&line).map_err(|e| format!("invalid header: {e}"))?;
-        let load = self.loads.len() - 1;
+        let load =
+            (self.loads.len() - 1, workloads::named(header.workload).map_err(|e| e.to_string())?);
         let mut open: FxHashMap<u64, Event> = FxHashMap::default();
         let mut tally = Tally::new();
         let mut wrong = Ok(());
@@ -155,16 +156,16 @@ impl Histories {
             tally.count(begun, None);
             self.call(load, begun, None, near, matters);
         }
-        let clients = self.lanes.of(load);
-        let workload = format!("{:?}", header.workload).to_lowercase();
-        let known = &mut self.loads[load];
+        let clients = self.lanes.of(load.0);
+        let workload = header.workload.to_string();
+        let known = &mut self.loads[load.0];
         *known = tally.load(workload, std::mem::take(&mut known.history), clients);
         wrong
     }
 
     fn call(
         &mut self,
-        load: usize,
+        (load, workload): (usize, &dyn Workload),
         begun: &Event,
         ended: Option<&Event>,
         near: &Near,
@@ -180,14 +181,14 @@ impl Histories {
             begin: at,
             end,
             lane,
-            f: self.functions.place(&format!("{:?}", begun.f).to_lowercase(), usize::MAX),
+            f: self.functions.place(begun.f.word(), usize::MAX),
             key: begun.key.as_ref().map_or(-1, |key| {
                 let place = self.keys.place(key, KEYS_MAX);
                 if place == usize::MAX { -1 } else { signed(place) }
             }),
             outcome,
             node: begun.node.as_ref().and_then(|node| self.nodes.get(node)).copied().unwrap_or(-1),
-            text: text(begun, ended).into(),
+            text: text(workload, begun, ended).into(),
             process: begun.process,
             load,
         };
@@ -234,13 +235,13 @@ fn outcome(ended: Option<&Event>) -> u8 {
 }
 
 /// Describes a call in words.
-fn text(begun: &Event, ended: Option<&Event>) -> String {
+fn text(workload: &dyn Workload, begun: &Event, ended: Option<&Event>) -> String {
     let is_ok = ended.is_some_and(|ended| ended.kind == Kind::Ok);
     let answer = ended.filter(|_| is_ok).map_or(Value::Null, |ended| ended.value.clone());
     let only_reads = matches!(begun.f, Function::Read | Function::List);
     let said = if only_reads && !is_ok {
         let key = begun.key.as_deref().unwrap_or_default();
-        format!("{:?} {key}", begun.f).to_lowercase().trim_end().to_owned()
+        format!("{} {key}", begun.f.word()).trim_end().to_owned()
     } else {
         let call = Call {
             process: begun.process,
@@ -256,7 +257,7 @@ fn text(begun: &Event, ended: Option<&Event>) -> String {
             node: None,
             promise: None,
         };
-        call_text(&call, true)
+        workload.describe(&call, true)
     };
     let why = ended.and_then(|ended| ended.error.as_deref());
     match (outcome(ended), why) {

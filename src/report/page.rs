@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::{Compression, GzBuilder};
 use minijinja::context;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use raftq_harness::workloads::Description;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::io::Write as _;
@@ -153,12 +154,16 @@ fn sentence(paragraph: &str) -> &str {
 
 /// Where the reader should look, and what to try.
 fn advice(check: &str, verdict: &str) -> &'static str {
+    let mut workloads = raftq_harness::workloads::ALL.iter().map(|it| it.description());
+    if let Some(own) = workloads.find(|it| it.check.word() == check && verdict == "violated") {
+        return own.advice;
+    }
     match (check, verdict) {
         (_, "holds") => "Nothing.",
         (_, "not made") => "Use a workload that this check can judge.",
-        ("linearizable" | "durable", "violated") => {
-            "See the contradiction below; zoom to its calls, and check who led and what was cut \
-             just before."
+        ("durable" | "stale reads", "violated") => Description::USUAL.advice,
+        ("replicas", "violated") => {
+            "See the log of the node that differs, around the time of that write."
         }
         ("invariants", "violated") => {
             "See the messages that prove it below, and the nodes' logs at that time."

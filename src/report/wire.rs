@@ -12,7 +12,7 @@ use crate::observe::{Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::results::wire_outcome::WireOutcome;
 use crate::time::Nanos;
-use crate::wire::{Kind, Protocol};
+use crate::wire::Kind;
 use raftq_harness::input;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -90,13 +90,11 @@ impl Wire {
         file.read_line(&mut line).map_err(|e| e.to_string())?;
         let mut reader = Reader::new(&line).map_err(|e| e.to_string())?;
         let header = reader.header().clone();
-        let protocol = Protocol::by_word(&header.protocol)
-            .ok_or_else(|| format!("unknown protocol {}", header.protocol))?;
         let mut reading = Reading {
             clocks,
             lead: Nanos(header.lead_ns),
             near,
-            observer: Observer::new().named(header.nodes.clone()).speaking(protocol),
+            observer: header.observer()?,
             thin: Thin::new(MESSAGES_MAX),
             said: Said::new(header.nodes.len()),
             waits: vec![false; header.nodes.len()],
@@ -127,7 +125,7 @@ impl Wire {
                 }
             }
         }
-        Ok(reading.finish(header.nodes, protocol, broken))
+        Ok(reading.finish(header.nodes, &header.protocol, broken))
     }
 }
 
@@ -198,7 +196,7 @@ impl Reading<'_> {
         self.thin.push(matters, Message { ns: on_rules(*at, self.lead), ends, kind, term });
     }
 
-    fn finish(self, nodes: Vec<String>, protocol: Protocol, broken: Option<String>) -> Wire {
+    fn finish(self, nodes: Vec<String>, protocol: &str, broken: Option<String>) -> Wire {
         let Self { observer, thin, said, lead, .. } = self;
         let (mut messages, left_out) = thin.finish();
         messages.sort_by_key(|message| message.ns);

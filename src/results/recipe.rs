@@ -6,7 +6,7 @@
 use super::capture::CaptureWord;
 use crate::results::folder::is_plain;
 use crate::rules::SetArg;
-use crate::rules::scenario::{Replacements, Scenario, TopologyWord};
+use crate::scenario::{Replacements, Scenario, TopologyWord};
 use clap::ValueEnum;
 use raftq_harness::adapter::in_full;
 use raftq_harness::input;

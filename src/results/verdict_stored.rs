@@ -9,12 +9,12 @@ use super::outcome::Outcome;
 use super::timeline::Timeline;
 use super::words::RunVerdict;
 use raftq_common::check::CheckName;
+use raftq_common::keyword::Keyword;
 use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
 use raftq_harness::starvation::Starved;
 use raftq_harness::system::{Operation, Promise};
-use raftq_harness::workloads::Workload;
 use raftq_harness::{input, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -117,7 +117,7 @@ pub struct Summary {
     /// Actions on roles and processes, in order.
     pub done: Vec<Happened>,
     /// The results of the clients' calls, by workload.
-    pub calls: Vec<(Workload, Counts)>,
+    pub calls: Vec<(Keyword, Counts)>,
     /// Responses to clients that match no entry of the adapter's `answers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmatched: Vec<Unmatched>,

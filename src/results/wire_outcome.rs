@@ -24,7 +24,7 @@ const COLUMNS: usize = 90;
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct WireOutcome {
     /// The protocol.
-    pub protocol: Cow<'static, str>,
+    pub protocol: String,
     /// Each Raft group that was seen.
     pub groups: Vec<GroupOutcome>,
     /// Elections, in the order in which they were first seen.
@@ -147,7 +147,7 @@ impl WireOutcome {
     /// Builds the result from what was seen, with the names of nodes.
     #[must_use]
     pub fn new(
-        protocol: &'static str,
+        protocol: &str,
         nodes: &[String],
         watched: &Watched,
         [alarms, warnings]: [&[(Alarm, Vec<String>)]; 2],

@@ -10,7 +10,7 @@ use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::verdict_stored::Summary;
 use crate::results::words::CheckVerdict;
 use crate::rules::Source;
-use crate::rules::scenario::{Replacements, Scenario, is_scenario};
+use crate::scenario::{Replacements, Scenario, is_scenario};
 use fastrand::Rng;
 use raftq_harness::adapter::of_scenario;
 use raftq_harness::clock::{now, since};

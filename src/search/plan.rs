@@ -5,10 +5,11 @@ use super::runs::Stop;
 use super::yaml::{self, millis};
 use crate::control::end_of;
 use crate::experiment::loads::missing;
-use crate::rules::scenario::Scenario;
+use crate::scenario::Scenario;
 use raftq_harness::adapter::{Adapter, in_full};
-use raftq_harness::system::Extra;
-use raftq_harness::workloads::Workload;
+use raftq_harness::workloads::register::Register;
+use raftq_harness::workloads::set::Set;
+use raftq_harness::workloads::{self, Workload};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -72,23 +73,26 @@ impl Space {
 
     /// Small clusters with all workloads that an adapter supports.
     pub(super) fn of_adapter(name: &str, args: &[String]) -> Result<Self, Stop> {
-        use Workload::{Append, Lock, Queue, Register, Set, Txn, Watch};
         let adapter = load(name)?;
-        let has = |workload: &Workload| missing(&adapter, *workload, &[]).is_empty();
-        let load = |workload| {
+        let has = |workload: &&'static dyn Workload| missing(&adapter, *workload, &[]).is_empty();
+        let is_register =
+            |workload: &dyn Workload| workload.description().name == Register.description().name;
+        let load = |workload: &'static dyn Workload| {
             // Calls on one register overlap, and a wrong value is read before it is overwritten.
-            let (clients, rate, keys) = if workload == Register { (6, 200, 1) } else { (3, 40, 2) };
-            let compacts =
-                workload == Watch && adapter.has(Extra::CompactAt) && adapter.has(Extra::ReadAt);
-            let mix = json!({ "write": 20, "remove": 10, "read": 5, "compact": 1 });
+            let (clients, rate, keys) =
+                if is_register(workload) { (6, 200, 1) } else { (3, 40, 2) };
+            let mix = workload.description().hunt_mix;
+            let is_possible = !mix.is_empty() && missing(&adapter, workload, mix).is_empty();
+            let mix: Value = mix.iter().map(|(f, weight)| (f.word(), *weight)).collect();
             json!({
-                "workload": workload, "clients": clients, "rate": rate, "keys": keys,
-                "sticky": workload == Register, "timeout": "500ms", "mix": compacts.then_some(mix),
+                "workload": workload.name(), "clients": clients, "rate": rate, "keys": keys,
+                "sticky": is_register(workload), "timeout": "500ms", "mix": is_possible.then_some(mix),
             })
         };
-        let mut others: Vec<_> =
-            [Set, Txn, Watch, Lock, Queue, Append].into_iter().filter(has).map(Some).collect();
-        let register = Some(Register).filter(has);
+        let hunted =
+            workloads::ALL.iter().copied().filter(|it| it.description().is_hunted).filter(has);
+        let register = hunted.clone().find(|it| is_register(*it));
+        let mut others: Vec<_> = hunted.filter(|it| !is_register(*it)).map(Some).collect();
         if register.is_none() && others.is_empty() {
             return Err(Stop::input(format!(
                 "the adapter {name} has the operations of no workload that a hunt chooses: add \
@@ -116,10 +120,10 @@ impl Space {
         }
         let mut busy = 0;
         // In a set, the next write does not hide one that was lost.
-        if has(&Set) {
+        if has(&(&Set as &dyn Workload)) {
             busy = setups.len();
             let writers = json!({
-                "workload": Set, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
+                "workload": Set.description().name, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
                 "sticky": true, "timeout": "500ms", "mix": { "add": 60, "read": 1 },
             });
             setups.push(setup(in_full(name), 3, vec![writers]));

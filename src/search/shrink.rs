@@ -7,7 +7,7 @@ use crate::results::outcome::{HOLDS, UNDECIDED};
 use crate::results::recipe::Recipe;
 use crate::results::statistics::Rate;
 use crate::results::verdict_stored::Summary;
-use crate::rules::scenario::Scenario;
+use crate::scenario::Scenario;
 use raftq_harness::clock::{Deadline, interrupted};
 use serde_json::Value;
 use std::collections::HashSet;

@@ -43,8 +43,7 @@ pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
 /// The rules of a scenario, if it is valid and has clients.
 fn table_of(scenario: &Value) -> Option<Table> {
     let scenario = yaml::load(scenario).ok().filter(|it| !it.loads.is_empty())?;
-    // Rules may use every condition with this protocol.
-    Some(scenario.rehearse(Some("nats")).ok()?.table)
+    Some(scenario.rehearse(Some(crate::wire::protocols::MOST_GENERAL)).ok()?.table)
 }
 
 struct Smaller<'s> {

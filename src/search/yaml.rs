@@ -1,7 +1,7 @@
 //! Writes a scenario as people do: one line for each rule, and keys in the usual order.
 
-use crate::rules::scenario::{Replacements, Scenario};
 use crate::rules::{Report, Source};
+use crate::scenario::{Replacements, Scenario};
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -74,7 +74,11 @@ mod tests {
             let (first, _) = Scenario::load(&path, &Replacements::default()).expect("it is right");
             let again = load(&first.tree()).expect("it is still right");
             let table = |it: &Scenario| {
-                crate::rules::table_json(&it.rehearse(Some("etcd")).expect("rules").table)
+                crate::rules::table_json(
+                    &it.rehearse(Some(crate::wire::protocols::etcd::PROTOCOL))
+                        .expect("rules")
+                        .table,
+                )
             };
             assert_eq!(table(&first), table(&again), "{}", path.display());
             assert_eq!(text(&first.tree()), text(&again.tree()));

@@ -1,7 +1,7 @@
 //! Checks of the project's conventions: module layers, unsafe code, sizes, shipped files.
 
-use raftq::rules::scenario::{Replacements, Scenario};
 use raftq::rules::{Inputs, SetArg, Source};
+use raftq::scenario::{Replacements, Scenario};
 use raftq_harness::adapter::Adapter;
 use std::collections::BTreeSet;
 use std::fs;
@@ -41,7 +41,7 @@ fn sources() -> Vec<(PathBuf, String)> {
 
 /// The modules, the packages and the modules of `core`, from the top. Each may import only from
 /// those after it.
-const LAYERS: [&str; 26] = [
+const LAYERS: [&str; 28] = [
     "lib",
     "main",
     "bin",
@@ -57,6 +57,7 @@ const LAYERS: [&str; 26] = [
     "attach",
     "datapath",
     "results",
+    "scenario",
     "api",
     "bus",
     "host",
@@ -64,6 +65,7 @@ const LAYERS: [&str; 26] = [
     "engine",
     "observe",
     "rules",
+    "yaml",
     "wire",
     "packet",
     "time",

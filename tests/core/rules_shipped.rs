@@ -5,7 +5,7 @@ use raftq::rules::binding::Draws;
 use raftq::rules::table::{Action, Bounds, Dropped, Event, Meant, OpenSides};
 use raftq::rules::{self, Inputs, SetArg, Source, Table, matrix};
 use raftq::time::Nanos;
-use raftq::wire::{Kind, Protocol};
+use raftq::wire::{Kind, protocols};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -92,7 +92,7 @@ fn partition_cuts_the_leader_by_default() {
     let table = inputs.compile().expect("it compiles").table;
     let cut = [(1, 2), (2, 1), (2, 3), (3, 2)].map(|(from, to)| link(&table, from, to));
     assert_eq!(table.rules[0].bind(NodeId(1), 0, 3, &mut Draws::default()).links, cut);
-    assert_eq!(table.protocol, Some(Protocol::Etcd), "so that the leader is known");
+    assert_eq!(table.protocol, Some(protocols::etcd::PROTOCOL), "so that the leader is known");
     assert_eq!(shipped("partition", &["victim=n2"]).rules[0].words, None);
 }
 

@@ -1,12 +1,11 @@
 //! Both ends that read a cluster's messages, and the ring between them: the watcher gets the same
 //! result as an observer alone, and messages that do not fit are counted.
 
-use crate::engine_support;
-use crate::wire_support;
+use crate::{engine_support, wire_support};
+use raftq::wire::protocols;
 
 use engine_support::packet::{Build, at, end, flags};
-use raftq::datapath::monitor;
-use raftq::datapath::monitor::{Ear, Restarted, Watcher, WatcherResults};
+use raftq::datapath::monitor::{self, Ear, Restarted, Watcher, WatcherResults};
 use raftq::observe::file::{self, Header};
 use raftq::observe::{Event, Invariant, InvariantState, Observer, Seen};
 use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
@@ -221,7 +220,7 @@ fn vote(from: u8, to: u8, term: u8) -> Vec<u8> {
 
 #[test]
 fn a_violation_is_reported_at_once_with_its_evidence() {
-    let mut both = Both::new(Protocol::Embedded, &peers(), None);
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
     both.ear.start(START);
     let mut first = Talk::open(&mut both, 1, (1, 3), 40_000);
     let mut second = Talk::open(&mut both, 2, (2, 3), 40_000);
@@ -238,7 +237,7 @@ fn a_violation_is_reported_at_once_with_its_evidence() {
 
 /// n3 votes twice in a term, on two connections: one before and one after what `restart` reports.
 fn votes_again(restart: impl Fn(&Watcher, Nanos)) -> WatcherResults {
-    let mut both = Both::new(Protocol::Embedded, &peers(), None);
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
     both.ear.start(START);
     for candidate in [1, 2] {
         let mut asks = Talk::open(&mut both, 1, (candidate, 3), 40_000);
@@ -277,7 +276,7 @@ fn who_is_gone_and_may_come_back_without_data_testifies_to_nothing() {
 fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("wire");
-    let mut both = Both::new(Protocol::Embedded, &peers(), Some(&path));
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), Some(&path));
     let mut talk = Talk::open(&mut both, 0, (1, 2), 40_000);
     // Each message has entries of term 1: type, term, index, data.
     let append = |n: u64| {
@@ -310,7 +309,7 @@ fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
 
 #[test]
 fn all_messages_that_fit_into_one_packet_are_reported() {
-    let mut both = Both::new(Protocol::Embedded, &peers(), None);
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
     both.ear.start(START);
     let mut talk = Talk::open(&mut both, 0, (1, 2), 40_000);
     let one = heartbeat(1, 2, 3);
@@ -352,7 +351,7 @@ fn a_table_without_a_protocol_is_not_watched() {
 /// A loop that is stuck keeps its end of the ring, but detaching has to finish anyway.
 #[test]
 fn a_watcher_does_not_wait_for_a_loop_that_never_ends() {
-    let mut both = Both::new(Protocol::Embedded, &peers(), None);
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
     both.ear.start(START);
     let mut talk = Talk::open(&mut both, 1, (1, 3), 40_000);
     talk.say(&mut both, 10, heartbeat(1, 3, 7));
@@ -364,7 +363,7 @@ fn a_watcher_does_not_wait_for_a_loop_that_never_ends() {
 
 #[test]
 fn a_watcher_whose_clock_never_starts_comes_to_an_end() {
-    let both = Both::new(Protocol::Embedded, &peers(), None);
+    let both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
     let (ended, ..) = both.end();
     assert_eq!(ended.watched.messages, 0);
 }

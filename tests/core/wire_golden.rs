@@ -3,6 +3,7 @@
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 
 use crate::wire_support;
+use raftq::wire::protocols;
 
 use raftq::wire::{Kind, Protocol};
 use std::collections::HashSet;

@@ -15,7 +15,7 @@ pub(crate) mod recut;
 use raftq::packet::{Endpoint, PacketView, Proto};
 use raftq::simulate::capture::IpPacket;
 use raftq::time::Nanos;
-use raftq::wire::{Coverage, Entry, Message, Origin, Protocol, Reader, Segment};
+use raftq::wire::{Coverage, Entry, Message, Origin, Protocol, Reader, Segment, protocols};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
@@ -30,13 +30,13 @@ pub(crate) struct System {
 
 /// All systems. Another protocol needs another line.
 pub(crate) const SYSTEMS: &[System] = &[
-    System { prefix: "etcd34", protocol: Protocol::Etcd, port: 2380 },
-    System { prefix: "etcd35", protocol: Protocol::Etcd, port: 2380 },
-    System { prefix: "embedded", protocol: Protocol::Embedded, port: 7000 },
-    System { prefix: "hraft", protocol: Protocol::Hashicorp, port: 8300 },
-    System { prefix: "nats215", protocol: Protocol::Nats, port: 6222 },
-    System { prefix: "nats29", protocol: Protocol::Nats, port: 6222 },
-    System { prefix: "raftrs", protocol: Protocol::Embedded, port: 7000 },
+    System { prefix: "etcd34", protocol: protocols::etcd::PROTOCOL, port: 2380 },
+    System { prefix: "etcd35", protocol: protocols::etcd::PROTOCOL, port: 2380 },
+    System { prefix: "embedded", protocol: protocols::embedded::PROTOCOL, port: 7000 },
+    System { prefix: "hraft", protocol: protocols::hashicorp::PROTOCOL, port: 8300 },
+    System { prefix: "nats215", protocol: protocols::nats::PROTOCOL, port: 6222 },
+    System { prefix: "nats29", protocol: protocols::nats::PROTOCOL, port: 6222 },
+    System { prefix: "raftrs", protocol: protocols::embedded::PROTOCOL, port: 7000 },
 ];
 
 /// A segment of a capture.

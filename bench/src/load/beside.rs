@@ -14,7 +14,6 @@ use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};
 use raftq_harness::history::{Header, VERSION};
 use raftq_harness::system::{Answer, Failure, Request, Session};
-use raftq_harness::workloads::Workload;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -86,7 +85,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
 
 fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> {
     let plan = Plan {
-        workload: Workload::Register,
+        workload: &raftq_harness::workloads::register::Register,
         clients: options.clients,
         rate: Some(options.rate),
         keys: 100,
@@ -94,9 +93,8 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         mix: Vec::new(),
         think: Duration::ZERO,
         timeout: Duration::from_secs(1),
-        txn_size: 1,
         earlier: 0,
-        watchers: (0, Duration::ZERO),
+        settings: [].into(),
         sticky: false,
         per_key: 200,
         seed: 1,
@@ -104,7 +102,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         netns: None,
         nodes: vec!["map".into()],
     };
-    let workload = plan.workload;
+    let workload = plan.workload.name();
     let header = Header {
         isolation: None,
         raftq_history: VERSION,

@@ -12,8 +12,6 @@ use super::program::numbers;
 use super::template::Templates;
 use super::tree::{Form, Place, Tree};
 use super::variant;
-use crate::number::to_usize;
-use crate::slip::{self, Slip};
 use crate::{Error, Result, schema};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,13 +54,13 @@ pub(super) fn read(
     variants: &[&str],
     templates: &Templates,
 ) -> Result<Checked> {
-    let plain = Tree::read(text).map_err(|e| not_yaml(origin, text, &e))?;
+    let plain = Tree::read(text, origin)?;
     let mut checker = Checker::new(templates);
     checker.file(&plain);
     let all = plain.get("variants").map(Tree::entries).unwrap_or_default();
     let lines = |i: usize| {
         let next = all.get(i + 1).map(|(_, at, _)| *at).or_else(|| plain.key_after("variants"));
-        all[i].1..next.unwrap_or((u64::MAX, 0))
+        all[i].1..next.unwrap_or((usize::MAX, 0))
     };
     for (i, (name, _, change)) in all.iter().enumerate() {
         let mut merged = plain.clone();
@@ -91,20 +89,6 @@ pub(super) fn read(
         Error::new(format!("{origin}: it matches the schema, but cannot be read"))
     })?;
     Ok(Checked { file, tree: merged, origin: origin.to_owned() })
-}
-
-fn not_yaml(origin: &str, text: &str, error: &serde_yaml::Error) -> Error {
-    let line = to_usize(error.location().map_or(1, |at| at.line()));
-    let before = text.split_inclusive('\n').take(line.saturating_sub(1));
-    if let Some(Slip { from, wrong, help, .. }) = slip::near(text, before.map(str::len).sum()) {
-        let before = &text[..from];
-        let line = before.matches('\n').count() + 1;
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        return Error::new(format!("{origin}:{line}:{column}: {wrong}: {help}"));
-    }
-    let place = error.location().map(|at| format!(":{}:{}", at.line(), at.column()));
-    let why = error.without_snippet().to_string();
-    Error::new(format!("{origin}{}: {why}", place.unwrap_or_default()))
 }
 
 /// Collects the errors in a file, sorted by position.

@@ -7,6 +7,7 @@ use super::secret::SecretFields;
 use super::tls::TlsFields;
 use crate::system::{Extra, Isolation, Operation, Promise};
 use raftq_common::host_fault::FileSystem;
+use raftq_core::wire::Protocol;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
@@ -68,31 +69,6 @@ pub(super) struct AdapterFile {
     /// Named variants, each with its changes to the keys above.
     #[serde(default)]
     pub(super) variants: BTreeMap<String, Map<String, Value>>,
-}
-
-/// A Raft protocol that raftq can read. The harness itself does not read it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Protocol {
-    /// The protocol of the embedded node.
-    Embedded,
-    /// The protocol of etcd.
-    Etcd,
-    /// The protocol of hashicorp/raft.
-    Hashicorp,
-    /// The protocol of NATS.
-    Nats,
-}
-
-impl Protocol {
-    pub(super) fn word(self) -> &'static str {
-        match self {
-            Self::Embedded => "embedded",
-            Self::Etcd => "etcd",
-            Self::Hashicorp => "hashicorp",
-            Self::Nats => "nats",
-        }
-    }
 }
 
 /// The program that is started for each node.

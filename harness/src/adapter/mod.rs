@@ -60,6 +60,7 @@ use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, S
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
 use raftq_common::host_fault::{DiskPlan, FileSystem, HostFault};
+use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -352,10 +353,10 @@ impl Adapter {
         self.inner.file.node.recovers_within.map_or(Duration::ZERO, |length| length.0)
     }
 
-    /// The Raft protocol between its nodes, by its name in rule files.
+    /// The Raft protocol between its nodes, if raftq can read it.
     #[must_use]
-    pub fn protocol(&self) -> Option<&'static str> {
-        self.inner.file.protocol.map(file::Protocol::word)
+    pub fn protocol(&self) -> Option<Protocol> {
+        self.inner.file.protocol
     }
 
     /// The names of the adapter's variants.

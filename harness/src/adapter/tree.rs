@@ -1,13 +1,14 @@
-//! The YAML of an adapter as a tree in which every value has its line and column.
+//! The YAML of an adapter as a tree of typed values, each with its line and column. Variants are
+//! merged into it.
 
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
-use serde_json::{Number, Value};
-use serde_yaml::Spanned;
-use std::fmt;
+use crate::{Error, Result};
+use raftq_core::yaml::diagnostic::{FileId, Sink, Span};
+use raftq_core::yaml::document::{self, Node};
+use raftq_core::yaml::source::Source;
+use serde_json::Value;
 
 /// A line and a column, counted from 1.
-pub(super) type Place = (u64, u64);
+pub(super) type Place = (usize, usize);
 
 /// A value and its position in the file.
 #[derive(Debug, Clone)]
@@ -30,9 +31,40 @@ pub(super) enum Form {
 }
 
 impl Tree {
-    /// Parses a text. Errors contain line and column.
-    pub(super) fn read(text: &str) -> Result<Self, serde_yaml::Error> {
-        serde_yaml::from_str(text)
+    /// Parses a text. `origin` is the name of the file in errors.
+    pub(super) fn read(text: &str, origin: &str) -> Result<Self> {
+        let (source, mut sink) = (Source::new(origin, text), Sink::default());
+        let root = document::read(text, FileId::Adapter, &mut sink);
+        let place = |span: Span| source.line_column(span.start as usize);
+        if let Some(root) = root.filter(|_| sink.errors() == 0) {
+            return Ok(Self::of(&root, &place));
+        }
+        let report = sink.into_report(Vec::new());
+        let lines = report.errors().map(|error| {
+            let (line, column) = error.span.map_or((1, 1), place);
+            let help = error.help.as_ref().map_or(String::new(), |help| format!(": {help}"));
+            format!("{origin}:{line}:{column}: {}{help}", error.message)
+        });
+        Err(Error::new(lines.collect::<Vec<_>>().join("\n")))
+    }
+
+    fn of(node: &Node, place: &dyn Fn(Span) -> Place) -> Self {
+        let form = match &node.value {
+            document::Value::List(all) => {
+                Form::List(all.iter().map(|it| Self::of(it, place)).collect())
+            }
+            document::Value::Map(all) => {
+                let entry = |(key, value): &(document::Key, Node)| {
+                    (key.text.clone(), place(key.span), Self::of(value, place))
+                };
+                Form::Map(all.iter().map(entry).collect())
+            }
+            document::Value::Scalar { .. } => match node.typed().unwrap_or_default() {
+                Value::String(text) => Form::Text(text),
+                plain => Form::Plain(plain),
+            },
+        };
+        Self { form, at: place(node.span) }
     }
 
     /// The entries of a map; empty for other values.
@@ -83,83 +115,5 @@ impl Tree {
                 entries.iter().map(|(key, _, value)| (key.clone(), value.json())).collect()
             }
         }
-    }
-}
-
-/// For a YAML alias, the position of its definition: errors are corrected there.
-fn place<T>(spanned: &Spanned<T>) -> Place {
-    (spanned.defined.line(), spanned.defined.column())
-}
-
-impl<'de> Deserialize<'de> for Tree {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let spanned = Spanned::<Form>::deserialize(deserializer)?;
-        let at = place(&spanned);
-        Ok(Self { form: spanned.value, at })
-    }
-}
-
-impl<'de> Deserialize<'de> for Form {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Forms)
-    }
-}
-
-struct Forms;
-
-impl<'de> Visitor<'de> for Forms {
-    type Value = Form;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Form, E> {
-        Ok(Form::Plain(Value::Null))
-    }
-
-    fn visit_none<E: Error>(self) -> Result<Form, E> {
-        self.visit_unit()
-    }
-
-    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Form, D::Error> {
-        Form::deserialize(deserializer)
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Form, E> {
-        Ok(Form::Plain(Value::Bool(value)))
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Form, E> {
-        Ok(Form::Plain(value.into()))
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Form, E> {
-        Ok(Form::Plain(value.into()))
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Form, E> {
-        Ok(Form::Plain(Number::from_f64(value).map_or(Value::Null, Value::Number)))
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<Form, E> {
-        Ok(Form::Text(text.to_owned()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Form, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element()? {
-            items.push(item);
-        }
-        Ok(Form::List(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Form, A::Error> {
-        let mut entries = Vec::new();
-        while let Some((key, value)) = map.next_entry::<Spanned<String>, Tree>()? {
-            let at = place(&key);
-            entries.push((key.value, at, value));
-        }
-        Ok(Form::Map(entries))
     }
 }

@@ -7,7 +7,6 @@ use crate::control::status;
 use crate::nemesis::found::Found;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::rules::{Inputs, Report, Source, Table};
-use crate::wire::Protocol;
 use raftq_harness::adapter::Adapter;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -56,8 +55,7 @@ pub(super) fn find(args: &AttachArgs) -> Result<Option<Asked>, ExitCode> {
              --attach\n",
         );
     }
-    let is_complete =
-        |table: &Table| is_explicit || table.protocol.map(Protocol::word) == found.protocol();
+    let is_complete = |table: &Table| is_explicit || table.protocol == found.protocol();
     let cluster = (!own.as_ref().is_some_and(is_complete)).then(|| found.cluster());
     Ok(Some(Asked { found: Arc::new(found), cluster }))
 }

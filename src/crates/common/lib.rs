@@ -5,7 +5,6 @@
 //! clock     waiting for conditions
 //! input     reads files safely: endless files, pipes without a writer
 //! text      text encodings: byte-order marks, UTF-16; text from others on a terminal
-//! slip      common YAML mistakes
 //! schema    JSON schemas from types
 //! keyword   short names that are values
 //! check     the names of the checks
@@ -27,7 +26,6 @@ pub mod keyword;
 pub mod number;
 pub mod process;
 pub mod schema;
-pub mod slip;
 pub mod text;
 
 pub use error::{Error, Result};

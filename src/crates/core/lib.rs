@@ -18,3 +18,4 @@ pub mod packet;
 pub mod rules;
 pub mod time;
 pub mod wire;
+pub mod yaml;

@@ -184,8 +184,8 @@ pub struct WatcherResults {
     pub alarms: Vec<(Alarm, Vec<String>)>,
     /// What came close to a violation.
     pub warnings: Vec<(Alarm, Vec<String>)>,
-    /// The protocol of the messages.
-    pub protocol: Protocol,
+    /// The protocol of the messages, by name.
+    pub protocol: String,
     /// Why the file is incomplete, if it is.
     pub unwritten: Option<String>,
 }
@@ -193,12 +193,12 @@ pub struct WatcherResults {
 impl WatcherResults {
     /// Collects the results of an observer.
     #[must_use]
-    pub fn of(observer: &Observer, protocol: Protocol, unwritten: Option<String>) -> Self {
+    pub fn of(observer: &Observer, protocol: &str, unwritten: Option<String>) -> Self {
         let with_evidence = |alarm: &Alarm| (alarm.clone(), observer.evidence(alarm));
         let alarms = observer.alarms().iter().map(with_evidence).collect();
         let watched = observer.finish();
         let warnings = watched.warnings.iter().map(with_evidence).collect();
-        Self { watched, alarms, warnings, protocol, unwritten }
+        Self { watched, alarms, warnings, protocol: protocol.into(), unwritten }
     }
 
     /// The same for the summary, with the names of these nodes.
@@ -206,7 +206,7 @@ impl WatcherResults {
     pub fn outcome(&self, nodes: &[String]) -> WireOutcome {
         let Self { watched, alarms, warnings, protocol, unwritten } = self;
         let both = [alarms.as_slice(), warnings];
-        WireOutcome::new(protocol.word(), nodes, watched, both, unwritten.clone())
+        WireOutcome::new(protocol, nodes, watched, both, unwritten.clone())
     }
 }
 
@@ -271,7 +271,7 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
     let origin = Arc::<TimeOrigin>::default();
     let finished = Arc::new(AtomicBool::new(false));
     let names = table.members().iter().map(|node| node.name.clone()).collect();
-    let header = Header::new(protocol.word(), names);
+    let header = Header::of(protocol, names);
     let sink = match copy {
         Some(Copy::File(path)) => Some(Sink::create(path, &header)?),
         Some(Copy::Host(send)) => Some(Sink::to_host(send)),
@@ -285,7 +285,7 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
         origin: Arc::clone(&origin),
         lead: Nanos::ZERO,
         nodes: table.nodes.len(),
-        observer: Observer::new().named(header.nodes.clone()).speaking(protocol),
+        observer: Observer::new().named(header.nodes.clone()).with_quirks(protocol.quirks),
         protocol,
         sink,
         reported: 0,
@@ -403,7 +403,7 @@ impl Watch {
         let lead = Some(self.origin.lead()).filter(|lead| *lead < Nanos::MAX);
         self.set_lead(lead.unwrap_or_else(|| self.since(clock::now())));
         let unwritten = self.sink.and_then(Sink::finish);
-        WatcherResults::of(&self.observer, self.protocol, unwritten)
+        WatcherResults::of(&self.observer, self.protocol.name, unwritten)
     }
 
     fn run(mut self) -> WatcherResults {

@@ -4,11 +4,9 @@
 //! cannot be parsed is an error with its number.
 
 use crate::datapath::monitor::WatcherResults;
-use crate::observe::Observer;
 use crate::observe::file::Reader;
 use crate::results::wire_outcome::WireOutcome;
 use crate::time::Nanos;
-use crate::wire::Protocol;
 use flate2::read::MultiGzDecoder;
 use raftq_harness::input::{self, Input};
 use raftq_harness::text;
@@ -70,11 +68,7 @@ pub fn check(path: &Path) -> Result<WireOutcome, String> {
     file.read_until(b'\n', &mut bytes).map_err(|e| wrong(&e))?;
     let mut reader = Reader::new(&String::from_utf8_lossy(&bytes)).map_err(|e| wrong(&e))?;
     let header = reader.header().clone();
-    let protocol = Protocol::by_word(&header.protocol).ok_or_else(|| {
-        let known = Protocol::ALL.map(Protocol::word).join(", ");
-        wrong(&format!("line 1: unknown protocol {:?}; known are {known}", header.protocol))
-    })?;
-    let mut observer = Observer::new().named(header.nodes.clone()).speaking(protocol);
+    let mut observer = header.observer().map_err(|why| wrong(&format!("line 1: {why}")))?;
     observer.set_rules_start(Nanos(header.lead_ns));
     let mut unread = None;
     loop {
@@ -101,5 +95,5 @@ pub fn check(path: &Path) -> Result<WireOutcome, String> {
             Err(e) => return Err(wrong(&format!("line {number}: not UTF-8 ({e})"))),
         }
     }
-    Ok(WatcherResults::of(&observer, protocol, unread).outcome(&header.nodes))
+    Ok(WatcherResults::of(&observer, &header.protocol, unread).outcome(&header.nodes))
 }

@@ -8,7 +8,7 @@ use crate::results::facts::RoleIs;
 use crate::results::sampler::Reported;
 use crate::results::wire_outcome::WireOutcome;
 use crate::results::words::CheckVerdict;
-use crate::rules::scenario::{CountedFrom, ElectionLimits};
+use crate::scenario::{CountedFrom, ElectionLimits};
 use crate::time::Nanos;
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::check::{Check, Evidence, Verdict};
 use raftq_harness::clients::Counts;
-use raftq_harness::workloads::Workload;
+use raftq_harness::workloads::Durability;
 
 impl Recording<'_> {
     /// The checks that were asked for, and every violation.
@@ -17,9 +17,8 @@ impl Recording<'_> {
         if !self.run.scenario.checks.contains(&CheckName::Durable) {
             return all;
         }
-        // Locks have no data that could be lost.
-        for load in loads.iter().filter(|load| load.workload != Workload::Lock) {
-            if !load.judgement.checks.iter().any(|check| finds_lost_writes(check.name)) {
+        for load in loads.iter().filter(|load| durability(load) != Durability::NoData) {
+            if !load.judgement.checks.iter().any(|check| finds_lost_writes(load, check.name)) {
                 let why = format!("{} has no final reads that have to be up to date", load.history);
                 all.push(Checked::new(CheckName::Durable, (CheckVerdict::NotMade, why)));
             }
@@ -33,9 +32,9 @@ impl Recording<'_> {
         for check in &load.judgement.checks {
             let name = check.name;
             let is_wanted = self.run.wants(name.asked_as())
-                || (finds_lost_writes(name) && self.run.wants(CheckName::Durable));
+                || (finds_lost_writes(load, name) && self.run.wants(CheckName::Durable));
             let result = match &check.verdict {
-                Verdict::Violated { evidence } => self.violation(name, evidence),
+                Verdict::Violated { evidence } => self.violation(load, name, evidence),
                 _ if !is_wanted => continue,
                 _ if !is_answered => {
                     let why = format!("no call was ever answered: {}", why_not(&load.counts));
@@ -47,14 +46,22 @@ impl Recording<'_> {
                 Verdict::Holds => {
                     let Check { operations, objects, .. } = check;
                     let detail = format!("{operations} operations on {objects} objects");
-                    self.unless_leases_were_short(name, (0, self.end), CheckVerdict::Holds, detail)
+                    self.unless_leases_were_short(
+                        load,
+                        name,
+                        (0, self.end),
+                        CheckVerdict::Holds,
+                        detail,
+                    )
                 }
                 Verdict::Undecided { why } => (CheckVerdict::Undecided, why.clone()),
             };
-            // The watches stand for `durable`, which this workload does not have.
-            if name == CheckName::Watch && self.run.scenario.checks.contains(&CheckName::Durable) {
+            if name != CheckName::Durable
+                && finds_lost_writes(load, name)
+                && self.run.scenario.checks.contains(&CheckName::Durable)
+            {
                 let (verdict, _) = result;
-                let same = (verdict, "as `watch`, which finds lost writes, too");
+                let same = (verdict, format!("as `{name}`, which finds lost writes, too"));
                 all.extend(
                     (verdict != CheckVerdict::Violated)
                         .then(|| Checked::new(CheckName::Durable, same)),
@@ -65,17 +72,23 @@ impl Recording<'_> {
         all
     }
 
-    fn violation(&self, check: CheckName, evidence: &Evidence) -> (CheckVerdict, String) {
+    fn violation(
+        &self,
+        load: &Judged,
+        check: CheckName,
+        evidence: &Evidence,
+    ) -> (CheckVerdict, String) {
         let detail = evidence.to_string().trim_end().to_owned();
         let from = evidence.lines.iter().map(|line| line.begin).min().unwrap_or_default();
         let to = evidence.lines.iter().map(|line| line.end.unwrap_or(self.end)).max();
         let span = (from, to.unwrap_or(self.end));
-        self.unless_leases_were_short(check, span, CheckVerdict::Violated, detail)
+        self.unless_leases_were_short(load, check, span, CheckVerdict::Violated, detail)
     }
 
     /// Leases cannot be judged for a time in which raftq made a clock run fast.
     fn unless_leases_were_short(
         &self,
+        load: &Judged,
         check: CheckName,
         (from, to): (u64, u64),
         verdict: CheckVerdict,
@@ -83,7 +96,8 @@ impl Recording<'_> {
     ) -> (CheckVerdict, String) {
         let on_rules = |ns| Nanos(ns).saturating_sub(self.start);
         let fast = self.found.fast_clocks.during(on_rules(from), on_rules(to));
-        match fast.filter(|_| check == CheckName::Lock) {
+        let workload = load.workload.description();
+        match fast.filter(|_| workload.needs_true_clocks && check == workload.check) {
             Some((rule, node)) => (
                 CheckVerdict::Undecided,
                 format!(
@@ -95,8 +109,13 @@ impl Recording<'_> {
     }
 }
 
-fn finds_lost_writes(check: CheckName) -> bool {
-    matches!(check, CheckName::Durable | CheckName::Watch)
+fn durability(load: &Judged) -> Durability {
+    load.workload.description().durability
+}
+
+fn finds_lost_writes(load: &Judged, check: CheckName) -> bool {
+    check == CheckName::Durable
+        || (durability(load) == Durability::MainCheck && check == load.workload.description().check)
 }
 
 fn why_not(counts: &Counts) -> String {

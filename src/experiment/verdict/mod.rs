@@ -37,7 +37,7 @@ pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VE
 #[derive(Debug)]
 pub struct Judged {
     /// The workload.
-    pub workload: Workload,
+    pub workload: &'static dyn Workload,
     /// The results of their calls.
     pub counts: Counts,
     /// The history's name in the run's folder.
@@ -147,7 +147,11 @@ impl Summary {
             probed: (found.availability.tried, found.availability.succeeded),
             unprobed: found.availability.unsent,
             done: found.done,
-            calls: found.loads.iter().map(|one| (one.workload, one.counts.clone())).collect(),
+            calls: found
+                .loads
+                .iter()
+                .map(|one| (one.workload.name(), one.counts.clone()))
+                .collect(),
             unmatched: run.adapter.unmatched(),
             network,
             histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),

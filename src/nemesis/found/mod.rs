@@ -41,7 +41,7 @@ pub struct Found {
     by: String,
     /// The nodes of a file, if they are used. They are in the order of `members`.
     listed: Option<Vec<Node>>,
-    protocol: Option<&'static str>,
+    protocol: Option<Protocol>,
     secrets: Arc<Secrets>,
 }
 
@@ -109,7 +109,7 @@ impl Found {
             Roles::start(adapter, &places, own).map_err(|e| failed(format!("no roles: {e}")))?;
         // Messages between peers that use TLS cannot be read.
         let is_readable = !members.iter().any(|member| member.is_peer_tls);
-        let written = table.and_then(|table| table.protocol).map(Protocol::word);
+        let written = table.and_then(|table| table.protocol);
         let protocol = adapter.protocol().filter(|_| !by.is_empty()).or(written);
         let protocol = protocol.filter(|_| is_readable);
         let listed = table.map(|table| table.nodes.clone());
@@ -125,7 +125,7 @@ impl Found {
 
     /// The protocol by which the messages of the nodes can be read.
     #[must_use]
-    pub const fn protocol(&self) -> Option<&'static str> {
+    pub const fn protocol(&self) -> Option<Protocol> {
         self.protocol
     }
 

@@ -9,8 +9,8 @@ use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{CUT_SHORT, Summary};
 use crate::results::statistics::percentile;
 use crate::results::words::{CheckVerdict, RunVerdict};
-use raftq_harness::history::{self, Kind};
-use raftq_harness::input;
+use raftq_harness::history::Kind;
+use raftq_harness::{input, workloads};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,8 +85,8 @@ impl Measured {
         let summary = Summary::read(folder)?;
         let (mut calls, mut missing) = (Vec::new(), Vec::new());
         for (name, _) in &summary.histories {
-            match history::read(&folder.join(name)) {
-                Ok((read, _)) => {
+            match workloads::read_history(&folder.join(name)) {
+                Ok(read) => {
                     let called = read.calls.iter().filter(|call| !call.is_final);
                     calls.extend(called.map(|call| Called {
                         begin: call.begin,

@@ -1,9 +1,9 @@
 //! Users' files, parsed by the functions that open them, including encodings and compression.
 
-use raftq::rules::scenario::{Replacements, Scenario};
+use raftq::scenario::{Replacements, Scenario};
 use raftq::simulate::capture::Capture;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::history;
+use raftq_harness::workloads;
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ pub fn adapter(data: &[u8]) {
 
 /// Parses a history, in any of the formats that `raftq check` reads.
 pub fn history(data: &[u8]) {
-    if let Err(error) = with_file("jsonl", data, history::read) {
+    if let Err(error) = with_file("jsonl", data, workloads::read_history) {
         let said = error.to_string();
         assert!(!said.is_empty() && !said.contains('\x1b'), "{said:?}");
     }

@@ -2,27 +2,27 @@
 
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
-use raftq::wire::{Protocol, Reader, Segment};
+use raftq::wire::{Protocol, Reader, Segment, protocols};
 use raftq_harness::number::{to_u16, to_u32};
 
 /// Decodes these bytes with the protocol of the embedded node.
 pub fn embedded(data: &[u8]) {
-    read(Protocol::Embedded, data);
+    read(protocols::embedded::PROTOCOL, data);
 }
 
 /// The same for etcd.
 pub fn etcd(data: &[u8]) {
-    read(Protocol::Etcd, data);
+    read(protocols::etcd::PROTOCOL, data);
 }
 
 /// The same for hashicorp/raft.
 pub fn hashicorp(data: &[u8]) {
-    read(Protocol::Hashicorp, data);
+    read(protocols::hashicorp::PROTOCOL, data);
 }
 
 /// The same for NATS.
 pub fn nats(data: &[u8]) {
-    read(Protocol::Nats, data);
+    read(protocols::nats::PROTOCOL, data);
 }
 
 /// Reads one connection. The input consists of pieces: three bytes and a payload (see [`piece`]).

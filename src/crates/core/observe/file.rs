@@ -6,10 +6,12 @@
 //! hexadecimal text, since many readers of JSON keep only 53 bits of a number. `previous` and
 //! `known` are `[index, term]` and `[index, term, hash]`. Unknown values are left out.
 
-use super::{Coverage, Event, Seen};
+use super::{Coverage, Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Entry, Group, Kind, Member, Message, Position, Way};
+use crate::wire::{
+    Entry, Group, Kind, Member, Message, Position, Protocol, Quirks, Way, protocols,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 
@@ -23,6 +25,9 @@ pub struct Header {
     pub raftq_wire: u32,
     /// The protocol by which the messages were decoded.
     pub protocol: String,
+    /// Its quirks. Without them, they are those of the protocol of that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quirks: Option<Quirks>,
     /// The nodes' names, in the order of the table.
     pub nodes: Vec<String>,
     /// How long before the start of the rules' clock reading began.
@@ -34,7 +39,21 @@ impl Header {
     /// A header of this version.
     #[must_use]
     pub fn new(protocol: &str, nodes: Vec<String>) -> Self {
-        Self { raftq_wire: VERSION, protocol: protocol.to_owned(), nodes, lead_ns: 0 }
+        Self { raftq_wire: VERSION, protocol: protocol.to_owned(), quirks: None, nodes, lead_ns: 0 }
+    }
+
+    /// The same with the quirks of a protocol.
+    #[must_use]
+    pub fn of(protocol: Protocol, nodes: Vec<String>) -> Self {
+        Self { quirks: Some(protocol.quirks), ..Self::new(protocol.name, nodes) }
+    }
+
+    /// An observer for the events of the file. The error is for the user.
+    pub fn observer(&self) -> Result<Observer, String> {
+        let by_name = || protocols::named(&self.protocol).map(|protocol| protocol.quirks);
+        Ok(Observer::new()
+            .named(self.nodes.clone())
+            .with_quirks(self.quirks.map_or_else(by_name, Ok)?))
     }
 
     /// The header as one line, without the line break.

@@ -43,7 +43,7 @@ pub use watched::{
 pub use words::member_text;
 
 use crate::time::Nanos;
-use crate::wire::{Group, Kind, Protocol};
+use crate::wire::{Group, Kind, Quirks};
 use alarm::{Alarms, Context};
 use group::{GroupState, Voter};
 use lives::Lives;
@@ -75,9 +75,7 @@ pub struct Observer {
     /// Messages that were not judged because of a limit.
     unjudged: u64,
     coverage: Option<Coverage>,
-    /// Whether answers to appends contain the term of their sender's last entry, which may be below
-    /// the sender's own term.
-    answers_by_entry: bool,
+    quirks: Quirks,
 }
 
 /// A message, and its one shared copy, which is made when it is first needed.
@@ -106,10 +104,10 @@ impl Observer {
         self
     }
 
-    /// Sets the protocol, which determines what the terms in messages mean.
+    /// Sets the quirks of the protocol, which determine what the terms in messages mean.
     #[must_use]
-    pub fn speaking(mut self, protocol: Protocol) -> Self {
-        self.answers_by_entry = protocol == Protocol::Nats;
+    pub fn with_quirks(mut self, quirks: Quirks) -> Self {
+        self.quirks = quirks;
         self
     }
 
@@ -245,7 +243,8 @@ impl Observer {
             state.term = term;
             moments[0] = Some(What::TermChange { group: state.group, term });
         }
-        let exact = !(self.answers_by_entry && message.kind == Kind::AppendAnswer);
+        let exact =
+            !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendAnswer);
         state.hold_terms(voter, place, term, exact, &mut keep, context);
         let before = logs.deposed.follow(term, &mut keep, context);
         match (message.kind, message.from) {

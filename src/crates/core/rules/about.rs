@@ -1,10 +1,10 @@
 //! Conditions of rules on Raft: the messages that a rule matches, the event that activates it, and
 //! node sets that are known only then. Part of the compiled table.
 
-use super::word::words;
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Groups, Kind};
+use crate::yaml::word::words;
 use serde::{Deserialize, Serialize};
 
 /// A set of nodes: bit `i` is the node with id `i`.

@@ -1,7 +1,7 @@
 //! Reads addresses of nodes, and explains what to write instead of invalid ones.
 
-use super::diagnostic::{Diagnostic, quote};
 use crate::packet::Endpoint;
+use crate::yaml::diagnostic::{Diagnostic, quote};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const SHAPE: &str = "write an address and port, such as 10.77.0.1:2380 or \"[fd00::1]:2380\"";

@@ -2,17 +2,18 @@
 //! their packets then have to be queued.
 
 use super::compiled::Compiled;
-use super::diagnostic::{Diagnostic, Sink};
 use super::file::{Group, RuleFile};
 use super::groups::SetArg;
 use super::table::{CLIENTS, Node};
+use crate::yaml::diagnostic::{Diagnostic, Sink};
 
 /// The clients of an experiment.
 #[derive(Clone, Debug)]
-pub(super) struct Clients {
-    pub(super) node: Node,
+pub struct Clients {
+    /// Their addresses and their namespace.
+    pub node: Node,
     /// Whether they are in the table even if no rule names them.
-    pub(super) always: bool,
+    pub always: bool,
 }
 
 /// Whether a rule, a group or an argument names the clients.

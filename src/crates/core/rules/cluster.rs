@@ -1,11 +1,12 @@
 //! Checks the nodes of a cluster and their addresses.
 
 use super::address;
-use super::diagnostic::{Diagnostic, Sink, Span, quote};
 use super::file::{At, Cluster, NodeFields};
 use super::table::{Node, Place};
 use crate::packet::{Endpoint, NODES_MAX};
 use crate::wire::Protocol;
+use crate::wire::protocol::UsualPorts;
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
 use std::collections::HashMap;
 
 /// Reads the nodes of a cluster. A node with a mistake keeps its name, so that rules that name it
@@ -56,20 +57,14 @@ pub(super) fn nodes(cluster: &Cluster, sink: &mut Sink) -> Option<Vec<Node>> {
     Some(nodes)
 }
 
-/// Protocols with a usual port for clients, and the usual port for other nodes.
-const USUAL_PORTS: [(Protocol, u16, u16); 2] =
-    [(Protocol::Etcd, 2379, 2380), (Protocol::Nats, 4222, 6222)];
-
 /// Warns of addresses with the port for clients, on which no Raft messages are sent.
 pub(super) fn warn_of_client_ports(cluster: &Cluster, protocol: Protocol, sink: &mut Sink) {
-    let Some((_, clients, peers)) = USUAL_PORTS.iter().find(|(of, ..)| *of == protocol) else {
-        return;
-    };
+    let Some(UsualPorts { clients, peers }) = protocol.usual_ports else { return };
     for (name, entry) in &cluster.nodes {
         for at in entry.fields.iter().flat_map(|fields| &fields.at) {
-            if address::read(&at.value).is_ok_and(|endpoint| endpoint.port == *clients) {
-                let word = protocol.word();
-                let wrong = format!("{clients} is the port at which {word} usually serves clients");
+            if address::read(&at.value).is_ok_and(|endpoint| endpoint.port == clients) {
+                let wrong =
+                    format!("{clients} is the port at which {protocol} usually serves clients");
                 let help =
                     format!("use the port at which the nodes reach each other: usually {peers}");
                 let warning = Diagnostic::warning(wrong).at(at.span).help(help);

@@ -1,9 +1,9 @@
 //! Patterns and tables that rules share, collected while the rules are compiled.
 
-use super::diagnostic::Diagnostic;
 use super::dist::DistTable;
 use super::pattern::{PATTERNS_MAX, Pattern};
 use super::values::At;
+use crate::yaml::diagnostic::Diagnostic;
 use raftq_common::number::{to_u8, to_u16};
 
 /// Reads the table of a distribution from a path as written in the rule file.

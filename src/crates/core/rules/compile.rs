@@ -8,10 +8,8 @@ use super::actions::{self, DropFields, Written};
 use super::clients::{self, Clients};
 use super::collected::{Collected, Load};
 use super::compiled::Compiled;
-use super::diagnostic::{Diagnostic, Sink, quote};
 use super::file::{At, NodeSet, RuleEntry, RuleFile};
 use super::groups::SetArg;
-use super::messages;
 use super::phases::Phases;
 use super::reach::{Bits, Reach};
 use super::sets::{Known, Sets, Side};
@@ -21,8 +19,9 @@ use super::table::{
     TRIGGERS_MAX, Table,
 };
 use super::times::{self, Clock};
-use super::{cluster, filters, holds, preempt, processes, queue, spelling};
+use super::{cluster, filters, holds, messages, preempt, processes, queue, spelling};
 use crate::packet::{LinkId, NodeId, Proto};
+use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
 use std::collections::HashMap;
 
 /// Packets per second that a cluster's links are assumed to carry by default.

@@ -4,8 +4,8 @@
 //! one standard deviation. A `#` begins a comment. A word that is no number is an error with its
 //! line. Files are read in `source.rs`.
 
-use super::diagnostic::quote;
 use super::random::Distribution;
+use crate::yaml::diagnostic::quote;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write as _};
 use std::path::Path;

@@ -4,26 +4,28 @@
 //! one reading finds every mistake.
 
 use super::about::Bounds;
-use super::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
-use super::document::{Key, Node, Value};
 use super::roles::CURRENT_LEADER;
 use super::scalar::{self, Refused};
 use super::values::{At, Chance, NodeSet, Range, Size, Times};
-use super::word::Word;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
+use crate::yaml::document::{Key, Node, Value};
+use crate::yaml::typos;
+use crate::yaml::word::Word;
 use raftq_common::number::{to_u16, to_u32};
-use raftq_common::slip;
 use std::borrow::Cow;
 
 /// Reads values, and knows the current rule and field.
-pub(super) struct Reader<'a> {
+#[derive(Debug)]
+pub struct Reader<'a> {
     pub(super) sink: &'a mut Sink,
     pub(super) rule: Option<String>,
     pub(super) path: Vec<Cow<'static, str>>,
 }
 
 /// A map whose keys were checked.
-pub(super) struct Object<'n> {
+#[derive(Debug)]
+pub struct Object<'n> {
     entries: &'n [(Key, Node)],
     pub(super) span: Span,
     /// Known keys that were probably intended by unknown ones.
@@ -32,7 +34,7 @@ pub(super) struct Object<'n> {
 
 /// Whether a text is this word of the grammar, which is in lower case. Case is ignored, and `_`,
 /// `-` and a space are the same.
-pub(super) fn is_word(text: &str, word: &str) -> bool {
+pub fn is_word(text: &str, word: &str) -> bool {
     let plain = |byte: u8| match byte {
         b'-' | b' ' => b'_',
         other => other.to_ascii_lowercase(),
@@ -41,21 +43,34 @@ pub(super) fn is_word(text: &str, word: &str) -> bool {
 }
 
 impl<'n> Object<'n> {
+    pub(super) fn with_any_keys(node: &'n Node) -> Option<Self> {
+        let Value::Map(entries) = &node.value else { return None };
+        Some(Self { entries, span: node.span, meant: Vec::new() })
+    }
+
     fn entry(&self, key: &str) -> Option<&'n (Key, Node)> {
         self.entries.iter().find(|(k, _)| is_word(&k.text, key))
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&'n Node> {
+    /// The value of a key.
+    pub fn get(&self, key: &str) -> Option<&'n Node> {
         self.entry(key).map(|(_, node)| node)
     }
 
-    pub(super) fn key(&self, key: &str) -> Option<Span> {
+    /// The position of a key.
+    pub fn key(&self, key: &str) -> Option<Span> {
         self.entry(key).map(|(k, _)| k.span)
     }
 }
 
-impl Reader<'_> {
-    pub(super) fn report(&mut self, diagnostic: Diagnostic) {
+impl<'a> Reader<'a> {
+    /// A reader at the root of a file.
+    pub fn new(sink: &'a mut Sink) -> Self {
+        Self { sink, rule: None, path: Vec::new() }
+    }
+
+    /// Reports an error or a warning about the current field.
+    pub fn report(&mut self, diagnostic: Diagnostic) {
         let mut diagnostic = diagnostic;
         diagnostic.rule = self.rule.as_deref().map(Box::from);
         if !self.path.is_empty() {
@@ -65,7 +80,7 @@ impl Reader<'_> {
     }
 
     /// Reads one field of an object, if it is there.
-    pub(super) fn field<T>(
+    pub fn field<T>(
         &mut self,
         object: &Object<'_>,
         key: &'static str,
@@ -88,11 +103,11 @@ impl Reader<'_> {
     }
 
     /// A map with these keys and no others.
-    pub(super) fn object<'n>(
+    pub fn object<'n>(
         &mut self,
         node: &'n Node,
         what: &str,
-        keys: &'static [&'static str],
+        keys: &[&'static str],
     ) -> Option<Object<'n>> {
         let entries = self.entries(node, what, keys)?;
         let mut meant = Vec::new();
@@ -125,7 +140,7 @@ impl Reader<'_> {
     }
 
     /// A map with any keys.
-    pub(super) fn entries<'n>(
+    pub fn entries<'n>(
         &mut self,
         node: &'n Node,
         what: &str,
@@ -145,14 +160,15 @@ impl Reader<'_> {
     }
 
     /// Reports a missing key, unless a misspelt one has been reported already.
-    pub(super) fn require(&mut self, object: &Object<'_>, key: &str, what: &str, help: &str) {
+    pub fn require(&mut self, object: &Object<'_>, key: &str, what: &str, help: &str) {
         if object.get(key).is_none() && !object.meant.contains(&key) {
             let message = format!("{what} needs {}", quote(key));
             self.report(Diagnostic::error(message).at(object.span).help(help));
         }
     }
 
-    pub(super) fn text(&mut self, node: &Node) -> Option<At<String>> {
+    /// Any scalar.
+    pub fn text(&mut self, node: &Node) -> Option<At<String>> {
         match &node.value {
             Value::Scalar { text, .. } if !node.is_null() => {
                 Some(At { value: text.clone(), span: node.span })
@@ -165,7 +181,8 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn duration(&mut self, node: &Node) -> Option<At<Nanos>> {
+    /// A duration such as `10s`.
+    pub fn duration(&mut self, node: &Node) -> Option<At<Nanos>> {
         self.scalar(node, "a duration such as 10s", scalar::duration)
     }
 
@@ -190,11 +207,13 @@ impl Reader<'_> {
         self.scalar(node, "a number of bytes such as 16KiB", |text| scalar::size(text).map(Size))
     }
 
-    pub(super) fn whole(&mut self, node: &Node, least: u64, most: u64) -> Option<At<u64>> {
+    /// A whole number between two bounds.
+    pub fn whole(&mut self, node: &Node, least: u64, most: u64) -> Option<At<u64>> {
         self.scalar(node, "a whole number", |text| scalar::whole(text, least, most))
     }
 
-    pub(super) fn whole_u32(&mut self, node: &Node) -> Option<At<u32>> {
+    /// A whole number from 1.
+    pub fn whole_u32(&mut self, node: &Node) -> Option<At<u32>> {
         let number = self.whole(node, 1, u64::from(u32::MAX))?;
         Some(At { value: to_u32(number.value), span: number.span })
     }
@@ -210,7 +229,8 @@ impl Reader<'_> {
         Some(At { value: to_u16(number.value), span: number.span })
     }
 
-    pub(super) fn boolean(&mut self, node: &Node) -> Option<At<bool>> {
+    /// `true` or `false`.
+    pub fn boolean(&mut self, node: &Node) -> Option<At<bool>> {
         self.scalar(node, "true or false", |text| match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" => Ok(true),
             "false" | "no" | "off" => Ok(false),
@@ -221,12 +241,22 @@ impl Reader<'_> {
         })
     }
 
-    pub(super) fn word<T: Word>(&mut self, node: &Node) -> Option<At<T>> {
-        let words = || T::WORDS.iter().map(|(word, _)| *word);
+    /// One of the words of a type.
+    pub fn word<T: Word>(&mut self, node: &Node) -> Option<At<T>> {
+        self.one_of(node, T::WORDS.iter().copied())
+    }
+
+    /// One of these words, each with its meaning.
+    pub fn one_of<'w, T>(
+        &mut self,
+        node: &Node,
+        all: impl Iterator<Item = (&'w str, T)> + Clone,
+    ) -> Option<At<T>> {
+        let words = || all.clone().map(|(word, _)| word);
         let choice = words().collect::<Vec<_>>().join(" or ");
         self.scalar(node, &choice, |text| {
-            let known = T::WORDS.iter().find(|(word, _)| is_word(text, word));
-            known.map(|(_, value)| *value).ok_or_else(|| Refused {
+            let known = all.clone().find(|(word, _)| is_word(text, word));
+            known.map(|(_, value)| value).ok_or_else(|| Refused {
                 why: format!("{} is not valid here", quote(text)),
                 help: match nearest(text, words()) {
                     Some(near) => format!("did you mean {}?", quote(near)),
@@ -278,7 +308,7 @@ impl Reader<'_> {
     }
 
     /// A single value, or a list of such values; not empty.
-    pub(super) fn one_or_list<T>(
+    pub fn one_or_list<T>(
         &mut self,
         node: &Node,
         mut read: impl FnMut(&mut Self, &Node) -> Option<T>,
@@ -299,7 +329,8 @@ impl Reader<'_> {
         read.into_iter().collect()
     }
 
-    pub(super) fn scalar<T>(
+    /// A scalar that `read` converts. `what` describes it in errors.
+    pub fn scalar<T>(
         &mut self,
         node: &Node,
         what: &str,
@@ -314,8 +345,8 @@ impl Reader<'_> {
             Ok(value) => Some(At { value, span: node.span }),
             Err(Refused { why, help }) => {
                 // For example a quote from a word processor, which is no quote in YAML.
-                let (why, help) = match slip::look_alike(text) {
-                    Some(slip) => (slip.wrong, slip.help),
+                let (why, help) = match typos::look_alike(text) {
+                    Some(typo) => (typo.wrong, typo.help),
                     None => (why, help),
                 };
                 self.report(Diagnostic::error(why).at(node.span).help(help));

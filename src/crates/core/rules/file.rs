@@ -6,12 +6,12 @@
 
 use super::actions::{Actions, Written};
 use super::conditions::Where;
-use super::diagnostic::Span;
 use super::forms::forms;
 use super::table::{Event, Unattributed};
-use super::word::words;
 use crate::time::Nanos;
 use crate::wire::Protocol;
+use crate::yaml::diagnostic::Span;
+use crate::yaml::word::words;
 use schemars::{JsonSchema, json_schema};
 
 pub(super) use super::values::{At, Named, NodeSet, Range, Times};

@@ -4,13 +4,13 @@ use super::actions::Written;
 use super::collected::Collected;
 use super::conditions::Where;
 use super::conditions::packet::{ContainsFields, Narrow};
-use super::diagnostic::{Diagnostic, Span};
 use super::file::{At, RuleEntry};
 use super::messages;
 use super::pattern::Pattern;
 use super::spoken::Spoken;
 use super::table::{Action, Bounds, Filter};
 use crate::packet::Proto;
+use crate::yaml::diagnostic::{Diagnostic, Span};
 
 /// The largest packet on a loopback interface, in bytes with headers.
 const SIZE_MAX: u64 = 65_535 + 40;

@@ -3,7 +3,7 @@
 use super::about::Bounds;
 use super::values::{Bits, Chance, NodeSet, Range, Size, Times};
 use crate::time::Nanos;
-use crate::wire::{Kind, Protocol};
+use crate::wire::{Kind, Protocol, protocols};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 /// A duration, as a pattern.
@@ -33,7 +33,7 @@ macro_rules! forms {
 pub(super) use forms;
 
 forms!(Protocol, "Protocol", |_generator| json_schema!({
-    "enum": Protocol::ALL.map(Protocol::word),
+    "enum": protocols::ALL.iter().map(|it| it.name).collect::<Vec<_>>(),
 }));
 forms!(Nanos, "Duration", |_generator| json_schema!({
     "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, `1.5s` \

@@ -3,12 +3,12 @@
 //! Every group is resolved once, before any rule is compiled, so that a mistake in it is reported
 //! only once.
 
-use super::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
 use super::file::{Group, Named, NodeSet};
 use super::reach::Bits;
 use super::table::{CLIENTS, Node, Pick, RoleWord};
 use super::window::key;
-use crate::wire::Protocol;
+use crate::wire::protocols;
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
 
@@ -230,14 +230,12 @@ impl<'a> Names<'a> {
                     "{} depends on which node leads, and raftq cannot find that out",
                     quote(word)
                 );
-                let etcd = Protocol::Etcd.word();
-                let others = Protocol::ALL.map(Protocol::word).into_iter();
-                let others: Vec<&str> = others.filter(|word| *word != etcd).collect();
+                let first = protocols::ALL[0];
                 let help = format!(
-                    "add `protocol: {etcd}` to `cluster` (or {}), so that raftq reads it on the \
+                    "add `protocol: {first}` to `cluster` (or {}), so that raftq reads it on the \
                      wire; or let it ask the nodes: --adapter NAME --attach URL; or use a group, \
                      and set its nodes at the start: --set victim={}",
-                    others.join(", "),
+                    protocols::names(|other| *other != first),
                     self.example()
                 );
                 Err(Diagnostic::error(message).help(help))

@@ -2,11 +2,11 @@
 
 use super::actions::{Written, WrittenUntil};
 use super::compiled::Compiled;
-use super::diagnostic::{Diagnostic, Sink, nearest, quote};
 use super::file::At;
 use super::spoken::Spoken;
 use super::table::{Action, Rule, Until};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
 use raftq_common::number::to_u16;
 
 /// Finds the rules whose end a hold waits for. Reports holds that hold nothing or never end.

@@ -8,7 +8,7 @@ use super::table::{
 };
 use crate::packet::Proto;
 use crate::time::Nanos;
-use crate::wire::{Kind, Protocol};
+use crate::wire::Kind;
 use serde_json::{Value, json};
 
 /// The table as one JSON object.
@@ -39,7 +39,7 @@ pub fn table_json(table: &Table) -> Value {
             Unattributed::Accept => "accept",
             Unattributed::Drop => "drop",
         },
-        "protocol": table.protocol.map(Protocol::word),
+        "protocol": table.protocol,
         "group": table.group,
         "phases": table.phases.iter().map(|phase| json!({
             "name": phase.name, "start_ns": phase.start.0, "end_ns": phase.end.0,

@@ -2,7 +2,6 @@
 
 use super::actions::{DropFields, Written};
 use super::conditions::Where;
-use super::diagnostic::Diagnostic;
 use super::file::{At, RuleEntry, Times};
 use super::processes;
 use super::scalar::show;
@@ -11,7 +10,8 @@ use super::table::{MessageFilter, On};
 use super::window::TIME_MIN;
 use crate::packet::Proto;
 use crate::time::Nanos;
-use crate::wire::{Groups, Kind, Protocol};
+use crate::wire::{Groups, Kind};
+use crate::yaml::diagnostic::Diagnostic;
 
 /// The conditions of `where` on messages; `None` if there are none.
 pub(super) fn filter(
@@ -87,11 +87,11 @@ pub(super) fn filter(
 fn senseless_term(filter: &MessageFilter, spoken: Spoken) -> Option<&'static str> {
     let bounds = filter.term?;
     let only = |kinds: &[Kind]| filter.kinds().all(|kind| kinds.contains(&kind));
-    if spoken.protocol == Some(Protocol::Hashicorp) && only(&[Kind::TimeoutNow]) {
-        return Some("`timeout_now` of hashicorp has no term: the rule can never match");
+    let quirks = spoken.protocol.map(|protocol| protocol.quirks);
+    if quirks.is_some_and(|it| it.timeout_now_has_no_term) && only(&[Kind::TimeoutNow]) {
+        return Some("`timeout_now` has no term in this protocol: the rule can never match");
     }
-    // In some systems, the answers of a new member have the term 0.
-    let never_answers_0 = matches!(spoken.protocol, Some(Protocol::Etcd | Protocol::Embedded));
+    let never_answers_0 = quirks.is_some_and(|it| !it.response_may_have_term_0);
     let asks = [
         Kind::VoteRequest,
         Kind::PreVoteRequest,

@@ -35,10 +35,8 @@ mod collected;
 mod compile;
 mod compiled;
 mod conditions;
-mod diagnostic;
 mod dist;
-mod document;
-mod fields;
+pub mod fields;
 mod file;
 mod filters;
 mod forms;
@@ -47,7 +45,6 @@ mod holds;
 mod json;
 mod matrix;
 mod messages;
-mod not_yaml;
 mod parse;
 mod pattern;
 mod phases;
@@ -59,20 +56,20 @@ mod random;
 mod reach;
 mod reading;
 mod roles;
-mod scalar;
-pub mod scenario;
+pub mod scalar;
 mod schema;
 mod sets;
-mod source;
 mod spelling;
 mod spoken;
 pub mod table;
 mod times;
 mod values;
 mod window;
-mod word;
 
-pub use diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span};
+pub use crate::yaml::diagnostic::nearest;
+pub use crate::yaml::diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span};
+pub use crate::yaml::source::Source;
+pub use clients::Clients;
 pub use dist::{DistError, DistTable, VALUES_MAX};
 pub use groups::SetArg;
 pub use json::table_json;
@@ -80,12 +77,13 @@ pub use matrix::{deeds, matrix, open_sides};
 pub use random::{TABLE_SCALE, scaled};
 pub use reading::SIZE_MAX;
 pub use schema::schema;
-pub use source::Source;
 pub use table::Table;
+pub use values::At;
 
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Sink;
+use crate::yaml::document;
 use compile::Given;
-use diagnostic::Sink;
 use fields::Reader;
 use file::RuleFile;
 use std::path::Path;
@@ -141,14 +139,26 @@ impl Inputs {
 
     /// Compiles. Returns either a whole table, or a report with every error.
     pub fn compile(self) -> Result<Compiled, Report> {
-        self.compile_with(None)
+        self.compile_with(None, parse::rule_file)
     }
 
-    fn compile_with(self, clients: Option<&clients::Clients>) -> Result<Compiled, Report> {
+    /// Compiles the rule file of an experiment, in which rules may name the clients.
+    pub fn compile_with_clients(self, clients: &Clients) -> Result<Compiled, Report> {
+        self.compile_with(Some(clients), parse::rule_file)
+    }
+
+    /// The same if `rules` is a scenario, whose other keys are read elsewhere.
+    pub fn compile_scenario(self, clients: &Clients) -> Result<Compiled, Report> {
+        self.compile_with(Some(clients), parse::rules_among_other_keys)
+    }
+
+    fn compile_with(self, clients: Option<&Clients>, parse: Parse) -> Result<Compiled, Report> {
         let mut sink = Sink::default();
-        let file = read_tree(&self.rules, FileId::Rules, &mut sink);
+        let file = read_tree(&self.rules, FileId::Rules, parse, &mut sink);
         let cluster = match &self.cluster {
-            Some(source) => read_tree(source, FileId::Cluster, &mut sink).map(Some),
+            Some(source) => {
+                read_tree(source, FileId::Cluster, parse::cluster_file, &mut sink).map(Some)
+            }
             None => Some(None),
         };
         let table = match (file, cluster) {
@@ -169,18 +179,11 @@ impl Inputs {
     }
 }
 
-fn read_tree(source: &Source, file: FileId, sink: &mut Sink) -> Option<RuleFile> {
-    let root = document::read(source.text(), file, sink)?;
-    let mut reader = Reader { sink, rule: None, path: Vec::new() };
-    match file {
-        FileId::Rules => parse::rule_file(&mut reader, &root),
-        FileId::Cluster => parse::cluster_file(&mut reader, &root),
-    }
-}
+type Parse = fn(&mut Reader<'_>, &document::Node) -> Option<RuleFile>;
 
-/// The word among `valid` that was probably intended.
-pub fn nearest<'a>(word: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    diagnostic::nearest(word, valid)
+fn read_tree(source: &Source, file: FileId, parse: Parse, sink: &mut Sink) -> Option<RuleFile> {
+    let root = document::read(source.text(), file, sink)?;
+    parse(&mut Reader::new(sink), &root)
 }
 
 /// Reads a duration as in rule files: `10s`, `1m30s`, `1.5s`. The error contains what is wrong and

@@ -3,8 +3,6 @@
 //! Checks each value by itself: keys, types, words, durations. `compile.rs` checks values in
 //! combination. A wrong value is reported and left out, and reading continues.
 
-use super::diagnostic::{Diagnostic, quote};
-use super::document::{Node, Value};
 use super::fields::{Object, Reader, is_word, kind};
 use super::file::{
     At, Between, Cluster, Group, Named, NodeEntry, NodeFields, NodeSet, PhaseEntry, Range,
@@ -13,6 +11,9 @@ use super::file::{
 use super::groups::{NAME_MAX, unfit_name};
 use super::table::Window;
 use super::{actions, conditions};
+use crate::wire::protocols;
+use crate::yaml::diagnostic::{Diagnostic, quote};
+use crate::yaml::document::{Node, Value};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
@@ -42,6 +43,17 @@ pub(super) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile
     })
 }
 
+/// Reads the rules of a file that also has other keys.
+pub(super) fn rules_among_other_keys(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let object = Object::with_any_keys(root)?;
+    Some(RuleFile {
+        groups: named_sets(reader, &object),
+        phases: reader.field(&object, "phases", phases).unwrap_or_default(),
+        rules: reader.field(&object, "rules", rules).unwrap_or_default(),
+        ..RuleFile::default()
+    })
+}
+
 /// Reads a cluster file: `cluster`, and optionally `groups`.
 pub(super) fn cluster_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
     let object = reader.object(root, "a cluster file", CLUSTER_FILE_KEYS)?;
@@ -61,7 +73,9 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
         nodes: reader.field(&object, "nodes", nodes).unwrap_or_default(),
         max_rate: reader.field(&object, "max_rate", Reader::whole_u32),
         unattributed: reader.field(&object, "unattributed", Reader::word),
-        protocol: reader.field(&object, "protocol", Reader::word),
+        protocol: reader.field(&object, "protocol", |reader, node| {
+            reader.one_of(node, protocols::ALL.iter().map(|it| (it.name, *it)))
+        }),
         has_no_protocol: object.get("protocol").is_none(),
         group: reader.field(&object, "group", Reader::text),
     })
@@ -167,7 +181,7 @@ fn groups(reader: &mut Reader<'_>, node: &Node) -> Option<Named<Group>> {
 }
 
 /// The name of a node or group, which must be valid in a set and in `--set`.
-fn name_of(reader: &mut Reader<'_>, key: &super::document::Key, what: &str) -> At<String> {
+fn name_of(reader: &mut Reader<'_>, key: &crate::yaml::document::Key, what: &str) -> At<String> {
     if let Some(why) = unfit_name(&key.text) {
         let message = format!("{} cannot be the name of {what}: {why}", quote(&key.text));
         let help = "use up to 64 letters, digits, `-`, `_` and `.`";

@@ -3,11 +3,11 @@
 //! A compiled rule does not refer to its phase: its window has its own place in time, and ends with
 //! the phase. The table keeps the names and times of phases only to show them.
 
-use super::diagnostic::{Diagnostic, Sink, nearest, quote};
 use super::file::{PhaseEntry, RuleEntry};
 use super::scalar::show;
 use super::window::{Part, Phase, TIME_MIN, drawn, key};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
 
 /// Limit of phases in a file.
 const PHASES_MAX: usize = 1_000;

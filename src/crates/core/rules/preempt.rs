@@ -5,8 +5,8 @@
 //! thousands of rules do not take quadratic time. It is a warning, not a proof.
 
 use super::compiled::Compiled;
-use super::diagnostic::{Diagnostic, Sink, quote};
 use super::table::{Filter, Rule, Window};
+use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
 
 /// Limit of rules that end the processing of a packet and are compared with all later ones.
 const ENDING_MAX: usize = 128;

@@ -4,13 +4,13 @@
 //! packet rule, which is armed at its time and triggers the fault once.
 
 use super::actions::Written;
-use super::diagnostic::{Diagnostic, Sink};
 use super::file::RuleEntry;
 use super::sets::{Known, Sets, Side};
 use super::table::{Action, Fault, OpenSet, ProcessAction, Rule, Trigger, Window};
 use super::times::{self, Clock};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Sink};
 use raftq_common::number::to_u16;
 
 /// Whether an entry is about processes, not packets.

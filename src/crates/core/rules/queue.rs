@@ -13,11 +13,11 @@
 
 use super::actions::Written;
 use super::compiled::Compiled;
-use super::diagnostic::{Diagnostic, Sink, quote};
 use super::scalar::show;
 use super::table::{Action, Dropped, HELD_MAX, Rule, Window};
 use crate::packet::{LinkId, Proto};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
 use raftq_common::number::{to_u16, to_u64};
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault};

@@ -5,8 +5,8 @@
 //! file gives the same results on every machine. Independent loss is no model here: it is a rule's
 //! `chance`.
 
-use super::word::words;
 use crate::time::Nanos;
+use crate::yaml::word::words;
 use serde::{Deserialize, Serialize};
 
 /// The share that means "always".

@@ -3,9 +3,9 @@
 //! Directories, and files larger than [`SIZE_MAX`], are refused before they are read. The content
 //! is checked in `document.rs`.
 
-use super::diagnostic::Diagnostic;
 use super::dist::DistTable;
-use super::source::Source;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::source::Source;
 use raftq_common::{input, text};
 use std::fs;
 use std::io::ErrorKind;

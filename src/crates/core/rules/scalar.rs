@@ -9,9 +9,11 @@ use raftq_common::number::{to_u32, to_u64};
 
 /// Why a scalar is refused, and what to write instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refused {
-    pub(super) why: String,
-    pub(super) help: String,
+pub struct Refused {
+    /// What is wrong.
+    pub why: String,
+    /// What to write instead.
+    pub help: String,
 }
 
 /// The longest duration: a year. No rule needs more, and sums of a few cannot overflow.
@@ -71,7 +73,7 @@ pub(super) fn duration(text: &str) -> Result<Nanos, Refused> {
             return Err(decimal_comma());
         }
         let size = unit_of_time(unit).ok_or_else(|| Refused {
-            why: format!("{} is not a unit of time", super::diagnostic::quote(unit)),
+            why: format!("{} is not a unit of time", crate::yaml::diagnostic::quote(unit)),
             help: "units are ns, us, ms, s, m (minutes) and h".to_owned(),
         })?;
         total = total.saturating_add(number.times(u128::from(size)));
@@ -157,7 +159,7 @@ pub(super) fn bits(text: &str) -> Result<u64, Refused> {
 }
 
 /// Reads `16KiB` as bytes.
-pub(super) fn size(text: &str) -> Result<u64, Refused> {
+pub fn size(text: &str) -> Result<u64, Refused> {
     sized(text, SIZES, 1 << 40, "this is not a number of bytes", "write such as 1500, 64KiB or 1MB")
 }
 
@@ -288,7 +290,7 @@ pub(super) fn bounds(text: &str) -> Result<Bounds, Refused> {
         ">" => number.checked_add(1).map(|least| (least, u64::MAX)),
         "<" => number.checked_sub(1).map(|most| (0, most)),
         _ => {
-            let why = format!("{} is not a comparison", super::diagnostic::quote(sign));
+            let why = format!("{} is not a comparison", crate::yaml::diagnostic::quote(sign));
             return Err(Refused { why, help: help() });
         }
     };
@@ -332,7 +334,7 @@ fn decimal(text: &str) -> Option<(Decimal, &str)> {
 }
 
 /// A duration as exact text: `1.5s`, `20ms`, `1m30s`.
-pub(super) fn show(span: Nanos) -> String {
+pub fn show(span: Nanos) -> String {
     const MINUTE: u64 = 60_000_000_000;
     let ns = span.0;
     if span == Nanos::MAX {

@@ -1,6 +1,5 @@
 //! The node sets of rules: resolves names to nodes, and `rest` from the other side.
 
-use super::diagnostic::{Diagnostic, Sink, nearest, quote};
 use super::file::{Group, Named, NodeSet};
 use super::groups::{Meaning, Names, SetArg, too_many};
 use super::reach::Bits;
@@ -8,6 +7,7 @@ use super::roles::CURRENT_LEADER;
 use super::spoken::Spoken;
 use super::table::{Event, Node, OpenSet, OpenWord, Pick, RoleWord};
 use crate::packet::NodeId;
+use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
 use std::collections::{HashMap, HashSet};
 
 /// One side of a rule as it was written, and its field.

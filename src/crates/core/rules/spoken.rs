@@ -1,9 +1,9 @@
 //! The Raft protocol that a rule file names.
 
-use super::diagnostic::{Diagnostic, Sink, Span, quote};
 use super::file::{At, Cluster};
-use crate::wire::Protocol;
 use crate::wire::message::NAME_MAX;
+use crate::wire::{Protocol, protocols};
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
 
 /// The protocol in the file's `cluster`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) fn spoken(cluster: Option<&Cluster>, sink: &mut Sink) -> (Spoken, Opt
 impl Spoken {
     /// Returns an error if something needs the cluster's messages, and no protocol is given.
     pub(super) fn needs(self, what: &str, span: Span) -> Option<Diagnostic> {
-        let words = Protocol::ALL.map(Protocol::word).join(", ");
+        let words = protocols::names(|_| true);
         let wrong = format!("{what} needs a protocol, and the cluster has none");
         let help = format!("add `protocol:` to `cluster`: one of {words}");
         self.has_no_protocol.then(|| Diagnostic::error(wrong).at(span).help(help))
@@ -44,7 +44,9 @@ pub(super) fn wrong_group(group: &At<String>, spoken: Spoken) -> Option<Diagnost
         let help = format!("end it with `*` after at most {NAME_MAX} bytes");
         return Some(Diagnostic::error(message).at(group.span).help(help));
     }
-    let protocol = spoken.protocol.filter(|protocol| protocol.word() != "nats")?;
-    let message = format!("{} has one Raft group, without a name", quote(protocol.word()));
-    Some(Diagnostic::error(message).at(group.span).help("leave `group` out: it is for nats"))
+    let protocol = spoken.protocol.filter(|protocol| !protocol.quirks.named_groups)?;
+    let message = format!("{} has one Raft group, without a name", quote(protocol.name));
+    let help =
+        format!("leave `group` out: it is for {}", protocols::names(|it| it.quirks.named_groups));
+    Some(Diagnostic::error(message).at(group.span).help(help))
 }

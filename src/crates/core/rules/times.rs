@@ -1,11 +1,11 @@
 //! Computes the [`Window`] of an entry: times are checked, drawn from the seed, cut to its phase.
 
-use super::diagnostic::Diagnostic;
 use super::file::{At, Range, RuleEntry, Times};
 use super::phases::Phases;
 use super::scalar::show;
 use super::window::{Draws, Part, TIME_MIN, Window, drawn, key};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Diagnostic;
 
 /// The seed for random times, and the phases that times are relative to.
 #[derive(Clone, Copy)]

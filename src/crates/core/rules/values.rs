@@ -1,16 +1,18 @@
 //! Single values of rule files, with their places.
 
-use super::diagnostic::Span;
-use super::word::{Word, words};
 use crate::packet::Proto;
 use crate::time::Nanos;
-use crate::wire::{Kind, Protocol};
+use crate::wire::Kind;
+use crate::yaml::diagnostic::Span;
+use crate::yaml::word::words;
 
 /// A value and where it was written.
 #[derive(Clone, Debug)]
-pub(super) struct At<T> {
-    pub(super) value: T,
-    pub(super) span: Span,
+pub struct At<T> {
+    /// The value.
+    pub value: T,
+    /// Its position.
+    pub span: Span,
 }
 
 /// The entries of a map whose keys are names, in the order of the file.
@@ -68,18 +70,3 @@ words!(Kind: "vote_request" => VoteRequest, "vote_answer" => VoteAnswer,
     "append_entries" => Append, "append_answer" => AppendAnswer, "heartbeat" => Heartbeat,
     "heartbeat_answer" => HeartbeatAnswer, "snapshot" => Snapshot,
     "snapshot_answer" => SnapshotAnswer, "timeout_now" => TimeoutNow, "other" => Other);
-
-impl Word for Protocol {
-    const WORDS: &'static [(&'static str, Self)] = &PROTOCOLS;
-}
-
-/// The words of protocols are defined by [`Protocol::word`].
-const PROTOCOLS: [(&str, Protocol); Protocol::ALL.len()] = {
-    let mut words = [("", Protocol::ALL[0]); Protocol::ALL.len()];
-    let mut i = 0;
-    while i < words.len() {
-        words[i] = (Protocol::ALL[i].word(), Protocol::ALL[i]);
-        i += 1;
-    }
-    words
-};

@@ -51,7 +51,7 @@ impl Group {
         &self.text[..usize::from(self.len)]
     }
 
-    /// Whether it is one of the system's own, by its name: NATS's begin with `_`.
+    /// Whether it is one of the system's own, which is so if its name begins with `_`.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         self.bytes().first() == Some(&b'_')

@@ -1,15 +1,19 @@
 //! Decodes the Raft messages of real systems from bytes. No I/O, no clock.
 //!
+//! The bytes of a connection pass through these layers, in this order:
+//!
 //! ```text
-//! stream.rs     one direction of a TCP connection: its bytes in order, each once
-//! thread.rs     the read state of a direction: bytes kept or skipped, framing lost or found
-//! reader.rs     all connections of a cluster, and the messages read from them
+//! stream.rs     byte stream: the segments of one direction in order, each byte once
+//! decrypt.rs    decryption, if the cluster has a decryptor
+//! framing.rs    framing: bytes kept for an incomplete message or skipped, framing lost or found
+//! decoder.rs    messages: the trait that each of protocols/ implements
+//! ```
+//!
+//! ```text
+//! reader.rs     all connections of a cluster, each with these layers
 //! listener.rs   the messages that each packet completes
 //! coverage.rs   how much of the traffic was read
-//! protocol.rs   the protocols by name
-//! decoder.rs    the trait that a protocol implements
-//! embedded.rs, etcd/, hashicorp/, nats/    the protocols
-//! proto.rs, raftpb.rs    protobuf, and the messages that two of them share
+//! protocol.rs   a decoder with its name and its quirks
 //! message.rs    the common message type of all protocols
 //! ```
 //!
@@ -18,30 +22,26 @@
 
 mod coverage;
 pub mod decoder;
+pub mod decrypt;
+mod framing;
 #[cfg(test)]
-mod driven;
-pub mod embedded;
-pub mod etcd;
-pub mod hashicorp;
+mod framing_tests;
 pub mod listener;
 pub mod message;
-pub mod nats;
-mod proto;
 pub mod protocol;
-mod raftpb;
+pub mod protocols;
 pub mod reader;
 #[cfg(test)]
 mod reader_tests;
 pub mod stream;
 #[cfg(test)]
 mod stream_tests;
-mod thread;
 #[cfg(test)]
-mod thread_tests;
+mod test_driver;
 
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Known, Step, Way};
 pub use listener::Listener;
 pub use message::{Entry, Group, Groups, Kind, Member, Message, Position};
-pub use protocol::Protocol;
+pub use protocol::{Protocol, Quirks};
 pub use reader::{Origin, Reader, Segment};

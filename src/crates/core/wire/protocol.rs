@@ -1,54 +1,74 @@
-//! The protocols that can be read, by name.
+//! A protocol as a value: its name, its decoder, and how it differs from the Raft paper.
 
 use super::decoder::{Connection, Decoder};
-use super::embedded::Embedded;
-use super::etcd::Etcd;
-use super::hashicorp::Hashicorp;
-use super::nats::Nats;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
-/// The protocol between a cluster's nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Protocol {
-    /// The embedded node, and others that send tikv's raft-rs messages, each after its length.
-    Embedded,
-    /// etcd, between peers.
-    Etcd,
-    /// hashicorp/raft without TLS: Consul, Nomad and others.
-    Hashicorp,
-    /// NATS `JetStream`, on the routes between servers.
-    Nats,
+/// The protocol between a cluster's nodes. Protocols with the same name are equal.
+#[derive(Clone, Copy)]
+pub struct Protocol {
+    /// Its name in files and in output.
+    pub name: &'static str,
+    /// Creates the decoder of a connection.
+    pub decoder: &'static (dyn Fn(&Connection) -> Box<dyn Decoder> + Sync),
+    /// What rules and invariants have to know about it.
+    pub quirks: Quirks,
+    /// The ports at which its systems usually listen.
+    pub usual_ports: Option<UsualPorts>,
 }
 
-impl Protocol {
-    /// All of them.
-    pub const ALL: [Self; 4] = [Self::Embedded, Self::Etcd, Self::Hashicorp, Self::Nats];
+/// How a protocol differs from the Raft paper. `wire.jsonl` has them, so that it can be judged
+/// without the protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+pub struct Quirks {
+    /// There are many Raft groups, which have names.
+    pub named_groups: bool,
+    /// The response to an append has the term of its sender's last entry, which may be below the
+    /// sender's own term.
+    pub append_response_has_entry_term: bool,
+    /// The responses of a new member may have the term 0.
+    pub response_may_have_term_0: bool,
+    /// `timeout_now` has no term.
+    pub timeout_now_has_no_term: bool,
+}
 
-    /// Its word in files and in output.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Embedded => "embedded",
-            Self::Etcd => "etcd",
-            Self::Hashicorp => "hashicorp",
-            Self::Nats => "nats",
-        }
+/// The default ports of a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UsualPorts {
+    /// Where it serves clients.
+    pub clients: u16,
+    /// Where the nodes reach each other.
+    pub peers: u16,
+}
+
+impl Quirks {
+    /// As in the paper.
+    pub const NONE: Self = Self {
+        named_groups: false,
+        append_response_has_entry_term: false,
+        response_may_have_term_0: false,
+        timeout_now_has_no_term: false,
+    };
+}
+
+impl PartialEq for Protocol {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
     }
+}
 
-    /// The protocol with this word.
-    #[must_use]
-    pub fn by_word(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|protocol| protocol.word() == word)
+impl Eq for Protocol {}
+
+impl fmt::Debug for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name)
     }
+}
 
-    /// A decoder for a connection.
-    #[must_use]
-    pub fn decoder(self, connection: &Connection) -> Box<dyn Decoder> {
-        match self {
-            Self::Embedded => Box::new(Embedded::new(connection)),
-            Self::Etcd => Box::new(Etcd::new(connection)),
-            Self::Hashicorp => Box::new(Hashicorp::new(connection)),
-            Self::Nats => Box::new(Nats::new(connection)),
-        }
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name)
     }
 }

@@ -12,10 +12,11 @@
 
 use super::coverage::{self, Coverage};
 use super::decoder::{Connection, Decoder, Known, Way};
+use super::decrypt::{Decryption, Decryptor};
+use super::framing::{Framing, Reading};
 use super::message::{Entry, Kind, Message};
 use super::protocol::Protocol;
 use super::stream::{Arrival, Stream};
-use super::thread::{Reading, Thread};
 use crate::packet::Endpoint;
 use crate::packet::tcp_flags::{ACK, RST, SYN};
 use crate::time::Nanos;
@@ -70,7 +71,7 @@ pub struct Origin {
 #[derive(Debug, Default)]
 struct Direction {
     stream: Stream,
-    thread: Thread,
+    framing: Framing,
 }
 
 #[derive(Debug)]
@@ -81,6 +82,7 @@ struct Flow {
     /// The last time anything was seen of it.
     seen: Nanos,
     ended: bool,
+    decryptor: Option<Box<dyn Decryptor>>,
     decoder: Box<dyn Decoder>,
     directions: [Direction; 2],
     /// Without the present states of its directions.
@@ -91,6 +93,7 @@ struct Flow {
 #[derive(Debug)]
 pub struct Reader {
     protocol: Protocol,
+    decryption: Option<Box<dyn Decryption>>,
     peers: FxHashSet<Endpoint>,
     flows: Vec<Flow>,
     by_ends: HashMap<[Endpoint; 2], usize, FxBuildHasher>,
@@ -108,6 +111,7 @@ impl Reader {
     pub fn new(protocol: Protocol, peers: &[Endpoint]) -> Self {
         Self {
             protocol,
+            decryption: None,
             peers: peers.iter().copied().collect(),
             flows: Vec::with_capacity(FLOWS_MAX),
             // Below half of its capacity the map cleans up after removals in place.
@@ -117,6 +121,12 @@ impl Reader {
             coverage: Coverage::default(),
             kept: 0,
         }
+    }
+
+    /// The same for connections that are encrypted.
+    #[must_use]
+    pub fn decrypting(self, decryption: Box<dyn Decryption>) -> Self {
+        Self { decryption: Some(decryption), ..self }
     }
 
     /// Takes a segment, and passes the messages that it completes to `emit`.
@@ -149,22 +159,25 @@ impl Reader {
             coverage: &mut flow.coverage,
             emit: &mut emit,
         };
-        let Direction { stream, thread } = &mut flow.directions[way.index()];
+        let Direction { stream, framing } = &mut flow.directions[way.index()];
         let is_syn = segment.flags & SYN != 0;
         if is_syn || !segment.payload.is_empty() {
-            thread.begin(is_syn, &mut reading);
+            framing.begin(is_syn, &mut reading);
         }
         let ends_flow = segment.flags & RST != 0 && stream.could_end_at(segment.seq);
-        stream.take(&arrival(segment), &mut |piece| thread.take(piece, &mut reading));
+        stream.take(&arrival(segment), &mut |piece| match &mut flow.decryptor {
+            None => framing.take(piece, &mut reading),
+            Some(it) => it.take(way, piece, &mut |plain| framing.take(plain, &mut reading)),
+        });
         for (count, new) in flow.coverage.messages.iter_mut().zip(messages) {
             *count += *new;
         }
         if self.kept + flow.memory() > KEPT_ALL_MAX + before {
             give_way(flow, way, coverage::TOO_MUCH, segment.at, &mut self.known);
         }
-        let Direction { stream, thread } = &mut flow.directions[way.index()];
-        if stream.is_done() && thread.is_there() {
-            thread.end(segment.at, &mut flow.coverage);
+        let Direction { stream, framing } = &mut flow.directions[way.index()];
+        if stream.is_done() && framing.is_there() {
+            framing.end(segment.at, &mut flow.coverage);
         }
         self.kept = self.kept + flow.memory() - before;
         if ends_flow || flow.directions.iter().all(|direction| direction.stream.is_done()) {
@@ -200,8 +213,8 @@ impl Reader {
         for flow in &self.flows {
             let mut own = flow.coverage;
             for direction in &flow.directions {
-                direction.thread.count_time(now, &mut own);
-                direction.thread.count_lost(&mut own);
+                direction.framing.count_time(now, &mut own);
+                direction.framing.count_lost(&mut own);
             }
             coverage.add_connection(&own);
         }
@@ -214,7 +227,7 @@ impl Reader {
         self.flows.iter().flat_map(|flow| {
             let [low, high] = flow.ends;
             let both = flow.directions.iter().zip([(low, high), (high, low)]);
-            both.filter(|(direction, _)| direction.thread.is_unreadable()).map(|(_, ends)| ends)
+            both.filter(|(direction, _)| direction.framing.is_unreadable()).map(|(_, ends)| ends)
         })
     }
 
@@ -224,7 +237,7 @@ impl Reader {
         let (ends, way) =
             if from <= to { ([from, to], Way::There) } else { ([to, from], Way::Back) };
         let flow = self.by_ends.get(&ends).map(|&index| &self.flows[index]);
-        flow.is_some_and(|flow| flow.directions[way.index()].thread.is_read())
+        flow.is_some_and(|flow| flow.directions[way.index()].framing.is_read())
     }
 
     /// The connection of a segment; `None` if the segment is not to be read.
@@ -272,13 +285,15 @@ impl Reader {
             _ => None,
         };
         self.next_id += 1;
+        let connection = Connection { ends, dialler, whole: dials };
         Flow {
             id: self.next_id,
             ends,
             opened: is_syn.then_some(segment.at),
             seen: segment.at,
             ended: false,
-            decoder: self.protocol.decoder(&Connection { ends, dialler, whole: dials }),
+            decryptor: self.decryption.as_mut().and_then(|it| it.open(&connection)),
+            decoder: (self.protocol.decoder)(&connection),
             directions: <[Direction; 2]>::default(),
             coverage: Coverage { flows: 1, whole_flows: u64::from(dials), ..Coverage::default() },
         }
@@ -289,8 +304,8 @@ impl Reader {
         flow.ended = true;
         let before = flow.memory();
         for direction in &mut flow.directions {
-            if direction.thread.is_there() {
-                direction.thread.end(now, &mut flow.coverage);
+            if direction.framing.is_there() {
+                direction.framing.end(now, &mut flow.coverage);
             }
             direction.stream.release();
         }
@@ -300,7 +315,7 @@ impl Reader {
 
 impl Flow {
     fn memory(&self) -> usize {
-        self.directions.iter().map(|d| d.stream.memory() + d.thread.memory()).sum()
+        self.directions.iter().map(|d| d.stream.memory() + d.framing.memory()).sum()
     }
 
     /// Whether a segment on these endpoints belongs to a new connection.
@@ -322,10 +337,10 @@ impl Flow {
 /// Forgets what a direction keeps; its framing is lost.
 fn give_way(flow: &mut Flow, way: Way, why: &'static str, at: Nanos, known: &mut Known) {
     let coverage = &mut flow.coverage;
-    let Direction { stream, thread } = &mut flow.directions[way.index()];
+    let Direction { stream, framing } = &mut flow.directions[way.index()];
     stream.release();
     let (decoder, emit) = (&mut *flow.decoder, &mut |_: &Message, _: &[Entry]| ());
-    thread.release(why, &mut Reading { at, way, decoder, known, coverage, emit });
+    framing.release(why, &mut Reading { at, way, decoder, known, coverage, emit });
 }
 
 fn arrival<'a>(segment: &Segment<'a>) -> Arrival<'a> {

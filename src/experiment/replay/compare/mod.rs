@@ -226,7 +226,7 @@ fn called(event: &Event) -> String {
         (Value::Array(pair), Function::Cas) => pair.get(1).cloned().unwrap_or(Value::Null),
         (value, _) => value.clone(),
     };
-    format!("{:?} {place}{below} {value}", event.f).to_lowercase()
+    format!("{} {place}{below} {value}", event.f.word()).to_lowercase()
 }
 
 fn decisions(first: &Path, second: &Path) -> Option<Decisions> {

@@ -2,7 +2,7 @@
 
 use super::super::{Invariant, InvariantState, Observer};
 use super::{events, healthy, names, violates, watch};
-use crate::wire::Protocol;
+use crate::wire::protocols;
 
 /// n1 led term 3, and follows n3, the leader of term 5, from 4 s on.
 const DEPOSED: &str = "
@@ -105,6 +105,6 @@ fn nats_answers_appends_with_the_term_of_the_last_entry() {
         }
         observer.alarms().len()
     };
-    assert_eq!(alarms(Observer::new().speaking(Protocol::Nats)), 0);
-    assert_eq!(alarms(Observer::new().speaking(Protocol::Hashicorp)), 1);
+    assert_eq!(alarms(Observer::new().with_quirks(protocols::nats::PROTOCOL.quirks)), 0);
+    assert_eq!(alarms(Observer::new().with_quirks(protocols::hashicorp::PROTOCOL.quirks)), 1);
 }

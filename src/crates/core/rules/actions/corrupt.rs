@@ -1,16 +1,16 @@
 //! `corrupt`: the payload of some packets is changed.
 
-use super::Action;
 use super::lot::{Lot, correlation};
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::scalar::Refused;
 use crate::rules::values::{At, Chance};
-use crate::rules::word::words;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

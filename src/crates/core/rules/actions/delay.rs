@@ -6,15 +6,15 @@ use super::{
 };
 use crate::rules::amounts::{percent, share};
 use crate::rules::collected::Collected;
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::random::Distribution;
 use crate::rules::scalar::show;
 use crate::rules::values::{At, Chance};
-use crate::rules::word::words;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

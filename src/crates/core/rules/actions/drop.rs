@@ -1,13 +1,13 @@
 //! `drop`: the packet is dropped, and TCP sends it again.
 
 use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::values::At;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::word::words;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 

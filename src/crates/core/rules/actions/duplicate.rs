@@ -1,16 +1,16 @@
 //! `duplicate`: some packets arrive more than once.
 
-use super::Action;
 use super::lot::{Lot, correlation};
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::scalar::show;
 use crate::rules::values::{At, Chance};
 use crate::time::Nanos;
+use crate::yaml::document::Node;
 use raftq_common::number::{to_u8, to_u32};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,14 +3,14 @@
 
 use super::{Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short};
 use crate::rules::about::Event;
-use crate::rules::diagnostic::{nearest, quote};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
 use crate::rules::scalar::{self, Refused, show};
 use crate::rules::values::At;
-use crate::rules::word::{Word, words};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{nearest, quote};
+use crate::yaml::document::Node;
+use crate::yaml::word::{Word, words};
 use schemars::{JsonSchema, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,17 +1,17 @@
 //! `loss`: some packets are dropped, at random or by a model.
 
-use super::Action;
 use super::lot::{Lot, correlation};
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
 use crate::rules::amounts::{percent, share};
-use crate::rules::diagnostic::{Diagnostic, quote};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::random::Loss;
 use crate::rules::values::{At, Chance};
+use crate::yaml::diagnostic::{Diagnostic, quote};
+use crate::yaml::document::Node;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

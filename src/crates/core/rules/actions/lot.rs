@@ -1,11 +1,11 @@
 //! A probability whose outcomes may be correlated, which several actions have.
 
 use crate::rules::amounts::{percent, share};
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::random::ALWAYS;
 use crate::rules::values::{At, Chance};
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt::Write as _;

@@ -1,13 +1,14 @@
 //! `mark`: the packet gets a netfilter mark.
 
-use super::Action;
-use super::{Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short};
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
+use super::{
+    Action, Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short,
+};
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::scalar;
 use crate::rules::values::At;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

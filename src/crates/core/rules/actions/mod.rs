@@ -23,13 +23,13 @@ mod stall;
 mod trigger;
 
 use super::collected::Collected;
-use super::diagnostic::{Diagnostic, nearest, quote};
-use super::document::{Node, Value};
 use super::fields::{Reader, is_word};
 use super::forms::forms;
 use super::process_action::ProcessAction;
 use super::values::At;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
+use crate::yaml::document::{Node, Value};
 use raftq_common::host_fault::HostFault;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};

@@ -1,17 +1,17 @@
 //! `rate`: a limit on bandwidth; packets that come faster have to wait.
 
-use super::Action;
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::scalar::{self, Refused, show};
 use crate::rules::values::{At, Bits, Size};
-use crate::rules::word::words;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

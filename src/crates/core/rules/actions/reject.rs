@@ -1,12 +1,13 @@
 //! `reject`: the packet is dropped, and its sender gets an error.
 
-use super::Action;
-use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written, is_short};
-use crate::rules::document::Node;
+use super::{
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written, is_short,
+};
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::values::At;
-use crate::rules::word::words;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,15 +1,15 @@
 //! `reorder`: some packets skip the delays that are listed before it.
 
-use super::Action;
 use super::lot::{Lot, correlation};
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::values::{At, Chance};
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,19 +1,19 @@
 //! `slot`: packets are delivered in groups.
 
-use super::Action;
 use super::delay::{Delay, Order};
 use super::rate::GSO_MAX;
 use super::{
-    Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written, is_short,
+    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
+    is_short,
 };
-use crate::rules::diagnostic::{Diagnostic, Span};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::short_or_long;
 use crate::rules::random::Distribution;
 use crate::rules::scalar::show;
 use crate::rules::values::{At, Range, Size};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, Span};
+use crate::yaml::document::Node;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,13 +1,12 @@
 //! `stall`: from this packet on, only acknowledgements pass in its direction of the connection.
 
-use super::Action;
-use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
+use super::{Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
 use crate::rules::fields::Reader;
 use crate::rules::scalar::show;
 use crate::rules::values::At;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 

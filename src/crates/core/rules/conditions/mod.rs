@@ -6,13 +6,13 @@
 pub(super) mod packet;
 
 use super::about::{Bounds, MessageFilter, Role};
-use super::document::Node;
 use super::fields::Reader;
 use super::forms::Kinds;
 use super::values::{At, Chance};
-use super::word::words;
 use crate::packet::Proto;
 use crate::wire::Kind;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use packet::{ContainsFields, ContainsSchema, Dialled, EcnWords, FlagWords, Flags, Narrow};
 use raftq_common::number::to_u8;
 use schemars::JsonSchema;

@@ -3,14 +3,14 @@
 use crate::packet::tcp_flags;
 use crate::rules::about::Bounds;
 use crate::rules::amounts::bounds;
-use crate::rules::diagnostic::{Diagnostic, nearest, quote};
-use crate::rules::document::{Node, Value};
 use crate::rules::fields::{Reader, is_word};
 use crate::rules::forms::forms;
 use crate::rules::pattern::{PATTERN_MAX, Pattern};
 use crate::rules::scalar::Refused;
 use crate::rules::values::At;
-use crate::rules::word::words;
+use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
+use crate::yaml::document::{Node, Value};
+use crate::yaml::word::words;
 use raftq_common::number::to_u16;
 use schemars::{JsonSchema, json_schema};
 use serde::{Deserialize, Serialize};

@@ -3,12 +3,12 @@
 use super::{period, refuse};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
 use crate::rules::amounts::percent;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
 use crate::rules::scalar::{self, Refused, show};
-use crate::rules::word::words;
 use crate::time::Nanos;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use raftq_common::host_fault::{HostFault, Skew};
 use schemars::json_schema;
 use std::time::Duration;

@@ -2,10 +2,10 @@
 
 use super::period;
 use crate::rules::actions::{Alone, Grammar, Written, is_short};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
 use crate::time::Nanos;
+use crate::yaml::document::Node;
 use raftq_common::host_fault::{HostFault, Script};
 use schemars::json_schema;
 use std::time::Duration;

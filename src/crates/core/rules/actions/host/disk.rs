@@ -2,13 +2,13 @@
 
 use super::refuse;
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
 use crate::rules::scalar::{self, show};
 use crate::rules::values::Size;
-use crate::rules::word::{Word, all_words};
 use crate::time::Nanos;
+use crate::yaml::document::Node;
+use crate::yaml::word::{Word, all_words};
 use raftq_common::host_fault::{Damage, Effect, Harm, HostFault, IoFault, Operation};
 use schemars::json_schema;
 use std::time::Duration;

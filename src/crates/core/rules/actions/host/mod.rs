@@ -25,10 +25,10 @@ pub(super) mod disk;
 pub(super) mod pressure;
 
 use crate::rules::amounts::percent;
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::scalar::show;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
 use raftq_common::host_fault::HostFault;
 use std::time::Duration;
 

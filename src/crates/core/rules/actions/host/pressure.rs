@@ -2,10 +2,10 @@
 
 use super::{period, refuse};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
-use crate::rules::document::Node;
 use crate::rules::fields::Reader;
 use crate::rules::values::{Chance, Size};
 use crate::time::Nanos;
+use crate::yaml::document::Node;
 use raftq_common::host_fault::{HostFault, WHOLE};
 use schemars::{SchemaGenerator, json_schema};
 

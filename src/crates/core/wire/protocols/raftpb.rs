@@ -9,12 +9,12 @@
 //!
 //! tikv omits zeros, etcd writes them: zero and absent mean the same.
 
-use super::message::{Entry, Kind, Member, Message, Position};
-use super::proto::{Broken, Fields, Value};
+use super::protobuf::{Broken, Fields, Value};
+use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Limit of entries whose hash is returned for one message; further ones are only counted.
-pub(super) const ENTRIES_MAX: usize = 16_384;
+pub(crate) const ENTRIES_MAX: usize = 16_384;
 
 /// The byte before an entry: field 7, with a length.
 const ENTRY_TAG: u8 = 0x3a;
@@ -36,23 +36,23 @@ const PRE_VOTE_ANSWER: u64 = 18;
 
 /// A message as it was read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Read {
+pub(crate) struct Read {
     /// Its common form.
-    pub(super) message: Message,
+    pub(crate) message: Message,
     /// Whether it has unknown fields or types. Such messages are read, but do not prove the
     /// framing.
-    pub(super) is_strange: bool,
+    pub(crate) is_strange: bool,
 }
 
 impl Read {
     /// Whether it only keeps a connection alive: a heartbeat without sender and receiver.
-    pub(super) fn is_keep_alive(&self, bytes: &[u8]) -> bool {
+    pub(crate) fn is_keep_alive(&self, bytes: &[u8]) -> bool {
         let Message { from, to, .. } = self.message;
         !self.is_strange && from.is_none() && to.is_none() && bytes.starts_with(&[0x08, 0x08])
     }
 
     /// Whether its bytes can hardly be anything but a message between two members.
-    pub(super) fn is_certain(&self) -> bool {
+    pub(crate) fn is_certain(&self) -> bool {
         !self.is_strange && self.message.from.is_some() && self.message.to.is_some()
     }
 }
@@ -75,7 +75,7 @@ struct Raw {
 }
 
 /// Reads a whole message; its entries are put into `entries`, which is cleared first.
-pub(super) fn read(bytes: &[u8], entries: &mut Vec<Entry>) -> Result<Read, Broken> {
+pub(crate) fn read(bytes: &[u8], entries: &mut Vec<Entry>) -> Result<Read, Broken> {
     let mut raw = Raw::default();
     entries.clear();
     for field in Fields::new(bytes) {
@@ -88,7 +88,7 @@ pub(super) fn read(bytes: &[u8], entries: &mut Vec<Entry>) -> Result<Read, Broke
 /// Reads the first part of a message whose rest is not available. `None` unless that has its type,
 /// sender and receiver, which come before its term and position. A truncated entry is counted,
 /// later ones are not, so the number of entries is a lower bound.
-pub(super) fn read_front(bytes: &[u8], entries: &mut Vec<Entry>) -> Option<Read> {
+pub(crate) fn read_front(bytes: &[u8], entries: &mut Vec<Entry>) -> Option<Read> {
     let mut raw = Raw::default();
     entries.clear();
     let mut fields = Fields::new(bytes);
@@ -113,7 +113,7 @@ pub(super) fn read_front(bytes: &[u8], entries: &mut Vec<Entry>) -> Option<Read>
 }
 
 /// Reads an entry; also returns whether it has unknown fields.
-pub(super) fn read_entry(bytes: &[u8]) -> Result<(Entry, bool), Broken> {
+pub(crate) fn read_entry(bytes: &[u8]) -> Result<(Entry, bool), Broken> {
     let (mut kind, mut term, mut index, mut strange) = (0, 0, 0, false);
     let (mut data, mut context): (&[u8], &[u8]) = (&[], &[]);
     for field in Fields::new(bytes) {

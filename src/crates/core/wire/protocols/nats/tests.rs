@@ -2,8 +2,8 @@
 
 use super::Nats;
 use crate::wire::decoder::{Decoder, KEPT_MAX, Way};
-use crate::wire::driven::{Driven, connection};
 use crate::wire::message::{Entry, Group, Kind, Member, Message, Position};
+use crate::wire::test_driver::{Driven, connection};
 use proptest::prelude::*;
 
 const HERE: Way = Way::There;

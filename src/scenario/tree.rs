@@ -2,8 +2,8 @@
 
 use super::{Scenario, TopologyWord};
 use crate::rules::Source;
-use crate::rules::diagnostic::{FileId, Sink};
-use crate::rules::document::{self, Node};
+use crate::yaml::diagnostic::{FileId, Sink};
+use crate::yaml::document::{self, Node};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 

@@ -1,13 +1,13 @@
 //! A scenario as it was written: the types of its grammar.
 
 use super::Load;
-use crate::rules::file::At;
-use crate::rules::word::{Word, all_words};
+use crate::rules::At;
 use crate::time::Nanos;
+use crate::yaml::word::{Word, all_words};
 use clap::ValueEnum;
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
-use raftq_harness::history::function::Workload;
+use raftq_harness::workloads::{self, Unit};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -104,11 +104,6 @@ pub enum CountedFrom {
     Healing,
 }
 
-impl Word for FileSystem {
-    const WORDS: &'static [(&'static str, Self)] =
-        &[("own", Self::Own), ("ext4", Self::Ext4), ("xfs", Self::Xfs)];
-}
-
 impl Word for TopologyWord {
     const WORDS: &'static [(&'static str, Self)] = &[
         ("namespaces", Self::Namespaces),
@@ -117,42 +112,31 @@ impl Word for TopologyWord {
     ];
 }
 
-impl Word for CheckWord {
-    const WORDS: &'static [(&'static str, Self)] = &[
-        ("default", Self::Default),
-        ("linearizable", Self::Named(CheckName::Linearizable)),
-        ("durable", Self::Named(CheckName::Durable)),
-        ("recovers", Self::Named(CheckName::Recovers)),
-        ("rejoins", Self::Named(CheckName::Rejoins)),
-        ("available", Self::Named(CheckName::Available)),
-        ("invariants", Self::Named(CheckName::Invariants)),
-        ("progress", Self::Named(CheckName::Progress)),
-        ("elections", Self::Named(CheckName::Elections)),
-        ("replicas", Self::Named(CheckName::Replicas)),
-        // What `linearizable` is called for these workloads.
-        ("isolation", Self::Named(CheckName::Linearizable)),
-        ("watch", Self::Named(CheckName::Linearizable)),
-        ("lock", Self::Named(CheckName::Linearizable)),
-        ("queue", Self::Named(CheckName::Linearizable)),
-    ];
-}
+/// The words of `disk`.
+pub(super) const DISKS: [(&str, FileSystem); 3] =
+    [("own", FileSystem::Own), ("ext4", FileSystem::Ext4), ("xfs", FileSystem::Xfs)];
 
-/// A type of another package as a word of this grammar.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WorkloadWord(pub(super) Workload);
-
-impl Word for WorkloadWord {
-    const WORDS: &'static [(&'static str, Self)] = &[
-        ("register", Self(Workload::Register)),
-        ("append", Self(Workload::Append)),
-        ("set", Self(Workload::Set)),
-        ("counter", Self(Workload::Counter)),
-        ("files", Self(Workload::Files)),
-        ("txn", Self(Workload::Txn)),
-        ("watch", Self(Workload::Watch)),
-        ("lock", Self(Workload::Lock)),
-        ("queue", Self(Workload::Queue)),
+/// The words of `checks`. The check of a workload is another name for `linearizable`.
+pub(super) fn check_words() -> impl Iterator<Item = (&'static str, CheckWord)> + Clone {
+    use CheckName::{
+        Available, Durable, Elections, Invariants, Linearizable, Progress, Recovers, Rejoins,
+        Replicas,
+    };
+    const GENERAL: &[CheckName] = &[
+        Linearizable,
+        Durable,
+        Recovers,
+        Rejoins,
+        Available,
+        Invariants,
+        Progress,
+        Elections,
+        Replicas,
     ];
+    let own = workloads::ALL.iter().map(|workload| &workload.description().check);
+    let named = GENERAL.iter().chain(own.filter(|check| !GENERAL.contains(check)));
+    let named = named.map(|check| (check.word(), CheckWord::Named(check.asked_as())));
+    std::iter::once(("default", CheckWord::Default)).chain(named)
 }
 
 /// The JSON schema of scenario files, for editors. `rules` refers to the schema of rule files.
@@ -161,25 +145,31 @@ pub fn schema() -> String {
     let duration = json!({ "type": "string", "pattern": "^[0-9]", "examples": ["10s", "500ms"] });
     let rules = json!({ "$ref": "../../rules/schema.json#/properties/rules" });
     let whole = |least: u32| json!({ "type": "integer", "minimum": least });
-    let load = json!({
+    let names: Vec<_> = workloads::ALL.iter().map(|workload| workload.name()).collect();
+    let mut load = json!({
         "type": "object", "additionalProperties": false, "required": ["workload"],
         "properties": {
-            "workload": { "enum": all_words::<WorkloadWord>() },
+            "workload": { "enum": names },
             "clients": whole(1), "rate": whole(1), "keys": whole(1), "per_key": whole(1),
             "skew": { "type": "number", "minimum": 0 },
             "mix": { "type": "object", "additionalProperties": whole(0) },
-            "txn_size": whole(1), "watchers": whole(1), "watch_for": duration,
             "value_size": { "type": ["string", "integer"], "examples": ["64KiB"] },
             "think": duration, "timeout": duration, "sticky": { "type": "boolean" },
         },
     });
+    for setting in workloads::ALL.iter().flat_map(|workload| workload.description().settings) {
+        load["properties"][setting.key] = match setting.unit {
+            Unit::Count(_) => whole(1),
+            Unit::Duration => duration.clone(),
+        };
+    }
     let cluster = json!({
         "type": "object", "additionalProperties": false, "required": ["adapter"],
         "properties": {
             "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
             "upgrade_to": { "type": "string" },
             "topology": { "enum": all_words::<TopologyWord>() },
-            "disk": { "enum": all_words::<FileSystem>() },
+            "disk": { "enum": DISKS.map(|(word, _)| word) },
             "args": { "type": "array", "items": { "type": "string" } },
         },
     });
@@ -195,7 +185,7 @@ pub fn schema() -> String {
             "from": { "oneOf": [duration, { "const": "healing" }] },
         },
     });
-    let words = json!({ "enum": all_words::<CheckWord>() });
+    let words = json!({ "enum": check_words().map(|(word, _)| word).collect::<Vec<_>>() });
     let check =
         json!({ "anyOf": [words, only("progress", &progress), only("elections", &elections)] });
     let schema = json!({

@@ -9,9 +9,18 @@
 //! first byte of 0 belongs to the length of a frame, since no first frame is 16 MB long. Once a
 //! direction has sent a frame, only frames follow.
 
-use super::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
-use super::message::Entry;
 use super::raftpb;
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use crate::wire::message::Entry;
+use crate::wire::protocol::{Protocol, Quirks};
+
+/// The embedded node, and others that send tikv's raft-rs messages, each after its length.
+pub const PROTOCOL: Protocol = Protocol {
+    name: "embedded",
+    decoder: &|connection| Box::new(Embedded::new(connection)),
+    quirks: Quirks::NONE,
+    usual_ports: None,
+};
 
 /// Limit of a line; the node itself reads the same number of bytes.
 const LINE_MAX: usize = 256;
@@ -145,9 +154,9 @@ impl Decoder for Embedded {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::{Kind, Member, Message};
     use super::*;
     use crate::packet::Endpoint;
+    use crate::wire::message::{Kind, Member, Message};
 
     const HEARTBEAT: [u8; 14] = [0, 0, 0, 10, 8, 8, 16, 1, 24, 3, 32, 1, 64, 5];
 

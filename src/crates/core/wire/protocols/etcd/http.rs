@@ -1,7 +1,7 @@
 //! The part of HTTP/1.1 (RFC 9112) that etcd's peers use: heads, and the length of bodies.
 
-use super::super::message::Member;
 use super::frames::{Body, Route};
+use crate::wire::message::Member;
 
 /// Limit of a head.
 pub(super) const HEAD_MAX: usize = 8 << 10;

@@ -1,11 +1,11 @@
-//! Explains why a text is not YAML: usual mistakes are named (`slip.rs` of the harness).
+//! Explains why a text is not YAML: usual mistakes are named (`typos.rs`).
 
 use super::diagnostic::{Diagnostic, Span};
-use raftq_common::slip::{self, Slip};
+use super::typos::{self, Typo};
 
 /// The error for a text in which the parser stopped at `at`, with `info` as its reason.
-pub(super) fn explain(text: &str, at: Span, info: &str) -> Diagnostic {
-    let Some(Slip { from, to, wrong, help }) = slip::near(text, at.start as usize) else {
+pub(crate) fn explain(text: &str, at: Span, info: &str) -> Diagnostic {
+    let Some(Typo { from, to, wrong, help }) = typos::near(text, at.start as usize) else {
         return Diagnostic::error(format!("this is not YAML: {info}")).at(at);
     };
     let span = Span::new(at.file, from, to);
@@ -17,7 +17,7 @@ mod tests {
     use crate::rules::compile;
 
     #[test]
-    fn the_line_of_the_slip_is_named_and_what_to_write() {
+    fn the_line_of_the_typo_is_named_and_what_to_write() {
         for (line, column, wrong, help) in [
             ("  n: 1\n\tm: 2", 1, "indented with a tab", "indent with spaces"),
             ("  n: [::1]:2380", 6, "an address in brackets", "write \"[::1]:2380\""),

@@ -31,12 +31,26 @@ mod payload;
 #[cfg(test)]
 mod tests;
 
-use super::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Question, Step, Way};
-use super::message::{Entry, Group, Kind, Message, Position};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Question, Step, Way};
+use crate::wire::message::{Entry, Group, Kind, Message, Position};
+use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use line::{Head, Line, NoLine};
 use payload::{APPEND_LEN, Entries};
 use rustc_hash::FxHashMap;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// NATS `JetStream`, on the routes between servers.
+pub const PROTOCOL: Protocol = Protocol {
+    name: "nats",
+    decoder: &|connection| Box::new(Nats::new(connection)),
+    quirks: Quirks {
+        named_groups: true,
+        append_response_has_entry_term: true,
+        response_may_have_term_0: true,
+        ..Quirks::NONE
+    },
+    usual_ports: Some(UsualPorts { clients: 4222, peers: 6222 }),
+};
 
 /// Limit of the answer subjects that are remembered for one direction of a connection, two for each
 /// group. Beyond it all are forgotten, and learned again from the next heartbeats.

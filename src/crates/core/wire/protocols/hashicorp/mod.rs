@@ -21,11 +21,24 @@ mod msgpack;
 #[cfg(test)]
 mod tests;
 
-use super::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
-use super::message::{Entry, Kind, Member, Message, Position};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use crate::wire::message::{Entry, Kind, Member, Message, Position};
+use crate::wire::protocol::{Protocol, Quirks};
 use body::{Body, Fields, Read, member_at};
 use msgpack::{Stop, Values};
 use raftq_common::number::{to_u32, to_usize};
+
+/// hashicorp/raft without TLS: Consul, Nomad and others.
+pub const PROTOCOL: Protocol = Protocol {
+    name: "hashicorp",
+    decoder: &|connection| Box::new(Hashicorp::new(connection)),
+    quirks: Quirks {
+        response_may_have_term_0: true,
+        timeout_now_has_no_term: true,
+        ..Quirks::NONE
+    },
+    usual_ports: None,
+};
 
 /// Limit of an error's text in bytes.
 const ERROR_MAX: u64 = 1 << 12;

@@ -39,7 +39,7 @@ enum State {
 
 /// The read state of a direction.
 #[derive(Debug, Default)]
-pub(super) struct Thread {
+pub(super) struct Framing {
     state: State,
     /// Bytes from the decoder's position on; empty, or fewer than `need`.
     kept: Vec<u8>,
@@ -53,7 +53,7 @@ pub(super) struct Thread {
     passed: u64,
 }
 
-impl Thread {
+impl Framing {
     /// Begins the direction: with its first byte, or in the middle.
     pub(super) fn begin(&mut self, first: bool, reading: &mut Reading<'_>) {
         if self.state != State::Absent {

@@ -1,8 +1,8 @@
-//! A thread with a scripted decoder: the bytes that it gets, and when it is informed of a loss.
+//! A framing with a scripted decoder: the bytes that it gets, and when it is informed of a loss.
 
 use super::decoder::{Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use super::framing::{Framing, Reading};
 use super::stream::Piece;
-use super::thread::{Reading, Thread};
 use super::*;
 use crate::time::Nanos;
 use std::collections::VecDeque;
@@ -42,7 +42,7 @@ fn run(
     puppet.steps.extend(steps);
     puppet.regains.extend(regains);
     let mut coverage = Coverage::default();
-    let mut thread = Thread::default();
+    let mut framing = Framing::default();
     let mut reading = Reading {
         at: Nanos::ZERO,
         way: Way::There,
@@ -51,11 +51,11 @@ fn run(
         coverage: &mut coverage,
         emit: &mut |_, _| (),
     };
-    thread.begin(first, &mut reading);
+    framing.begin(first, &mut reading);
     for piece in pieces {
-        thread.take(*piece, &mut reading);
+        framing.take(*piece, &mut reading);
     }
-    thread.count_lost(&mut coverage);
+    framing.count_lost(&mut coverage);
     (puppet.seen, coverage)
 }
 

@@ -3,8 +3,8 @@
 use super::Hashicorp;
 use super::body::member;
 use crate::wire::decoder::{Decoder, KEPT_MAX, Way};
-use crate::wire::driven::{Driven, connection};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
+use crate::wire::test_driver::{Driven, connection};
 use proptest::prelude::*;
 
 const ASKS: Way = Way::There;

@@ -4,11 +4,11 @@
 //! next to it, and is one of a few: a tab, an address in brackets, a value that begins with a
 //! special character of YAML, or a character that only looks like a space or a quote.
 
-use crate::text::shown;
+use raftq_common::text::shown;
 
 /// Finds a common mistake near the byte offset at which a parser failed.
 #[must_use]
-pub fn near(text: &str, offset: usize) -> Option<Slip> {
+pub(crate) fn near(text: &str, offset: usize) -> Option<Typo> {
     let slip = lines_from(text, offset).find_map(|(start, line)| {
         let found = tab(line).or_else(|| address(line)).or_else(|| look_alike(line));
         let found = found.or_else(|| fence(line)).or_else(|| sign(line)).or_else(|| colon(line));
@@ -24,18 +24,18 @@ pub fn near(text: &str, offset: usize) -> Option<Slip> {
 
 /// A common mistake.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slip {
+pub(crate) struct Typo {
     /// The byte offset of its start in the text.
-    pub from: usize,
+    pub(crate) from: usize,
     /// The byte offset after its end.
-    pub to: usize,
+    pub(crate) to: usize,
     /// What is wrong.
-    pub wrong: String,
+    pub(crate) wrong: String,
     /// What to write.
-    pub help: String,
+    pub(crate) help: String,
 }
 
-impl Slip {
+impl Typo {
     /// Converts offsets within a line to offsets in the text. The line starts at `by`.
     fn moved(self, by: usize) -> Self {
         Self { from: self.from + by, to: self.to + by, ..self }
@@ -68,10 +68,10 @@ fn lines_from(text: &str, offset: usize) -> impl Iterator<Item = (usize, &str)> 
     lines.filter(move |(_, line)| is_text(line)).take(2)
 }
 
-fn tab(line: &str) -> Option<Slip> {
+fn tab(line: &str) -> Option<Typo> {
     let indent = line.len() - line.trim_start_matches([' ', '\t', '-']).len();
     let from = line[..indent].find('\t')?;
-    Some(Slip {
+    Some(Typo {
         from,
         to: from + 1,
         wrong: "this line is indented with a tab".to_owned(),
@@ -80,7 +80,7 @@ fn tab(line: &str) -> Option<Slip> {
 }
 
 /// YAML reads `[::1]:2380` without quotes as a list.
-fn address(line: &str) -> Option<Slip> {
+fn address(line: &str) -> Option<Typo> {
     let close = line.find("]:")?;
     let from = line[..close].rfind('[')?;
     let inside = &line[from + 1..close];
@@ -88,7 +88,7 @@ fn address(line: &str) -> Option<Slip> {
         && inside.chars().all(|c| c.is_ascii_hexdigit() || matches!(c, ':' | '.'));
     let port = line[close + 2..].chars().take_while(char::is_ascii_digit).count();
     let to = close + 2 + port;
-    (is_ip && port > 0 && !line[..from].ends_with(['"', '\''])).then(|| Slip {
+    (is_ip && port > 0 && !line[..from].ends_with(['"', '\''])).then(|| Typo {
         from,
         to,
         wrong: "an address in brackets needs quotes".to_owned(),
@@ -98,10 +98,10 @@ fn address(line: &str) -> Option<Slip> {
 
 /// Finds a character that editors and web pages insert instead of a plain one.
 #[must_use]
-pub fn look_alike(line: &str) -> Option<Slip> {
+pub(crate) fn look_alike(line: &str) -> Option<Typo> {
     let (from, found) = line.char_indices().find(|(_, c)| replaced(*c).is_some())?;
     let meant = replaced(found)?;
-    Some(Slip {
+    Some(Typo {
         from,
         to: from + found.len_utf8(),
         wrong: format!(
@@ -124,8 +124,8 @@ fn replaced(c: char) -> Option<&'static str> {
     }
 }
 
-fn fence(line: &str) -> Option<Slip> {
-    line.starts_with("```").then(|| Slip {
+fn fence(line: &str) -> Option<Typo> {
+    line.starts_with("```").then(|| Typo {
         from: 0,
         to: line.len(),
         wrong: "this line marks code in Markdown".to_owned(),
@@ -134,7 +134,7 @@ fn fence(line: &str) -> Option<Slip> {
 }
 
 /// Finds a value that begins with a special character of YAML.
-fn sign(line: &str) -> Option<Slip> {
+fn sign(line: &str) -> Option<Typo> {
     let from = line.find(": ")? + 2;
     let from = from + line[from..].len() - line[from..].trim_start_matches([' ', '{', '[']).len();
     let from = line[from..].find(": ").map_or(from, |inner| from + inner + 2);
@@ -143,7 +143,7 @@ fn sign(line: &str) -> Option<Slip> {
     let begins = value.len() > 1
         && value.starts_with(['>', '|', '%', '@', '`'])
         && !value.ends_with(['-', '+']);
-    begins.then(|| Slip {
+    begins.then(|| Typo {
         from,
         to: from + value.len(),
         wrong: format!("`{}` needs quotes", shown(value)),
@@ -152,12 +152,12 @@ fn sign(line: &str) -> Option<Slip> {
 }
 
 /// Finds a second key in one line, as in `name: cut: the leader`.
-fn colon(line: &str) -> Option<Slip> {
+fn colon(line: &str) -> Option<Typo> {
     let from = line.find(": ")? + 2;
     let value = &line[from..];
     let is_plain = !value.trim_start().starts_with(['{', '[', '"', '\'', '#'])
         && !line[..from].contains(['{', '[', '"', '\'', '#']);
-    (is_plain && value.contains(": ")).then(|| Slip {
+    (is_plain && value.contains(": ")).then(|| Typo {
         from,
         to: line.len(),
         wrong: "a text with a colon and a space in it needs quotes".to_owned(),

@@ -172,7 +172,7 @@ fn clients_are_counted_over_all_loads_and_there_is_one_at_least() {
 
 #[test]
 fn the_checked_in_schema_is_this_one() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/scenarios/schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/schema.json");
     let stored = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         stored == schema(),
@@ -187,7 +187,7 @@ fn only_their_name_means_the_clients() {
     use crate::rules::binding::Draws;
     let table = |rule: &str| {
         let scenario = read(&LEAST.replace("[]", &format!("[{rule}]"))).expect("a scenario");
-        scenario.rehearse(Some("etcd")).expect("its rules").table
+        scenario.rehearse(Some(crate::wire::protocols::etcd::PROTOCOL)).expect("its rules").table
     };
     let links = |sides: &str| {
         let table = table(&format!("{{ {sides}, do: drop }}, {{ to: Clients, do: drop }}"));

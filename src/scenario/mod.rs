@@ -12,18 +12,19 @@ mod file;
 mod parse;
 mod tree;
 
-use super::clients::Clients;
-use super::compile::Given;
-use super::diagnostic::{Diagnostic, FileId, Sink, Span};
-use super::fields::Reader;
-use super::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
-use super::{Compiled, Inputs, Report, SetArg, Source, Table, document, scalar};
 use crate::packet::Endpoint;
+use crate::rules::fields::Reader;
+use crate::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
+use crate::rules::{Clients, Compiled, Inputs, Report, SetArg, Source, Table, scalar};
 use crate::time::Nanos;
+use crate::wire::{Protocol, protocols};
+use crate::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
+use crate::yaml::document;
 use file::{CheckWord, RulesAt, ScenarioFile};
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
-use raftq_harness::history::function::{Function, Workload};
+use raftq_harness::history::Function;
+use raftq_harness::workloads::{Settings, Workload};
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -94,7 +95,7 @@ pub struct Load {
     /// The place of its workload in the file, for errors.
     pub at: Option<Span>,
     /// Which workload.
-    pub workload: Workload,
+    pub workload: &'static dyn Workload,
     /// How many clients.
     pub clients: u32,
     /// Calls per second of all clients together; `None`: as fast as answers come.
@@ -115,12 +116,8 @@ pub struct Load {
     pub per_key: u32,
     /// Values are filled up to this many bytes.
     pub value_size: u32,
-    /// The most steps of a transaction.
-    pub txn_size: u32,
-    /// Further clients that only watch.
-    pub watchers: u32,
-    /// How long each of their watches lasts.
-    pub watch_for: Nanos,
+    /// The values of the workload's own keys, defaults included.
+    pub settings: Settings,
 }
 
 /// Values of the command line that replace those of the file.
@@ -144,10 +141,6 @@ pub struct Replacements {
     pub rules: Option<PathBuf>,
 }
 
-/// The protocol that is assumed while the adapter is unknown: one whose groups have names, so that
-/// rules may use every condition.
-const ANY_PROTOCOL: &str = "nats";
-
 fn read(path: &Path) -> Result<Source, Report> {
     Source::read(path).map_err(|wrong| Report::without_place(vec![wrong]))
 }
@@ -157,11 +150,6 @@ fn read(path: &Path) -> Result<Source, Report> {
 pub fn is_scenario(source: &Source) -> bool {
     let root = document::read(source.text(), FileId::Rules, &mut Sink::default());
     root.is_some_and(|root| parse::has_clients(&root))
-}
-
-/// The text of a cluster file, with its name in errors.
-fn named(cluster: &str) -> Source {
-    Source::new("the cluster of this run", cluster)
 }
 
 fn clients(at: &[SocketAddr], place: Place) -> Node {
@@ -201,7 +189,7 @@ impl Scenario {
     }
 
     fn rehearsed(self) -> Result<(Self, Report), Report> {
-        let rehearsal = self.rehearse(Some(ANY_PROTOCOL))?;
+        let rehearsal = self.rehearse(Some(protocols::MOST_GENERAL))?;
         self.fits(&rehearsal.table)?;
         let upgrades = |fault: &&Fault| {
             matches!(fault.action, ProcessAction::Upgrade | ProcessAction::Downgrade)
@@ -218,7 +206,7 @@ impl Scenario {
     }
 
     /// Compiles its rules for nodes that do not run yet and use this protocol.
-    pub fn rehearse(&self, protocol: Option<&str>) -> Result<Compiled, Report> {
+    pub fn rehearse(&self, protocol: Option<Protocol>) -> Result<Compiled, Report> {
         self.compile(&self.imagined_cluster(protocol))
     }
 
@@ -274,7 +262,7 @@ impl Scenario {
     fn read(source: Source, path: &Path, replace: &Replacements) -> Result<Self, Report> {
         let mut sink = Sink::default();
         let file = document::read(source.text(), FileId::Rules, &mut sink).and_then(|root| {
-            let mut reader = Reader { sink: &mut sink, rule: None, path: Vec::new() };
+            let mut reader = Reader::new(&mut sink);
             parse::scenario(&mut reader, &root)
         });
         match file {
@@ -345,46 +333,30 @@ impl Scenario {
                 let rules = self.rule_file.clone().map_or_else(|| read(path), Ok)?;
                 self.compile_other(rules, cluster)
             }
-            RulesAt::Here => self.compile_here(named(cluster)),
+            RulesAt::Here => {
+                self.inputs(self.source.clone(), cluster).compile_scenario(&self.clients)
+            }
         }
     }
 
     /// Compiles the rules of another file for such a cluster.
     pub fn compile_other(&self, rules: Source, cluster: &str) -> Result<Compiled, Report> {
-        let (cluster, sets) = (Some(named(cluster)), self.sets.clone());
-        let seed = Some(self.seed);
-        Inputs { rules, cluster, sets, knows_leader: true, seed }.compile_with(Some(&self.clients))
+        self.inputs(rules, cluster).compile_with_clients(&self.clients)
     }
 
-    /// Compiles the rules that are in the scenario itself.
-    fn compile_here(&self, cluster: Source) -> Result<Compiled, Report> {
-        let mut sink = Sink::default();
-        let root = document::read(self.source.text(), FileId::Rules, &mut sink);
-        let rules = root.and_then(|root| {
-            let mut reader = Reader { sink: &mut sink, rule: None, path: Vec::new() };
-            parse::rules_here(&mut reader, &root)
-        });
-        let nodes = super::read_tree(&cluster, FileId::Cluster, &mut sink);
-        let table = match (rules, nodes) {
-            (Some(rules), Some(nodes)) => {
-                let load = |path: &str| super::reading::dist(&self.source, path);
-                let seed = Some(self.seed);
-                let (sets, clients) = (self.sets.as_slice(), Some(&self.clients));
-                let given = Given { sets, knows_leader: true, seed, load: &load, clients };
-                super::compile::table(rules, Some(nodes), &given, &mut sink)
-            }
-            _ => None,
-        };
-        let failed = sink.errors() > 0;
-        let report = sink.into_report(vec![self.source.clone(), cluster]);
-        match table {
-            Some(table) if !failed => Ok(Compiled { table, warnings: report }),
-            _ => Err(report),
+    fn inputs(&self, rules: Source, cluster: &str) -> Inputs {
+        let cluster = Some(Source::new("the cluster of this run", cluster));
+        Inputs {
+            rules,
+            cluster,
+            sets: self.sets.clone(),
+            knows_leader: true,
+            seed: Some(self.seed),
         }
     }
 
     /// The cluster as it will be, to compile rules before anything is started.
-    fn imagined_cluster(&self, protocol: Option<&str>) -> String {
+    fn imagined_cluster(&self, protocol: Option<Protocol>) -> String {
         let mut yaml = String::from("cluster:\n");
         if let Some(protocol) = protocol {
             let _ = writeln!(yaml, "  protocol: {protocol}");

@@ -1,20 +1,20 @@
 //! Reads the values of a scenario from the tree of its text.
 
 use super::file::{
-    CheckWord, ClusterFields, CountedFrom, ElectionLimits, RulesAt, ScenarioFile, TopologyWord,
-    WorkloadWord,
+    CheckWord, ClusterFields, CountedFrom, DISKS, ElectionLimits, RulesAt, ScenarioFile,
+    TopologyWord, check_words,
 };
 use super::{CLIENTS_MAX, Load, NODES_MAX};
-use crate::rules::diagnostic::{Diagnostic, nearest, quote};
-use crate::rules::document::{Node, Value};
+use crate::rules::At;
 use crate::rules::fields::{Object, Reader, is_word};
-use crate::rules::file::{At, RuleFile};
-use crate::rules::parse;
 use crate::rules::scalar::{self, Refused};
 use crate::time::Nanos;
+use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
+use crate::yaml::document::{Node, Value};
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
-use raftq_harness::history::function::{Function, Workload};
+use raftq_harness::history::Function;
+use raftq_harness::workloads::{self, Settings, Unit, Workload};
 
 const KEYS: &[&str] = &[
     "about",
@@ -48,9 +48,6 @@ const LOAD_KEYS: &[&str] = &[
     "per_key",
     "sticky",
     "value_size",
-    "txn_size",
-    "watchers",
-    "watch_for",
 ];
 
 /// The largest `value_size`.
@@ -90,7 +87,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
     let mut election_limits = reader.field(&object, "elections", elections);
     let check = |reader: &mut Reader<'_>, node: &Node| {
         if !matches!(node.value, Value::Map(_)) {
-            return Some(reader.word(node)?.value);
+            return Some(reader.one_of(node, check_words())?.value);
         }
         let object = reader.object(node, "a check", &["progress", "elections"])?;
         let limits = reader.field(&object, "elections", elections);
@@ -129,17 +126,6 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
 pub(super) fn has_clients(root: &Node) -> bool {
     let Value::Map(entries) = &root.value else { return false };
     entries.iter().any(|(key, _)| is_word(&key.text, "load"))
-}
-
-/// The rules of a scenario, as a rule file.
-pub(super) fn rules_here(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
-    let object = reader.object(root, "a scenario", KEYS)?;
-    Some(RuleFile {
-        groups: parse::named_sets(reader, &object),
-        phases: reader.field(&object, "phases", parse::phases).unwrap_or_default(),
-        rules: reader.field(&object, "rules", parse::rules).unwrap_or_default(),
-        ..RuleFile::default()
-    })
 }
 
 fn rules_at(reader: &mut Reader<'_>, object: &Object<'_>) -> RulesAt {
@@ -209,16 +195,19 @@ fn limit(reader: &mut Reader<'_>, node: &Node) -> Option<At<Nanos>> {
 /// One load or several, whose clients together do not exceed the limit of threads.
 fn loads(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Load>> {
     let loads = reader.one_or_list(node, load)?;
-    // Their clients would see each other's changes and leases.
-    for workload in [Workload::Watch, Workload::Lock] {
-        if let Some(second) = loads.iter().filter(|load| load.workload == workload).nth(1) {
+    for workload in workloads::ALL.iter().filter(|it| it.description().is_exclusive) {
+        if let Some(second) = loads.iter().filter(|it| it.workload.name() == workload.name()).nth(1)
+        {
             let wrong = Diagnostic::error("a scenario can have this workload only once");
             reader.report(
                 wrong.at(second.at.unwrap_or(node.span)).help("give the first more clients"),
             );
         }
     }
-    let clients: u64 = loads.iter().map(|load| u64::from(load.clients + load.watchers)).sum();
+    let observers = |load: &Load| {
+        load.workload.description().observers.map_or(0, |(count, _)| load.settings[count.key])
+    };
+    let clients: u64 = loads.iter().map(|load| u64::from(load.clients) + observers(load)).sum();
     if clients > u64::from(CLIENTS_MAX) {
         let message = format!("together these are {clients} clients");
         let help = format!("the limit is {CLIENTS_MAX}");
@@ -239,7 +228,9 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         nodes: reader.field(&object, "nodes", nodes).map_or(3, |nodes| to_u32(nodes.value)),
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
-        disk: reader.field(&object, "disk", Reader::word).map(|disk| disk.value),
+        disk: reader
+            .field(&object, "disk", |r, node| r.one_of(node, DISKS.into_iter()))
+            .map(|disk| disk.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
@@ -248,9 +239,12 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
 }
 
 fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
-    let object = reader.object(node, "`load`", LOAD_KEYS)?;
+    let own = workloads::ALL.iter().flat_map(|workload| workload.description().settings);
+    let keys: Vec<_> = LOAD_KEYS.iter().copied().chain(own.map(|setting| setting.key)).collect();
+    let object = reader.object(node, "`load`", &keys)?;
     reader.require(&object, "workload", "`load`", "write `workload: register`");
-    let workload: Option<At<WorkloadWord>> = reader.field(&object, "workload", Reader::word);
+    let names = workloads::ALL.iter().map(|workload| (workload.description().name, *workload));
+    let workload = reader.field(&object, "workload", |reader, node| reader.one_of(node, names));
     let whole = |reader: &mut Reader<'_>, key, most: u32, default: u32| {
         let read = |r: &mut Reader<'_>, node: &Node| r.whole(node, 1, u64::from(most));
         reader.field(&object, key, read).map_or(default, |number| to_u32(number.value))
@@ -273,30 +267,12 @@ fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
     }
     let sticky = reader.field(&object, "sticky", Reader::boolean).is_some_and(|flag| flag.value);
     let at = workload.as_ref().map(|word| word.span);
-    let workload = workload?.value.0;
+    let workload = workload?.value;
     let mix = reader.field(&object, "mix", |r, node| mix(r, node, workload)).unwrap_or_default();
     let skew = skew.map_or(0.0, |skew| skew.value);
-    let only_for = [
-        ("txn_size", Workload::Txn, "txn"),
-        ("watchers", Workload::Watch, "watch"),
-        ("watch_for", Workload::Watch, "watch"),
-    ];
-    for (key, _, word) in only_for.into_iter().filter(|(_, of, _)| *of != workload) {
-        if let Some(at) = object.key(key) {
-            let message = format!("`{key}` is only for the workload `{word}`");
-            reader.report(Diagnostic::error(message).at(at).help("leave it out"));
-        }
-    }
     Some(Load {
         value_size: reader.field(&object, "value_size", value_size).map_or(0, |size| size.value),
-        txn_size: whole(reader, "txn_size", 100, 4),
-        watchers: whole(
-            reader,
-            "watchers",
-            CLIENTS_MAX,
-            if workload == Workload::Watch { 3 } else { 0 },
-        ),
-        watch_for: duration(reader, "watch_for", Nanos::from_secs(1)),
+        settings: settings(reader, &object, workload),
         at,
         workload,
         clients,
@@ -309,6 +285,27 @@ fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
         sticky,
         per_key,
     })
+}
+
+/// Reads the keys that only this workload has, and refuses those of others.
+fn settings(reader: &mut Reader<'_>, load: &Object<'_>, workload: &dyn Workload) -> Settings {
+    let own = workload.description().settings;
+    for other in workloads::ALL.iter().map(|other| other.description()) {
+        for key in other.settings.iter().map(|setting| setting.key) {
+            if let Some(at) = load.key(key).filter(|_| own.iter().all(|it| it.key != key)) {
+                let message = format!("`{key}` is only for the workload `{}`", other.name);
+                reader.report(Diagnostic::error(message).at(at).help("leave it out"));
+            }
+        }
+    }
+    let values = own.iter().map(|setting| {
+        let value = reader.field(load, setting.key, |reader, node| match setting.unit {
+            Unit::Count(most) => Some(reader.whole(node, 1, most)?.value),
+            Unit::Duration => Some(phase(reader, node)?.value.0),
+        });
+        (setting.key, value.unwrap_or(setting.default))
+    });
+    values.collect()
 }
 
 fn value_size(reader: &mut Reader<'_>, node: &Node) -> Option<At<u32>> {
@@ -332,12 +329,16 @@ fn skew(reader: &mut Reader<'_>, node: &Node) -> Option<At<f64>> {
     })
 }
 
-fn mix(reader: &mut Reader<'_>, node: &Node, workload: Workload) -> Option<Vec<(Function, u32)>> {
-    let known = workload.mixed();
+fn mix(
+    reader: &mut Reader<'_>,
+    node: &Node,
+    workload: &dyn Workload,
+) -> Option<Vec<(Function, u32)>> {
+    let known: Vec<Function> = workload.description().mix.iter().map(|(f, _)| *f).collect();
     let mut mix = Vec::new();
     for (key, weight) in reader.entries(node, "`mix`", &[])? {
         let Some(function) = known.iter().find(|f| is_word(&key.text, f.word())) else {
-            let words: Vec<&str> = known.iter().map(|f| f.word()).collect();
+            let words: Vec<&str> = known.iter().map(Function::word).collect();
             let message = format!("this workload has no operation {}", quote(&key.text));
             let help = match nearest(&key.text, words.iter().copied()) {
                 Some(near) => format!("did you mean {}?", quote(near)),

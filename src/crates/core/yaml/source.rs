@@ -46,12 +46,12 @@ impl Source {
     }
 
     /// Whether it may name other files.
-    pub(super) fn names_files(&self) -> bool {
+    pub(crate) fn names_files(&self) -> bool {
         self.names_files
     }
 
     /// The file that it names by `path`. `read` is called once for each.
-    pub(super) fn named(
+    pub(crate) fn named(
         &self,
         path: &str,
         read: impl FnOnce() -> Result<Self, String>,
@@ -82,14 +82,14 @@ impl Source {
     }
 
     /// The text of a line counted from 1, without its end, and the byte offset of its start.
-    pub(super) fn line(&self, line: usize) -> (usize, &str) {
+    pub(crate) fn line(&self, line: usize) -> (usize, &str) {
         let start = self.lines[line - 1];
         let end = self.lines.get(line).copied().unwrap_or(self.text.len());
         (start, self.text[start..end].trim_end_matches(['\n', '\r']))
     }
 
     /// The character boundary at or before an offset, inside the text.
-    pub(super) fn boundary(&self, offset: usize) -> usize {
+    pub(crate) fn boundary(&self, offset: usize) -> usize {
         let mut offset = offset.min(self.text.len());
         while !self.text.is_char_boundary(offset) {
             offset -= 1;

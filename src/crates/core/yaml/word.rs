@@ -1,7 +1,7 @@
 //! Types whose values are written as words, for the parser and for the schema.
 
 /// A type whose values are written as words.
-pub(super) trait Word: Copy + 'static {
+pub trait Word: Copy + 'static {
     /// The words and what each means.
     const WORDS: &'static [(&'static str, Self)];
 }
@@ -9,7 +9,7 @@ pub(super) trait Word: Copy + 'static {
 /// Defines the words of a type.
 macro_rules! words {
     ($type:ident: $($word:literal => $value:ident),+) => {
-        impl $crate::rules::word::Word for $type {
+        impl $crate::yaml::word::Word for $type {
             const WORDS: &'static [(&'static str, Self)] = &[$(($word, $type::$value)),+];
         }
 
@@ -29,9 +29,9 @@ macro_rules! words {
     };
 }
 
-pub(super) use words;
+pub(crate) use words;
 
 /// All words of a type.
-pub(super) fn all_words<T: Word>() -> Vec<&'static str> {
+pub fn all_words<T: Word>() -> Vec<&'static str> {
     T::WORDS.iter().map(|(word, _)| *word).collect()
 }

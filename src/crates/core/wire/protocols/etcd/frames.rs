@@ -15,9 +15,9 @@
 //! the middle, the entries themselves show both: after an entry of the message's term there is none
 //! of a lower one, and in a leader's log none of a higher one.
 
-use super::super::decoder::{Emit, KEPT_MAX, Step};
-use super::super::message::{Entry, Kind, Member, Message, Position};
 use super::super::raftpb::{self, ENTRIES_MAX};
+use crate::wire::decoder::{Emit, KEPT_MAX, Step};
+use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use raftq_common::number::to_usize;
 
 const LENGTH: usize = 8;

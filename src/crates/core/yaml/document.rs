@@ -1,38 +1,46 @@
 //! Parses YAML text to a tree in which every value has its place.
 //!
-//! Scalars keep their text: `parse.rs` decides which are numbers and which are words, since it
+//! Scalars keep their text: the caller decides which are numbers and which are words, since it
 //! knows what is expected. The events come from the parser of the `serde_yaml` dependency. The tree
 //! is built here, and not by `Deserialize`, because a rule file should get *all* its errors at
 //! once, duplicate keys included, and deserialization stops at the first.
 //!
 //! Anchors and aliases work; their expansion counts towards [`NODES_MAX`], so that a few lines
-//! cannot become gigabytes. Merge keys, tags and several documents are refused.
+//! cannot become gigabytes. Several documents are refused, and so are merge keys and tags, except
+//! in adapters.
 
 use super::diagnostic::{Diagnostic, FileId, Sink, Span, quote};
-use super::not_yaml;
+use super::syntax_error;
 use serde_yaml::granit_parser::{
     ErrorKind, Event, Marker, Parser, ScalarStyle, Span as Marked, options,
 };
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Limit of values in a file, including repetitions by aliases.
-pub(super) const NODES_MAX: usize = 1_000_000;
+pub(crate) const NODES_MAX: usize = 1_000_000;
 
 /// Limit of nested levels; the grammar needs seven.
 const DEPTH_MAX: usize = 32;
 
 /// A value and its place.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
-    pub(super) value: Value,
-    pub(super) span: Span,
+pub struct Node {
+    /// The value.
+    pub value: Value,
+    /// Its position.
+    pub span: Span,
 }
 
 /// The kinds of values.
 #[derive(Clone, Debug)]
-pub(super) enum Value {
-    /// A scalar as written; `plain` if without quotes.
-    Scalar { text: String, plain: bool },
+pub enum Value {
+    /// A scalar as written.
+    Scalar {
+        /// Its text.
+        text: String,
+        /// Whether it has no quotes.
+        plain: bool,
+    },
     /// A list.
     List(Vec<Node>),
     /// A map, in the order of the file, without duplicate keys.
@@ -41,21 +49,35 @@ pub(super) enum Value {
 
 /// The key of a map's entry.
 #[derive(Clone, Debug)]
-pub(super) struct Key {
-    pub(super) text: String,
-    pub(super) span: Span,
+pub struct Key {
+    /// The key as written.
+    pub text: String,
+    /// Its position.
+    pub span: Span,
 }
 
 impl Node {
+    /// A scalar with the type that YAML gives it: null, a boolean, a number or a text.
+    #[must_use]
+    pub fn typed(&self) -> Option<serde_json::Value> {
+        let Value::Scalar { text, plain } = &self.value else { return None };
+        let is_token = |c: char| c.is_ascii_alphanumeric() || "+-._~".contains(c);
+        let typed = (*plain && text.chars().all(is_token)).then(|| serde_yaml::from_str(text).ok());
+        let typed = typed.flatten().filter(|it: &serde_json::Value| {
+            it.is_boolean() || it.is_number() || (it.is_null() && !text.starts_with(['-', '.']))
+        });
+        Some(typed.unwrap_or_else(|| text.as_str().into()))
+    }
+
     /// Whether the value is missing, or YAML's word for nothing.
-    pub(super) fn is_null(&self) -> bool {
+    pub fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar { text, plain: true }
             if matches!(text.as_str(), "" | "~" | "null"))
     }
 }
 
 /// Reads the only document of a text. `None` if there is no tree; then `sink` has the reason.
-pub(super) fn read(text: &str, file: FileId, sink: &mut Sink) -> Option<Node> {
+pub fn read(text: &str, file: FileId, sink: &mut Sink) -> Option<Node> {
     let options = options! {
         flow_nesting_limit: DEPTH_MAX,
         block_nesting_limit: DEPTH_MAX,
@@ -78,7 +100,7 @@ pub(super) fn read(text: &str, file: FileId, sink: &mut Sink) -> Option<Node> {
                 let span = Span::new(file, start, start);
                 Err(Box::new(match error.kind() {
                     ErrorKind::RecursionLimitExceeded => Diagnostic::error(too_deep()).at(span),
-                    _ => not_yaml::explain(text, span, &error.info()),
+                    _ => syntax_error::explain(text, span, &error.info()),
                 }))
             }
         };
@@ -90,11 +112,11 @@ pub(super) fn read(text: &str, file: FileId, sink: &mut Sink) -> Option<Node> {
     let root = builder.root.take();
     if root.is_none() {
         let span = Span::new(file, 0, 0);
-        sink.push(
-            Diagnostic::error("the file is empty")
-                .at(span)
-                .help("begin with `cluster:` and `rules:`, or copy one of the shipped rule files"),
-        );
+        let help = match file {
+            FileId::Adapter => "`raftq new adapter` writes one to begin with",
+            _ => "begin with `cluster:` and `rules:`, or copy one of the shipped rule files",
+        };
+        sink.push(Diagnostic::error("the file is empty").at(span).help(help));
     }
     root
 }
@@ -155,14 +177,15 @@ impl Builder<'_> {
                     return Err(Box::new(
                         Diagnostic::error("a second YAML document begins here")
                             .at(span)
-                            .help("a rule file is one document: remove the `---`"),
+                            .help("raftq reads one document from a file: remove the `---`"),
                     ));
                 }
                 Ok(())
             }
             Event::Scalar(text, style, anchor, tag) => {
                 self.refuse_tag(tag.is_some(), place, span);
-                let plain = style == ScalarStyle::Plain;
+                let is_typed = tag.as_ref().map(|tag| !tag.to_string().ends_with("str"));
+                let plain = is_typed.unwrap_or(style == ScalarStyle::Plain);
                 let value = Value::Scalar { text: text.into_owned(), plain };
                 self.count(1, span)?;
                 self.finish(Node { value, span }, anchor, 1)
@@ -199,7 +222,7 @@ impl Builder<'_> {
     }
 
     fn refuse_tag(&mut self, tagged: bool, place: Marked, span: Span) {
-        if tagged {
+        if tagged && self.file != FileId::Adapter {
             let span = place.tag_span().map_or(span, |tag| self.span(tag));
             let wrong = Diagnostic::error("tags are not used in rule files").at(span);
             self.sink.push(wrong.help("a word that begins with `!` needs quotes: \"!ack\""));
@@ -229,7 +252,7 @@ impl Builder<'_> {
         let Some(done) = self.open.pop() else { return Ok(()) };
         let value = match done.items {
             Items::List(items) => Value::List(items),
-            Items::Map { entries, .. } => Value::Map(entries),
+            Items::Map { entries, .. } => Value::Map(merged(entries)),
         };
         let size = self.nodes - done.before;
         self.finish(Node { value, span: done.span }, done.anchor, size)
@@ -264,6 +287,26 @@ impl Builder<'_> {
     }
 }
 
+const MERGE: &str = "<<";
+
+/// Replaces a merge key by the entries of its maps. Earlier maps win, and the own keys over all.
+fn merged(mut entries: Vec<(Key, Node)>) -> Vec<(Key, Node)> {
+    let Some(at) = entries.iter().position(|(key, _)| key.text == MERGE) else { return entries };
+    let (merge, value) = entries.remove(at);
+    let mut keys: HashSet<String> = entries.iter().map(|(key, _)| key.text.clone()).collect();
+    for map in if let Value::List(maps) = value.value { maps } else { vec![value] } {
+        match map.value {
+            Value::Map(more) => {
+                entries.extend(more.into_iter().filter(|(key, _)| keys.insert(key.text.clone())));
+            }
+            _ if map.is_null() => {}
+            // It is left as a key, which no grammar has.
+            _ => entries.push((merge.clone(), map)),
+        }
+    }
+    entries
+}
+
 fn as_key(node: Node, places: &mut HashMap<String, Span>, sink: &mut Sink) -> PendingKey {
     let Value::Scalar { text, .. } = node.value else {
         sink.push(
@@ -273,7 +316,7 @@ fn as_key(node: Node, places: &mut HashMap<String, Span>, sink: &mut Sink) -> Pe
         );
         return PendingKey::Refused;
     };
-    if text == "<<" {
+    if text == MERGE && node.span.file != FileId::Adapter {
         sink.push(
             Diagnostic::error("merge keys are not supported")
                 .at(node.span)

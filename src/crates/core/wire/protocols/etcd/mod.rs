@@ -22,9 +22,18 @@ mod tests;
 
 use self::frames::{Body, Frames, Route, are_certain};
 use self::http::{HEAD_MAX, Length, NoHead, SeenRequest};
-use super::decoder::{Connection, Decoder, Emit, Known, Step, Way};
-use super::message::Entry;
+use crate::wire::decoder::{Connection, Decoder, Emit, Known, Step, Way};
+use crate::wire::message::Entry;
+use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use std::collections::VecDeque;
+
+/// etcd, between peers.
+pub const PROTOCOL: Protocol = Protocol {
+    name: "etcd",
+    decoder: &|connection| Box::new(Etcd::new(connection)),
+    quirks: Quirks::NONE,
+    usual_ports: Some(UsualPorts { clients: 2379, peers: 2380 }),
+};
 
 /// Limit of a connection's requests that wait for their answers. Go's client sends one at a time.
 const ASKED_MAX: usize = 16;

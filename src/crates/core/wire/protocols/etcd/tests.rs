@@ -1,8 +1,8 @@
 //! A connection of etcd's, byte by byte and chunk by chunk.
 
-use super::super::message::{Kind, Member, Message};
 use super::*;
 use crate::packet::Endpoint;
+use crate::wire::message::{Kind, Member, Message};
 
 const TO: u64 = 0x6961_3aab_7e17_b22b;
 const FROM: u64 = 0x79c4_fb06_3b06_262a;

@@ -32,6 +32,8 @@ pub enum FileId {
     Rules,
     /// The cluster file.
     Cluster,
+    /// An adapter.
+    Adapter,
 }
 
 /// A range of bytes in one of the inputs.
@@ -47,7 +49,7 @@ pub struct Span {
 
 impl Span {
     /// A range from byte offsets; offsets beyond 4 GiB are cut to that.
-    pub(super) fn new(file: FileId, start: usize, end: usize) -> Self {
+    pub(crate) fn new(file: FileId, start: usize, end: usize) -> Self {
         let offset = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
         Self { file, start: offset(start), end: offset(end) }
     }
@@ -102,7 +104,7 @@ impl Diagnostic {
 
     /// Proposes this word, if there is one.
     #[must_use]
-    pub(super) fn nearest(self, word: Option<&str>) -> Self {
+    pub(crate) fn nearest(self, word: Option<&str>) -> Self {
         match word {
             Some(word) => self.help(format!("did you mean {}?", quote(word))),
             None => self,
@@ -140,14 +142,15 @@ impl Diagnostic {
 
 /// Collects diagnostics while a file is read; never stops at the first.
 #[derive(Debug, Default)]
-pub(super) struct Sink {
+pub struct Sink {
     diagnostics: Vec<Diagnostic>,
     errors: usize,
     unlisted: usize,
 }
 
 impl Sink {
-    pub(super) fn push(&mut self, diagnostic: Diagnostic) {
+    /// Adds a diagnostic.
+    pub fn push(&mut self, diagnostic: Diagnostic) {
         self.errors += usize::from(diagnostic.severity == Severity::Error);
         if self.diagnostics.len() < DIAGNOSTICS_MAX {
             self.diagnostics.push(diagnostic);
@@ -157,17 +160,18 @@ impl Sink {
     }
 
     /// Adds everything that another sink has collected.
-    pub(super) fn absorb(&mut self, other: Self) {
+    pub(crate) fn absorb(&mut self, other: Self) {
         // `other` is about one rule, which never exceeds the limit of kept diagnostics.
         other.diagnostics.into_iter().for_each(|one| self.push(one));
     }
 
     /// Errors so far, including those beyond the limit.
-    pub(super) const fn errors(&self) -> usize {
+    pub const fn errors(&self) -> usize {
         self.errors
     }
 
-    pub(super) fn into_report(mut self, files: Vec<Source>) -> Report {
+    /// Sorts the diagnostics by position. `files` are the texts that they refer to.
+    pub fn into_report(mut self, files: Vec<Source>) -> Report {
         self.diagnostics.sort_by_key(|d| d.span);
         // A bad line in a YAML anchor is reported once for each of its uses.
         let mut seen = std::collections::HashSet::new();
@@ -323,7 +327,7 @@ impl Report {
 }
 
 /// A word from the user's input, for messages: quoted, shortened, without control characters.
-pub(super) fn quote(word: &str) -> String {
+pub fn quote(word: &str) -> String {
     const SHOWN_MAX: usize = 60;
     let mut shown: String = word.chars().take(SHOWN_MAX).flat_map(char::escape_debug).collect();
     if word.chars().nth(SHOWN_MAX).is_some() {
@@ -333,7 +337,7 @@ pub(super) fn quote(word: &str) -> String {
 }
 
 /// The word among `valid` that was probably intended.
-pub(super) fn nearest<'a>(word: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest<'a>(word: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     const COMPARED_MAX: usize = 64;
     if word.len() > COMPARED_MAX {
         return None;

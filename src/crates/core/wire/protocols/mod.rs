@@ -1,0 +1,45 @@
+//! The protocols that raftq can read. No code outside this directory names one.
+//!
+//! To add one, define its `PROTOCOL` in a new module, and list it in [`ALL`]. `protobuf.rs` and
+//! `raftpb.rs` have what several of them share.
+
+pub mod embedded;
+pub mod etcd;
+pub mod hashicorp;
+pub mod nats;
+mod protobuf;
+mod raftpb;
+
+use super::protocol::Protocol;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// All protocols. Hints use the first as their example.
+pub const ALL: &[Protocol] =
+    &[etcd::PROTOCOL, embedded::PROTOCOL, hashicorp::PROTOCOL, nats::PROTOCOL];
+
+/// A protocol with which rules may use every condition, for rules whose adapter is not known yet.
+pub const MOST_GENERAL: Protocol = nats::PROTOCOL;
+
+/// The protocol with this name. The error is for the user.
+pub fn named(name: &str) -> Result<Protocol, String> {
+    let found = ALL.iter().find(|protocol| protocol.name == name).copied();
+    found.ok_or_else(|| format!("unknown protocol {name:?}; known are {}", names(|_| true)))
+}
+
+/// The names of the chosen protocols, separated by commas.
+pub fn names(chosen: impl Fn(&Protocol) -> bool) -> String {
+    let names: Vec<&str> = ALL.iter().filter(|it| chosen(it)).map(|it| it.name).collect();
+    names.join(", ")
+}
+
+impl Serialize for Protocol {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name)
+    }
+}
+
+impl<'de> Deserialize<'de> for Protocol {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        named(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+    }
+}
