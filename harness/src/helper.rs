@@ -7,8 +7,8 @@ use crate::error::Context;
 use crate::process::Launch;
 use crate::{Error, Result};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
-use raftq_common::host_fault::{Activation, HostFault, Request, Response};
 use raftq_common::process::{self, Signal};
+use raftq_core::rules::host_faults::{Activation, HostFault, Request, Response};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Write};
@@ -72,7 +72,7 @@ impl Helper {
     /// killed, and all later requests fail.
     pub fn ask(&mut self, request: &Request) -> Result<Option<String>> {
         let timeout = match request {
-            Request::Begin(Activation { rule, fault: HostFault::Command(script), .. }) => {
+            Request::Inject(Activation { rule, fault: HostFault::Command(script), .. }) => {
                 self.timeouts.insert(rule.clone(), script.timeout);
                 Some(script.timeout)
             }

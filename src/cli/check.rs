@@ -11,6 +11,7 @@ use crate::kernel::signals::{Signals, Wish};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::words::CheckVerdict;
 use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
+use raftq_harness::history;
 use raftq_harness::system::Isolation;
 use raftq_harness::text::shown;
 use raftq_harness::workloads::{self, judge_calls};

@@ -70,7 +70,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         return print(&rules::schema(), false);
     }
     if args.scenario_schema {
-        return print(&rules::scenario::schema(), false);
+        return print(&crate::scenario::schema(), false);
     }
     if args.adapter_schema {
         return print(&raftq_harness::adapter::schema(), false);

@@ -64,7 +64,7 @@ impl Control<'_> {
             pid: std::process::id(),
             t_s: self.t().as_secs_f64(),
             ends_in_s: self.end.at.map(|until| until.saturating_sub(now).as_secs_f64()),
-            protocol: table.protocol.map(|protocol| protocol.word().to_owned()),
+            protocol: table.protocol.map(|protocol| protocol.name.to_owned()),
             leader: leader.map(|(node, term)| LeaderSeen {
                 node: table.nodes[usize::from(node.0)].name.clone(),
                 term,

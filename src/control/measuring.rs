@@ -47,7 +47,7 @@ impl Control<'_> {
         metrics.info("raftq_build", "The running raftq.", [("version", version)]);
         let labels = [
             ("run", self.attached.run_id()),
-            ("protocol", table.protocol.map_or("", |protocol| protocol.word())),
+            ("protocol", table.protocol.map_or("", |protocol| protocol.name)),
             ("scheduling", self.attached.urgency.name()),
         ];
         metrics.info("raftq_run", "The run, by the name of its control socket.", labels);

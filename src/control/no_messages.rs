@@ -38,7 +38,7 @@ impl Control<'_> {
             "no Raft message of {} was seen at the addresses in `cluster.nodes`{at}: use the ports \
              at which the nodes reach each other, not those for clients; encrypted traffic cannot \
              be read",
-            protocol.word(),
+            protocol.name,
         ));
     }
 }

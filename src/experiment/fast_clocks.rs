@@ -4,9 +4,10 @@
 use crate::nemesis::Happened;
 use crate::results::facts::Fact;
 use crate::rules::Table;
+use crate::rules::host_faults::{HostAction, HostFault};
 use crate::rules::table::ProcessAction;
 use crate::time::Nanos;
-use raftq_common::host_fault::{HostFault, Skew};
+use raftq_common::host_fault::Skew;
 
 /// Follows the events.
 #[derive(Debug, Default)]
@@ -30,8 +31,9 @@ impl FastClocks {
     }
 
     pub(super) fn see(&mut self, Happened { t, rule, nodes, fact, .. }: &Happened) {
-        let is_meant =
-            |action: &str| action == ProcessAction::Clock.name() && !self.harmless.contains(rule);
+        let is_meant = |action: &str| {
+            action == ProcessAction::Host(HostAction::Clock).name() && !self.harmless.contains(rule)
+        };
         match fact {
             Some(Fact::Ordered { action, undo: false }) if is_meant(action) => {
                 let span = |node: &String| (rule.clone(), node.clone(), *t, Nanos::MAX);

@@ -3,9 +3,9 @@
 use crate::nemesis::Happened;
 use crate::results::facts::Fact;
 use crate::rules::Table;
+use crate::rules::host_faults::Impact;
 use crate::rules::table::{Action, Fault, Filter, ProcessAction};
 use crate::time::Nanos;
-use raftq_common::host_fault::{Effect as DiskEffect, HostFault};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A time in which the same links were cut and the same nodes were out, in nanoseconds of the run's
@@ -38,17 +38,6 @@ enum Effect {
 /// The place of a rule in the file, its effect, and its longest delay.
 type Known = (usize, Effect, Nanos);
 
-/// What a fault does to its node.
-#[derive(Clone, Copy, PartialEq)]
-enum Harm {
-    /// The node cannot take part: it is down or paused, or its disk hangs.
-    Out,
-    /// The node may be slower by up to this time, and may stay the leader.
-    Slow(Nanos),
-    /// The node may or may not work.
-    Doubtful,
-}
-
 /// What decides who can make progress.
 #[derive(Clone, Default, PartialEq)]
 struct State {
@@ -62,7 +51,7 @@ struct State {
 pub(super) struct Reachability {
     nodes: Vec<String>,
     rules: HashMap<String, Known>,
-    faults: HashMap<String, Harm>,
+    faults: HashMap<String, Impact>,
     /// The active rules by their place; without links if these follow events.
     active: BTreeMap<(usize, String), (Effect, Nanos, Option<Links>)>,
     /// Nodes with a fault, each with its rule.
@@ -74,19 +63,12 @@ pub(super) struct Reachability {
     all: Vec<Partition>,
 }
 
-fn harm(fault: &Fault) -> Harm {
-    use ProcessAction::{Crash, Kill, Pause, PowerFailure, Stop};
+fn impact(fault: &Fault) -> Impact {
+    use ProcessAction::{Crash, Kill, Pause, Stop};
     match &fault.host {
-        _ if matches!(fault.action, Kill | Crash | Stop | Pause | PowerFailure) => Harm::Out,
-        Some(HostFault::Io(io)) => match io.effect {
-            DiskEffect::Hang => Harm::Out,
-            DiskEffect::Slow { by, jitter, rate: None } => Harm::Slow((by + jitter).into()),
-            DiskEffect::Slow { .. } => Harm::Slow(Nanos::MAX),
-            DiskEffect::Error(_) => Harm::Doubtful,
-        },
-        Some(HostFault::CpuShare(_)) => Harm::Slow(Nanos::MAX),
-        Some(HostFault::CpuPauses { pause, .. }) => Harm::Slow((*pause).into()),
-        _ => Harm::Doubtful,
+        Some(fault) => fault.get().properties().impact,
+        None if matches!(fault.action, Kill | Crash | Stop | Pause) => Impact::Out,
+        None => Impact::Doubtful,
     }
 }
 
@@ -114,7 +96,7 @@ impl Reachability {
             (rule.name.clone(), (place, effect, delay))
         });
         let nodes: Vec<String> = table.members().iter().map(|node| node.name.clone()).collect();
-        let faults = table.faults.iter().map(|fault| (fault.name.clone(), harm(fault))).collect();
+        let faults = table.faults.iter().map(|fault| (fault.name.clone(), impact(fault))).collect();
         let voters = (0..nodes.len()).collect();
         Self { nodes, rules: rules.collect(), faults, voters, ..Self::default() }
     }
@@ -168,9 +150,9 @@ impl Reachability {
     }
 
     /// What the active faults do to a node.
-    fn harms(&self, node: usize) -> impl Iterator<Item = Harm> {
+    fn impacts(&self, node: usize) -> impl Iterator<Item = Impact> {
         let own = self.faulty.iter().filter(move |(of, _)| *of == self.nodes[node]);
-        own.map(|(_, rule)| self.faults.get(rule).copied().unwrap_or(Harm::Doubtful))
+        own.map(|(_, rule)| self.faults.get(rule).copied().unwrap_or(Impact::Doubtful))
     }
 
     fn renew(&mut self, t: u64) {
@@ -178,20 +160,21 @@ impl Reachability {
         let pairs = || voters.iter().flat_map(|a| voters.iter().map(move |b| (*a, *b)));
         let mut deciding = self.active.values().filter(|it| it.0 != Effect::LeavesOpen);
         let is_known = deciding.all(|(_, _, links)| links.is_some());
-        let is_faulty = |node| self.harms(node).next().is_some();
+        let is_faulty = |node| self.impacts(node).next().is_some();
         let fails = |&(a, b): &(usize, usize)| {
             is_faulty(a) || is_faulty(b) || self.is_cut(a, b) || self.is_cut(b, a)
         };
         let is_parted = !is_known
             || pairs().any(|(a, b)| self.is_cut(a, b))
-            || voters.iter().any(|node| self.harms(*node).any(|harm| harm == Harm::Out));
+            || voters.iter().any(|node| self.impacts(*node).any(|impact| impact == Impact::Out));
         let broken = is_known.then(|| pairs().filter(fails).collect());
         let state = is_parted.then(|| State { broken, voters: voters.clone() });
         let open = pairs().filter(|&(a, b)| a != b && !self.is_cut(a, b));
-        let of_nodes = voters.iter().flat_map(|node| self.harms(*node)).map(|harm| match harm {
-            Harm::Slow(by) => by,
-            Harm::Out | Harm::Doubtful => Nanos::ZERO,
-        });
+        let of_nodes =
+            voters.iter().flat_map(|node| self.impacts(*node)).map(|impact| match impact {
+                Impact::Slow(by) => by,
+                Impact::Out | Impact::Doubtful => Nanos::ZERO,
+            });
         let delay = open.map(|(a, b)| self.delay(a, b)).chain(of_nodes).max().unwrap_or_default();
         let last = self.all.last_mut().filter(|_| self.state.is_some());
         if state == self.state {

@@ -21,12 +21,11 @@ use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::results::gap::Gap;
 use crate::rules::Table;
-use crate::rules::table::Event;
-use crate::rules::table::{Node, NodeBits, ProcessAction};
+use crate::rules::host_faults::Activation;
+use crate::rules::table::{Event, Node, NodeBits, ProcessAction};
 use crate::time::Nanos;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
-use raftq_common::host_fault::Activation;
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
 use raftq_harness::system::{self, Answer, Failure, Promise};
 use serde::de::DeserializeOwned;
@@ -114,7 +113,7 @@ pub(super) enum Asked {
     /// Do something to the process of a node that raftq did not start, or undo it.
     Act { action: ProcessAction, node: usize, undo: bool },
     /// The same for a fault of its host.
-    Impair { fault: Activation, node: usize, undo: bool },
+    Inject { fault: Activation, node: usize, undo: bool },
     /// Send the captured packets from this byte on. Returns a [`Part`].
     Capture(u64),
     /// Get ready to run one of these nodes, and clients of all.
@@ -136,7 +135,7 @@ pub(super) enum Step {
     Pause,
     Resume,
     Wipe,
-    Begin(Activation),
+    Inject(Activation),
     End(String),
     /// Send the node's log from this byte on. Returns a [`Part`], and how the node has exited.
     Log(u64),

@@ -6,6 +6,7 @@
 use super::messages::{Asked, News, Ordered, Step};
 use crate::engine::Turned;
 use crate::packet::{NODES_MAX, NodeId};
+use crate::rules::host_faults::{HostFault, Needs};
 use crate::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Distribution, Hold, Node, NodeBits, OpenSet, PATTERN_MAX,
     PATTERNS_MAX, Part, Place, RANDOM_RULES_MAX, RULE_LINKS_MAX, RULES_MAX, Rule, Slot,
@@ -13,7 +14,6 @@ use crate::rules::table::{
 };
 use crate::rules::{Table, VALUES_MAX};
 use crate::time::Nanos;
-use raftq_common::host_fault::{HostFault, WHOLE};
 use raftq_common::text::is_hidden;
 use std::collections::HashSet;
 use std::path::{Component, Path};
@@ -44,8 +44,9 @@ pub(super) fn request(asked: &Asked) -> Valid {
             let title = attach.capture.as_ref().map_or(0, |capture| capture.title.len());
             must(u16::try_from(title).is_ok(), "the title of the capture")
         }
-        Asked::Impair { fault, .. } => {
-            must(!fault.fault.needs_disk(), "a disk fault of a node that raftq did not start")?;
+        Asked::Inject { fault, .. } => {
+            let needs = fault.fault.get().properties().needs;
+            must(needs == Needs::Nothing, "a disk fault of a node that raftq did not start")?;
             host_fault(&fault.fault)
         }
         Asked::Prepare { places, node, .. } => {
@@ -55,7 +56,7 @@ pub(super) fn request(asked: &Asked) -> Valid {
                 directory(&place.data)
             })
         }
-        Asked::Experiment(Step::Begin(fault)) => host_fault(&fault.fault),
+        Asked::Experiment(Step::Inject(fault)) => host_fault(&fault.fault),
         Asked::Experiment(Step::Call { limit, .. }) => must(*limit <= TIME_MAX, "the timeout"),
         _ => Ok(()),
     }
@@ -216,20 +217,7 @@ fn window(window: &Window) -> Valid {
 }
 
 fn host_fault(fault: &HostFault) -> Valid {
-    let is_period = |time: Duration| (Duration::from_millis(1)..=TIME_MAX).contains(&time);
-    let is_valid = match fault {
-        HostFault::CpuShare(share) => *share >= WHOLE.cast_unsigned() / 100,
-        HostFault::CpuPauses { pause, every } => {
-            is_period(*pause) && is_period(*every) && pause < every
-        }
-        HostFault::Clock(skew) => skew.strobe.is_none_or(|(_, every)| is_period(every)),
-        HostFault::Command(script) => {
-            let mut both = std::iter::once(&script.run).chain(&script.undo);
-            is_period(script.timeout) && both.all(|words| !words.is_empty())
-        }
-        _ => true,
-    };
-    must(is_valid, "the setting of a fault")
+    must(fault.get().is_valid(), "the setting of a fault")
 }
 
 fn turn(turned: &Turned, count: usize) -> Valid {

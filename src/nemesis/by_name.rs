@@ -140,7 +140,7 @@ impl Disturb<'_> {
         self.waiting.retain(|waiting| *waiting != what);
         self.schedule.switched_on(what, t, lasts);
         self.under_way[i].by_name = true;
-        self.do_fault(t, i, &nodes);
+        self.inject(t, i, &nodes);
         let silences = fault.action.silences();
         Ok(if silences { Ordered::OnceSilent(i) } else { Ordered::Now })
     }

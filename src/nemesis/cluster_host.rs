@@ -12,9 +12,9 @@ use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeIs};
 use crate::results::recorder::{PROCESSES, Recorder};
 use crate::rules::Table;
+use crate::rules::host_faults::{Activation, HostFault};
 use crate::rules::table::{Fault, ProcessAction, Window};
 use crate::time::Nanos;
-use raftq_common::host_fault::{Activation, HostFault};
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
 use std::sync::Arc;
@@ -105,7 +105,7 @@ impl Host for ClusterHost {
             ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
             ProcessAction::Upgrade => cluster.upgrade(node, true),
             ProcessAction::Downgrade => cluster.upgrade(node, false),
-            _ => unreachable!("faults of hosts have settings, and go to `impair`"),
+            _ => unreachable!("faults of hosts have settings, and go to `inject`"),
         };
         done.map_err(|e| e.to_string())
     }
@@ -119,10 +119,10 @@ impl Host for ClusterHost {
         done.map(|()| None).map_err(|e| e.to_string())
     }
 
-    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
         let done = match (undo, &fault.fault) {
-            (false, _) => self.cluster.begin(node, fault),
-            (true, HostFault::PowerFailure { .. }) => self.cluster.restart(node).map(|()| None),
+            (false, _) => self.cluster.inject(node, fault),
+            (true, HostFault::PowerFailure(_)) => self.cluster.restart(node).map(|()| None),
             (true, _) => self.cluster.end(node, &fault.rule),
         };
         done.map_err(|e| e.to_string())

@@ -7,9 +7,9 @@ use super::calls::Calls;
 use crate::attach::attached::Attached;
 use crate::kernel::capabilities::{self, Capability, limit_thread};
 use crate::kernel::record;
+use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::ProcessAction;
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use raftq_common::host_fault::Activation;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
@@ -28,7 +28,7 @@ pub trait Host: Send + Sync {
         self.act(action, node)
     }
     /// Begins a fault of a node's host, or with `undo` ends it.
-    fn impair(&self, _fault: &Activation, _node: usize, _undo: bool) -> Done {
+    fn inject(&self, _fault: &Activation, _node: usize, _undo: bool) -> Done {
         Err("raftq did not start it".into())
     }
     /// Gives up everything that is still under way.
@@ -94,14 +94,14 @@ impl Job {
     fn is_slow(&self) -> bool {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
         if self.host.is_some() {
-            return self.action == ProcessAction::Command;
+            return self.action == ProcessAction::Host(HostAction::Command);
         }
         !matches!(self.action, Kill | Crash | Pause | Resume | Restart | Start | Wipe)
     }
 
     fn perform(&self, host: &dyn Host) -> Done {
         match (&self.host, self.undo) {
-            (Some(fault), undo) => host.impair(fault, self.node, undo),
+            (Some(fault), undo) => host.inject(fault, self.node, undo),
             (None, false) => host.act(self.action, self.node),
             (None, true) => host.undo(self.action, self.node),
         }

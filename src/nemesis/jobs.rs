@@ -5,9 +5,9 @@ use super::{Disturb, binding};
 use crate::kernel::{clock, poll};
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
+use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
-use raftq_common::host_fault::Activation;
 
 /// The longest that the end of a run waits for ordered jobs.
 const SETTLING: Nanos = Nanos::from_secs(10);
@@ -78,8 +78,8 @@ impl Disturb<'_> {
             // A clock fault also fails if it has left a wait of the program uncorrected, and a disk
             // fault fails at its end if it has met no operation.
             let is_left = match job.action {
-                ProcessAction::Clock => true,
-                ProcessAction::Disk | ProcessAction::Damage => false,
+                ProcessAction::Host(HostAction::Clock) => true,
+                ProcessAction::Host(HostAction::Disk | HostAction::Damage) => false,
                 _ => job.undo,
             };
             let missing = if is_left { Missing::Healing } else { Missing::Fault };

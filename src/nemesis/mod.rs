@@ -294,7 +294,7 @@ impl<'a> Disturb<'a> {
                 let nodes = self.faults[i].bind(node, choice, all, &mut self.draws);
                 let by = leader.filter(|_| dynamic);
                 self.under_way[i].source = by.map_or(String::new(), |leader| self.source(leader));
-                self.do_fault(t, i, &nodes);
+                self.inject(t, i, &nodes);
                 None
             }
         }
@@ -306,7 +306,7 @@ impl<'a> Disturb<'a> {
     }
 
     /// Does a fault whose time has come. If it needs a silence, that is ordered first.
-    fn do_fault(&mut self, t: Nanos, i: usize, nodes: &[NodeId]) {
+    fn inject(&mut self, t: Nanos, i: usize, nodes: &[NodeId]) {
         let action = self.faults[i].action;
         let nodes: Vec<usize> = nodes.iter().map(|node| usize::from(node.0)).collect();
         if action.silences() {

@@ -1,8 +1,8 @@
 //! Which faults raftq may apply to a cluster's processes: this depends on what started them.
 
 use crate::kernel::trouble::Trouble;
+use crate::rules::host_faults::Needs;
 use crate::rules::table::{Fault, ProcessAction};
-use raftq_common::host_fault::HostFault;
 
 /// What raftq may do to the processes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,13 +43,19 @@ fn by_signal(fault: &Fault) -> Result<(), Trouble> {
         Err(Trouble::new(why, way_out))
     };
     match fault.action {
-        _ if fault.host.as_ref().is_some_and(HostFault::needs_disk) => refuse(
-            format!(
-                "the rule `{name}` acts on a disk, which is not available on a cluster that \
+        _ if fault
+            .host
+            .as_ref()
+            .is_some_and(|it| it.get().properties().needs != Needs::Nothing) =>
+        {
+            refuse(
+                format!(
+                    "the rule `{name}` acts on a disk, which is not available on a cluster that \
                  raftq did not start"
-            ),
-            "leave it out",
-        ),
+                ),
+                "leave it out",
+            )
+        }
         _ if fault.host.is_some() => Ok(()),
         Pause | Resume => Ok(()),
         Kill | Crash | Stop if !fault.window.is_bounded() => Ok(()),
@@ -62,8 +68,8 @@ fn by_signal(fault: &Fault) -> Result<(), Trouble> {
         ),
         _ => refuse(
             format!("the rule `{name}` needs `{action}` for a process that raftq did not start"),
-            "--allow-process-faults allows kill, crash, stop, pause and resume, and clock, cpu, \
-             memory, files and command",
+            "--allow-process-faults allows kill, crash, stop, pause and resume, and the faults of \
+             hosts that need no disk",
         ),
     }
 }

@@ -17,9 +17,9 @@ use crate::kernel::{clock, poll};
 use crate::nemesis::found::Found;
 use crate::packet::NodeId;
 use crate::rules::Table;
+use crate::rules::host_faults::{Activation, Request};
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
-use raftq_common::host_fault::{Activation, Request};
 use raftq_harness::helper::Helper;
 use std::collections::BTreeMap;
 use std::io;
@@ -247,7 +247,7 @@ impl Host for Signalled {
         }
     }
 
-    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
         let site = self.site()?;
         let processes = if undo { Vec::new() } else { site.processes(node)? };
         let pids: Vec<u32> = processes.iter().map(Pidfd::pid).collect();
@@ -265,7 +265,7 @@ impl Host for Signalled {
         } else {
             helper
                 .ask(&Request::Adopt(pids))
-                .and_then(|_| helper.ask(&Request::Begin(fault.clone())))
+                .and_then(|_| helper.ask(&Request::Inject(fault.clone())))
         };
         done.map_err(|e| e.to_string())
     }

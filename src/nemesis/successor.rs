@@ -6,6 +6,7 @@ use super::{Disturb, Scheduled};
 use crate::kernel::trouble::Trouble;
 use crate::nemesis::switches::{Switched, Switches};
 use crate::rules::Table;
+use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
 
@@ -15,7 +16,8 @@ impl Disturb<'_> {
     pub fn successor(&self, table: &Table, switches: &Switches, t: Nanos) -> Result<Self, Trouble> {
         // Access to the API must not be enough to run programs as root.
         let is_new = |fault: &&Fault| self.faults.iter().all(|known| known.host != fault.host);
-        let mut commands = table.faults.iter().filter(|it| it.action == ProcessAction::Command);
+        let mut commands =
+            table.faults.iter().filter(|it| it.action == ProcessAction::Host(HostAction::Command));
         if let Some(fault) = commands.find(is_new) {
             let why = format!("`{}` has a command that raftq was not started with", fault.name);
             return Err(Trouble::new(why, "put it into the first rule file, with `at: switch`"));

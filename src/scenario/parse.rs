@@ -228,9 +228,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         nodes: reader.field(&object, "nodes", nodes).map_or(3, |nodes| to_u32(nodes.value)),
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
-        disk: reader
-            .field(&object, "disk", |r, node| r.one_of(node, DISKS.into_iter()))
-            .map(|disk| disk.value),
+        disk: reader.field(&object, "disk", |r, node| r.one_of(node, DISKS)).map(|disk| disk.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,

@@ -9,6 +9,7 @@
 //! steps restricted.
 
 use crate::packet::NodeId;
+use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Table, Window};
 use crate::time::Nanos;
 use std::collections::BTreeSet;
@@ -34,10 +35,14 @@ pub(super) fn is_kept(check: &str, before: &Table, after: &Table, moves_times: b
 }
 
 fn destroys_data(table: &Table) -> bool {
-    use ProcessAction::{Command, Damage, Remove, Replace, Wipe};
+    use ProcessAction::{Host, Remove, Replace, Wipe};
     let mut actions = table.rules.iter().flat_map(|rule| &rule.actions);
-    table.faults.iter().any(|it| matches!(it.action, Wipe | Damage | Remove | Replace | Command))
-        || actions.any(|action| matches!(action, Action::Corrupt(_)))
+    table.faults.iter().any(|it| {
+        matches!(
+            it.action,
+            Wipe | Remove | Replace | Host(HostAction::Damage | HostAction::Command)
+        )
+    }) || actions.any(|action| matches!(action, Action::Corrupt(_)))
 }
 
 /// Whether a rule shields packets from later rules.

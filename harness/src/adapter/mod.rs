@@ -59,7 +59,8 @@ use crate::process::PWD;
 use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
-use raftq_common::host_fault::{DiskPlan, FileSystem, HostFault};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_core::rules::host_faults::{HostFault, Needs};
 use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -282,9 +283,9 @@ impl Adapter {
     /// Gives each node a disk of its own, if `asked`, the adapter or one of these faults needs it.
     #[must_use]
     pub fn with_disk(mut self, asked: Option<FileSystem>, faults: &[HostFault]) -> Self {
-        let needed = faults.iter().any(HostFault::needs_disk).then(FileSystem::default);
-        let layer =
-            faults.iter().any(|it| matches!(it, HostFault::Io(_) | HostFault::PowerFailure { .. }));
+        let needs = || faults.iter().map(|fault| fault.get().properties().needs);
+        let needed = needs().any(|needs| needs != Needs::Nothing).then(FileSystem::default);
+        let layer = needs().any(|needs| needs == Needs::Layer);
         self.disk =
             asked.or(self.inner.file.node.disk).or(needed).map(|kind| DiskPlan { kind, layer });
         self

@@ -151,4 +151,4 @@ impl Verdict {
 #[cfg(test)]
 mod simulated;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

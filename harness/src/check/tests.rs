@@ -1,7 +1,7 @@
 //! Compares the optimized searches with brute force, and checks small histories with known
 //! verdicts.
 
-use super::meter::Meter;
+use super::meter::{Meter, Spent};
 use super::operation::Object;
 use super::operation::Operation;
 use super::search::{decide, search};
@@ -241,7 +241,7 @@ fn text() -> impl Strategy<Value = Action> {
 }
 
 /// The number of cases of each property. `RAFTQ_CASES` sets another number, for longer runs.
-pub(super) fn cases() -> u32 {
+pub(crate) fn cases() -> u32 {
     std::env::var("RAFTQ_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(1500)
 }
 

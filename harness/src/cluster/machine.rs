@@ -8,8 +8,8 @@ use crate::helper::Helper;
 use crate::netns::Namespace;
 use crate::process::Launch;
 use nix::sys::signal::Signal;
-use raftq_common::host_fault::{Activation, Request};
 use raftq_common::process::Stat;
+use raftq_core::rules::host_faults::{Activation, Request};
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -42,7 +42,7 @@ pub trait Machine: Debug + Send {
     /// Removes its data.
     fn wipe(&mut self) -> Result<()>;
     /// Begins a fault of the host. Returns a remark on it.
-    fn begin(&mut self, fault: &Activation) -> Result<Option<String>>;
+    fn inject(&mut self, fault: &Activation) -> Result<Option<String>>;
     /// Ends the fault of this rule. Returns a remark on it.
     fn end(&mut self, rule: &str) -> Result<Option<String>>;
     /// The exit status, if the node has ended by itself since its last start. That is also known
@@ -221,9 +221,9 @@ impl Machine for Here {
         self.exit.clone()
     }
 
-    fn begin(&mut self, fault: &Activation) -> Result<Option<String>> {
+    fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
         self.ask(&Request::Adopt(self.family.as_ref().map(Family::pids).unwrap_or_default()))?;
-        self.ask(&Request::Begin(fault.clone()))
+        self.ask(&Request::Inject(fault.clone()))
     }
 
     fn end(&mut self, rule: &str) -> Result<Option<String>> {

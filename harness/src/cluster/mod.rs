@@ -34,7 +34,7 @@ use crate::{Error, Result};
 use deaths::Deaths;
 use node::Node;
 use place::Net;
-use raftq_common::host_fault::Activation;
+use raftq_core::rules::host_faults::Activation;
 use std::fmt::Write;
 use std::fs;
 use std::net::IpAddr;
@@ -298,8 +298,8 @@ impl Cluster {
     }
 
     /// Begins a fault of a node's host. Returns a remark on it.
-    pub fn begin(&self, i: usize, fault: &Activation) -> Result<Option<String>> {
-        self.node(i).begin(fault)
+    pub fn inject(&self, i: usize, fault: &Activation) -> Result<Option<String>> {
+        self.node(i).inject(fault)
     }
 
     /// Ends the fault of this rule. A node that has exited because of it is started again.

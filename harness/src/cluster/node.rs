@@ -9,7 +9,8 @@ use crate::error::Context;
 use crate::process::end_of;
 use crate::text::on_terminal;
 use crate::{Error, Result};
-use raftq_common::host_fault::{Activation, HostFault, Script};
+use raftq_common::host_fault::Script;
+use raftq_core::rules::host_faults::{Activation, HostFault};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -183,22 +184,22 @@ impl Node {
     }
 
     /// Begins a fault of its host.
-    pub(super) fn begin(&mut self, activation: &Activation) -> Result<Option<String>> {
+    pub(super) fn inject(&mut self, activation: &Activation) -> Result<Option<String>> {
         let Activation { rule, fault, .. } = activation;
         let runs = self.runs();
-        if let HostFault::PowerFailure { .. } = fault {
+        if let HostFault::PowerFailure(_) = fault {
             if runs {
                 self.kill()?;
             }
             self.state = NodeState::Down;
         }
-        if fault.may_be_fatal() {
+        if fault.get().properties().may_be_fatal {
             self.excuses.begin(rule);
         }
         if let HostFault::Clock(_) = fault {
             self.clock_rule = Some(rule.clone());
         }
-        let done = self.machine.begin(activation);
+        let done = self.machine.inject(activation);
         if let HostFault::Command(Script { undo: None, .. }) = fault {
             self.excuses.command_done(rule, now());
         }

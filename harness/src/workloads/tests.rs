@@ -1,8 +1,9 @@
 //! The result of a call for each possible answer, and with systems that lose some requests.
 
+use super::requests::json_of;
 use super::*;
 use crate::clients::store::{Bug, Store};
-use crate::clock::{now, since};
+use crate::history::shape::text;
 use crate::history::{Function, Kind};
 use crate::system::{Answer, Failure, Request, Session};
 use serde_json::{Value, json};

@@ -1,69 +1,11 @@
-//! Faults of a node's host: power, disk, clock and resources. Rules compile to these values, and a
-//! helper process of the node (`src/crates/host`) gets them as [`Request`]s, one JSON line each.
+//! The settings of disks, clocks and commands that a node's helper process understands.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// 100 %, for all shares here.
 pub const WHOLE: i64 = 1 << 32;
-
-/// A fault of a host.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HostFault {
-    /// The disk loses what was not synced.
-    PowerFailure {
-        /// Whether a part of that is kept.
-        torn: bool,
-    },
-    /// The disk has no free space.
-    Full,
-    /// Some operations of the disk are disturbed.
-    Io(IoFault),
-    /// Stored data is changed.
-    Damage(Damage),
-    /// Clocks are wrong.
-    Clock(Skew),
-    /// The node gets this share of one processor.
-    CpuShare(u64),
-    /// The node stands still again and again.
-    CpuPauses {
-        /// How long.
-        pause: Duration,
-        /// The time from one pause to the next.
-        every: Duration,
-    },
-    /// The most bytes of memory.
-    Memory(u64),
-    /// The most open files.
-    Files(u64),
-    /// A program of the user.
-    Command(Script),
-}
-
-impl HostFault {
-    /// Whether the node needs a disk of its own for it.
-    #[must_use]
-    pub fn needs_disk(&self) -> bool {
-        matches!(self, Self::PowerFailure { .. } | Self::Full | Self::Io(_) | Self::Damage(_))
-    }
-
-    /// Whether a correct node may exit because of it.
-    #[must_use]
-    pub fn may_be_fatal(&self) -> bool {
-        match self {
-            Self::Io(fault) => matches!(fault.effect, Effect::Error(_)),
-            Self::Full | Self::Damage(_) | Self::Memory(_) | Self::Files(_) | Self::Command(_) => {
-                true
-            }
-            Self::PowerFailure { .. }
-            | Self::Clock(_)
-            | Self::CpuShare(_)
-            | Self::CpuPauses { .. } => false,
-        }
-    }
-}
 
 /// An operation on a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +43,7 @@ pub enum Effect {
         /// Bytes per second of all operations together.
         rate: Option<u64>,
     },
-    /// It fails with EIO, if it is one of the first so many.
+    /// The first N operations fail with EIO.
     Error(u64),
 }
 
@@ -169,42 +111,6 @@ pub enum FileSystem {
 pub struct DiskPlan {
     /// Its file system.
     pub kind: FileSystem,
-    /// Whether it has the layer that [`HostFault::Io`] and [`HostFault::PowerFailure`] need.
+    /// Whether it has the FUSE layer.
     pub layer: bool,
 }
-
-/// One activation of a fault on one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Activation {
-    /// The name of its rule.
-    pub rule: String,
-    /// The fault.
-    pub fault: HostFault,
-    /// The seed of its random decisions.
-    pub seed: u64,
-    /// Whether it is fine if it affects nothing.
-    pub optional: bool,
-}
-
-/// What a helper is asked to do. It answers with a [`Response`].
-#[derive(Debug, Serialize, Deserialize)]
-pub enum Request {
-    /// Mount an empty disk at this folder, in place of a former one.
-    Format(PathBuf, DiskPlan),
-    /// Write these files to the disk, before the node starts.
-    Write(Vec<(PathBuf, String)>),
-    /// These are the node's processes now. Active faults apply to them.
-    Adopt(Vec<u32>),
-    /// The node was sent SIGKILL, or has exited: nothing may wait for its disk any more. The remark
-    /// is about the OOM killer.
-    Release,
-    /// Begin a fault.
-    Begin(Activation),
-    /// End the fault of this rule. It fails if the fault has not reached the node, or did not last.
-    /// For a rule that has ended, it fails if a wait was left uncorrected since then: the monotonic
-    /// clock stays wrong.
-    End(String),
-}
-
-/// A remark on what was done, or why it was not.
-pub type Response = Result<Option<String>, String>;

@@ -5,13 +5,16 @@ use crate::command::Commands;
 use crate::disk::{self, Disk};
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::host_fault::{Activation, HostFault, Request};
+use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
+use raftq_core::rules::host_faults::{Activation, HostFault, Limit, Machine, Remark, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
 pub(crate) struct Helper {
     processes: Vec<u32>,
     active: BTreeMap<String, Activation>,
+    /// By the name of their rule.
+    limits: BTreeMap<String, Limit>,
     commands: Commands,
     pressure: Pressure,
     clocks: Clocks,
@@ -23,6 +26,7 @@ impl Helper {
         Self {
             processes: Vec::new(),
             active: BTreeMap::new(),
+            limits: BTreeMap::new(),
             commands: Commands::new(net),
             pressure: Pressure::default(),
             clocks: Clocks::default(),
@@ -41,7 +45,7 @@ impl Helper {
             Request::Adopt(processes) => {
                 self.processes = processes;
                 self.commands.follow(&self.processes);
-                self.press()?;
+                self.pressure.apply(self.limits.values(), &self.processes)?;
                 self.clocks.adopt(&self.processes)?;
             }
             Request::Release => {
@@ -49,83 +53,91 @@ impl Helper {
                 self.disk.iter().for_each(|disk| disk.faults.set_released(true));
                 return Ok(self.pressure.oom_kills());
             }
-            Request::Begin(activation) => {
-                let begun = self.begin(&activation);
+            Request::Inject(activation) => {
+                self.active.insert(activation.rule.clone(), activation.clone());
+                let injected = activation.fault.get().inject(self, activation.context());
                 // A command may have done a part of its work, which `undo` is still for.
-                if begun.is_err() && !matches!(activation.fault, HostFault::Command(_)) {
+                if injected.is_err() && !matches!(activation.fault, HostFault::Command(_)) {
                     let _ = self.end(&activation.rule);
                 }
-                return begun;
+                return injected;
             }
             Request::End(rule) => return self.end(&rule),
         }
         Ok(None)
     }
 
-    fn begin(&mut self, activation: &Activation) -> Result<Option<String>> {
-        let Activation { rule, fault, seed, optional } = activation;
-        self.active.insert(rule.clone(), activation.clone());
-        match fault {
-            HostFault::PowerFailure { torn } => {
-                let remark = self.disk()?.lose_power(torn.then_some(*seed))?;
-                let Some(why) = self.disk()?.why_no_layer() else { return Ok(remark) };
-                let partly = "only the page cache was lost, no name or direct write";
-                return acted(None, *optional, &format!("{partly}: {why}"));
-            }
-            HostFault::Damage(damage) => {
-                let done = disk::damage(&self.disk()?.root()?, damage, *seed)
-                    .context(|| "damaging files".into())?;
-                return acted(done, *optional, "no file with data matches");
-            }
-            HostFault::Full => self.disk()?.set_full(true)?,
-            HostFault::Io(fault) => self.disk()?.disturb(rule, fault, *seed)?,
-            HostFault::Clock(skew) => self.clocks.begin(rule, *skew, &self.processes)?,
-            HostFault::Command(script) => {
-                return self.commands.begin(rule, script, &self.processes);
-            }
-            HostFault::CpuShare(_)
-            | HostFault::CpuPauses { .. }
-            | HostFault::Memory(_)
-            | HostFault::Files(_) => self.press()?,
-        }
-        Ok(None)
-    }
-
-    fn end(&mut self, rule: &str) -> Result<Option<String>> {
-        let Some(Activation { fault, optional, .. }) = self.active.remove(rule) else {
-            return self.clocks.check().map(|()| None);
-        };
-        match fault {
-            HostFault::PowerFailure { .. } | HostFault::Damage(_) => Ok(None),
-            HostFault::Full => {
-                let is_full = self.active.values().any(|other| other.fault == HostFault::Full);
-                self.disk()?.set_full(is_full).map(|()| None)
-            }
-            HostFault::Io(_) => {
-                let hits = self.disk()?.faults.end(rule);
-                let done = (hits > 0).then(|| format!("operations affected: {hits}"));
-                acted(done, optional, "no operation of the disk matched")
-            }
-            HostFault::Clock(_) => self.clocks.end(rule),
-            HostFault::Command(_) => self.commands.end(rule, &self.processes),
-            HostFault::CpuShare(_)
-            | HostFault::CpuPauses { .. }
-            | HostFault::Memory(_)
-            | HostFault::Files(_) => {
-                self.press()?;
-                self.pressure.check().map(|()| self.pressure.oom_kills())
-            }
+    fn end(&mut self, rule: &str) -> Result<Remark> {
+        match self.active.remove(rule) {
+            Some(activation) => activation.fault.get().heal(self, activation.context()),
+            None => self.clocks.check().map(|()| None),
         }
     }
 
-    fn press(&mut self) -> Result<()> {
-        let faults: Vec<_> = self.active.values().map(|one| &one.fault).collect();
-        self.pressure.apply(&faults, &self.processes)
+    /// Applies the limits again, after one of this kind was added or removed.
+    fn apply(&mut self, changed: Limit) -> Result<()> {
+        if changed == Limit::DiskFull {
+            let is_full = self.limits.values().any(|limit| *limit == Limit::DiskFull);
+            return self.disk()?.set_full(is_full);
+        }
+        self.pressure.apply(self.limits.values(), &self.processes)
     }
 
     fn disk(&mut self) -> Result<&mut Disk> {
         let missing = "it has no disk of its own; write `disk: own` in the scenario's `cluster`";
         self.disk.as_mut().ok_or_else(|| Error::new(missing))
+    }
+}
+
+impl Machine for Helper {
+    fn lose_power(&mut self, torn: Option<u64>) -> Result<Remark> {
+        self.disk()?.lose_power(torn)
+    }
+
+    fn why_no_layer(&mut self) -> Result<Option<&'static str>> {
+        Ok(self.disk()?.why_no_layer())
+    }
+
+    fn damage(&mut self, damage: &Damage, seed: u64) -> Result<Remark> {
+        disk::damage(&self.disk()?.root()?, damage, seed).context(|| "damaging files".into())
+    }
+
+    fn disturb_io(&mut self, rule: &str, fault: &IoFault, seed: u64) -> Result<()> {
+        self.disk()?.disturb(rule, fault, seed)
+    }
+
+    fn heal_io(&mut self, rule: &str) -> Result<u64> {
+        Ok(self.disk()?.faults.end(rule))
+    }
+
+    fn skew_clocks(&mut self, rule: &str, skew: Skew) -> Result<()> {
+        self.clocks.begin(rule, skew, &self.processes)
+    }
+
+    fn heal_clocks(&mut self, rule: &str) -> Result<Remark> {
+        self.clocks.end(rule)
+    }
+
+    fn run(&mut self, rule: &str, script: &Script) -> Result<Remark> {
+        self.commands.begin(rule, script, &self.processes)
+    }
+
+    fn undo(&mut self, rule: &str) -> Result<Remark> {
+        self.commands.end(rule, &self.processes)
+    }
+
+    fn limit(&mut self, rule: &str, limit: Limit) -> Result<()> {
+        self.limits.insert(rule.into(), limit);
+        self.apply(limit)
+    }
+
+    fn lift(&mut self, rule: &str) -> Result<Remark> {
+        let Some(limit) = self.limits.remove(rule) else { return Ok(None) };
+        self.apply(limit)?;
+        if limit == Limit::DiskFull {
+            return Ok(None);
+        }
+        self.pressure.check().map(|()| self.pressure.oom_kills())
     }
 }
 
@@ -139,13 +151,5 @@ impl Drop for Helper {
                 log::warn!("`{rule}` was not undone: {e}");
             }
         }
-    }
-}
-
-/// A fault that has affected nothing has tested nothing.
-fn acted(done: Option<String>, optional: bool, nothing: &str) -> Result<Option<String>> {
-    match done {
-        None if !optional => Err(Error::new(format!("{nothing}; `optional: true` allows that"))),
-        done => Ok(done.or_else(|| Some(nothing.to_owned()))),
     }
 }

@@ -1,7 +1,7 @@
 //! `raftq host`: a helper process for one node, which applies faults of power, disk, clock and
 //! resources to it.
 //!
-//! raftq writes requests to its standard input (`common/host_fault.rs`). When that is closed, also
+//! raftq writes requests to its standard input (`host_faults/request.rs`). When that is closed, also
 //! because raftq was killed, the helper undoes everything. Its mounts are in a namespace of its
 //! own, so the kernel removes them even if the helper is killed, too. Its other changes are
 //! recorded, and undone by the raftq that has started it, or else by `raftq clean`.
@@ -27,7 +27,7 @@ mod undo;
 
 use nix::sys::signal::{SigSet, Signal};
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::host_fault::Response;
+use raftq_core::rules::host_faults::Response;
 use raftq_kernel::undo::{Change, Content, Recorded};
 use std::io::{self, Write};
 use std::path::PathBuf;

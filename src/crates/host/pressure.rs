@@ -3,7 +3,8 @@
 use crate::cgroup::{Group, Hierarchy};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::host_fault::{HostFault, WHOLE};
+use raftq_common::host_fault::WHOLE;
+use raftq_core::rules::host_faults::Limit;
 use raftq_kernel::undo::{Change, Known, Recorded};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::collections::BTreeMap;
@@ -30,7 +31,11 @@ pub(crate) struct Pressure {
 
 impl Pressure {
     /// Replaces all limits.
-    pub(crate) fn apply(&mut self, faults: &[&HostFault], processes: &[u32]) -> Result<()> {
+    pub(crate) fn apply<'l>(
+        &mut self,
+        limits: impl Iterator<Item = &'l Limit>,
+        processes: &[u32],
+    ) -> Result<()> {
         self.count();
         let undone = self.groups.values().flatten().find_map(|group| group.verify().err());
         self.undone = self.undone.take().or(undone);
@@ -38,13 +43,13 @@ impl Pressure {
         self.groups.clear();
         self.counted = 0;
         let [mut share, mut memory, mut files] = [u64::MAX; 3];
-        for fault in faults {
-            match **fault {
-                HostFault::CpuShare(most) => share = share.min(most),
-                HostFault::Memory(most) => memory = memory.min(most),
-                HostFault::Files(most) => files = files.min(most),
-                HostFault::CpuPauses { pause, every } => self.pause(pause, every, processes)?,
-                _ => {}
+        for limit in limits {
+            match *limit {
+                Limit::CpuShare(most) => share = share.min(most),
+                Limit::Memory(most) => memory = memory.min(most),
+                Limit::Files(most) => files = files.min(most),
+                Limit::Freeze(pause, every) => self.pause(pause, every, processes)?,
+                Limit::DiskFull => {}
             }
         }
         if share < u64::MAX {

@@ -3,6 +3,7 @@
 use crate::fleet::messages::{Asked, Ordered};
 use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
+use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Action, Node, ProcessAction};
 use crate::time::Nanos;
 use clap::ValueEnum;
@@ -84,7 +85,7 @@ impl Allowed {
                 })
             }
             Asked::Act { action, .. } => self.action(*action),
-            Asked::Impair { fault, .. } => self.action(ProcessAction::of(&fault.fault)),
+            Asked::Inject { fault, .. } => self.action(ProcessAction::Host(fault.fault.action())),
             Asked::Prepare { .. } | Asked::Experiment(_) => self.program(),
             Asked::Attach(_)
             | Asked::Leave
@@ -156,10 +157,10 @@ impl Allowed {
         self.kind(match action {
             ProcessAction::Kill | ProcessAction::Crash | ProcessAction::Stop => Kind::Kill,
             ProcessAction::Pause | ProcessAction::Resume => Kind::Pause,
-            ProcessAction::Clock => Kind::Clock,
-            ProcessAction::Cpu => Kind::Cpu,
-            ProcessAction::Memory => Kind::Memory,
-            ProcessAction::Files => Kind::Files,
+            ProcessAction::Host(HostAction::Clock) => Kind::Clock,
+            ProcessAction::Host(HostAction::Cpu) => Kind::Cpu,
+            ProcessAction::Host(HostAction::Memory) => Kind::Memory,
+            ProcessAction::Host(HostAction::Files) => Kind::Files,
             _ => return self.program(),
         })
     }

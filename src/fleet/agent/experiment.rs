@@ -53,7 +53,7 @@ impl Experiment {
             Step::Pause => answer(reply, &self.node(Here::pause)),
             Step::Resume => answer(reply, &self.node(Here::resume)),
             Step::Wipe => answer(reply, &self.node(Here::wipe)),
-            Step::Begin(fault) => answer(reply, &self.node(|node| node.begin(&fault))),
+            Step::Inject(fault) => answer(reply, &self.node(|node| node.inject(&fault))),
             Step::End(rule) => answer(reply, &self.node(|node| node.end(&rule))),
             Step::Log(from) => {
                 // First, so that the log of a node that has exited is complete.

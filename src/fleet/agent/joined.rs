@@ -110,9 +110,9 @@ impl Joined {
                     .get_or_init(|| Experiment::new(adapter, places, node, self.folder()));
                 answer(reply, &Ok(()));
             }
-            Asked::Impair { fault, node, undo } => {
+            Asked::Inject { fault, node, undo } => {
                 self.uplink.has_here(node)?;
-                answer(reply, &self.processes.impair(&fault, node, undo).map_err(trouble));
+                answer(reply, &self.processes.inject(&fault, node, undo).map_err(trouble));
             }
             Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
         }

@@ -4,8 +4,8 @@ use super::link::{ACT, Link};
 use crate::fleet::messages::Asked;
 use crate::nemesis::found::Found;
 use crate::nemesis::host::{Done, Host};
+use crate::rules::host_faults::Activation;
 use crate::rules::table::ProcessAction;
-use raftq_common::host_fault::Activation;
 use std::sync::{Arc, OnceLock};
 
 /// The processes of a cluster on other hosts.
@@ -40,7 +40,7 @@ impl Host for Acting {
         self.ask(node, Asked::Act { action, node, undo: true })
     }
 
-    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
-        self.ask(node, Asked::Impair { fault: fault.clone(), node, undo })
+    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+        self.ask(node, Asked::Inject { fault: fault.clone(), node, undo })
     }
 }

@@ -4,9 +4,9 @@ use super::copying::Copying;
 use super::link::{ACT, ANSWER, Link};
 use crate::fleet::lock;
 use crate::fleet::messages::{Asked, Part, Step};
+use crate::rules::host_faults::Activation;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
-use raftq_common::host_fault::Activation;
 use raftq_harness::adapter::{Joining, Program};
 use raftq_harness::cluster::Machine;
 use raftq_harness::{Error, Result};
@@ -152,8 +152,8 @@ impl Machine for Remote {
         self.ask(Step::Wipe)
     }
 
-    fn begin(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(Step::Begin(fault.clone()))
+    fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
+        self.ask(Step::Inject(fault.clone()))
     }
 
     fn end(&mut self, rule: &str) -> Result<Option<String>> {

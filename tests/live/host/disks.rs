@@ -5,7 +5,8 @@ mod power;
 
 use super::{Dialogue, Host, request};
 use crate::live_lab::{LIMIT, RAFTQ, STEP};
-use raftq_common::host_fault::{Activation, DiskPlan, FileSystem, HostFault, Request};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_core::rules::host_faults::{Activation, HostFault, Request};
 use raftq_harness::clock::{pause, wait_for};
 use serde_json::json;
 use std::process::Command;
@@ -196,11 +197,13 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     let mut helper = Dialogue::start(&mut command);
     let plan = DiskPlan { kind: FileSystem::Own, layer: true };
     request(&mut helper, &Request::Format(folder.path().join("data"), plan)).expect("a disk");
-    let fault = HostFault::PowerFailure { torn: false };
+    let fault = HostFault::PowerFailure(raftq::rules::host_faults::power_failure::PowerFailure {
+        torn: false,
+    });
     let power = Activation { rule: "it".into(), fault, seed: 1, optional: false };
-    let why = request(&mut helper, &Request::Begin(power.clone())).expect_err("it acts in part");
+    let why = request(&mut helper, &Request::Inject(power.clone())).expect_err("it acts in part");
     assert!(why.contains("only the page cache was lost") && why.contains("FUSE"), "{why}");
-    let allowed = request(&mut helper, &Request::Begin(Activation { optional: true, ..power }));
+    let allowed = request(&mut helper, &Request::Inject(Activation { optional: true, ..power }));
     assert!(why.starts_with(&allowed.expect("it is optional").expect("a remark")), "{why}");
     helper.0.wait().expect("it ends");
 }

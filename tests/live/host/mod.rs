@@ -11,8 +11,9 @@ mod runs;
 use crate::live_lab::{LIMIT, RAFTQ, STEP};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_common::host_fault::{Activation, DiskPlan, FileSystem, Request, Response};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_common::process::Stat;
+use raftq_core::rules::host_faults::{Activation, Request, Response};
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use serde_json::{Value, json};
@@ -120,7 +121,7 @@ fn begin(rule: &str, action: &str, seed: u64) -> Request {
     let compiled = raftq::rules::compile("rules", &text, &[]);
     let mut table = compiled.unwrap_or_else(|report| panic!("{}", report.render(false))).table;
     let fault = table.faults.remove(0).host.expect("a fault of a host");
-    Request::Begin(Activation { rule: rule.into(), fault, seed, optional: false })
+    Request::Inject(Activation { rule: rule.into(), fault, seed, optional: false })
 }
 
 fn request(helper: &mut Dialogue, request: &Request) -> Response {

@@ -55,7 +55,7 @@ fn run(plan: Plan, sessions: &Sessions, over: impl Fn(&Load) -> bool) -> Ran {
     let header = Header {
         isolation: None,
         raftq_history: VERSION,
-        workload,
+        workload: plan.workload.name(),
         promises: BTreeMap::new(),
         seed: plan.seed,
     };

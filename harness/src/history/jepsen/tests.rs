@@ -7,7 +7,7 @@ use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 
 fn edn(text: &str) -> Calls {
-    read_edn(text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}")).0
+    read_edn(text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}"))
 }
 
 /// Operations of process 0, each with its invocation and completion. The arguments are function,
@@ -53,12 +53,12 @@ fn the_same_operations_are_the_same_calls_in_every_form() {
     for before in before {
         let log = bare.lines().map(|line| format!("{before}{line}\n")).collect::<Vec<_>>().concat();
         let others = if before.is_empty() { "" } else { "INFO jepsen.core - 3 nodes are :ok\n\n" };
-        let (calls, _) = read_lines(&(others.to_owned() + &log)).expect(&log);
+        let calls = read_lines(&(others.to_owned() + &log)).expect(&log);
         assert_eq!(shape(&calls), shape(&whole), "{log}");
     }
     let logged = |line: &str| json!({ "@timestamp": "2026", "message": line, "level": "INFO" });
     let log = bare.lines().map(|line| format!("{}\n", logged(line))).collect::<Vec<_>>().concat();
-    assert_eq!(shape(&read_lines(&log).expect(&log).0), shape(&whole));
+    assert_eq!(shape(&read_lines(&log).expect(&log)), shape(&whole));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn what_is_not_understood_is_refused_with_its_line() {
 fn errors_in_history_txt_may_go_on_in_the_next_line() {
     let text = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tfirst\n\tsecond: 3\n\n\
                 1\t:invoke\t:read\tnil\n";
-    assert_eq!(read_lines(text).expect("a history").0.calls.len(), 2);
+    assert_eq!(read_lines(text).expect("a history").calls.len(), 2);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_file_that_is_cut_is_read_as_far_as_it_goes() {
     let open = edn(&format!("[{text}"));
     assert!(open.notes[0].contains("without the `]`"), "{:?}", open.notes);
     let lines = "0\t:invoke\t:write\t1\n0\t:ok\t:wri";
-    let (calls, _) = read_lines(lines).expect("a history");
+    let calls = read_lines(lines).expect("a history");
     assert_eq!((calls.calls[0].end, calls.notes.len()), (None, 1));
 }
 
@@ -170,9 +170,9 @@ fn texts_by_key_are_appended_to_and_other_values_are_registers() {
         format!("{{:process 0, :type :{kind}, :f :{f}, :key \"k\", :value {value}}}\n")
     };
     let put = [line("invoke", "put", "1"), line("ok", "put", "1")].concat();
-    assert_eq!(read_edn(&put).expect("a history").1, Model::Workload);
+    assert!(!read_edn(&put).expect("a history").are_texts);
     let append = [line("invoke", "append", "\"a\""), line("ok", "append", "\"a\"")].concat();
-    assert_eq!(read_edn(&append).expect("a history").1, Model::Texts);
+    assert!(read_edn(&append).expect("a history").are_texts);
     assert!(read_edn(&(put + &append)).expect_err("1 is no text").what.contains("texts in quotes"));
 }
 

@@ -52,7 +52,7 @@ impl Workload for Append {
             return requests::read(session, call.key.clone(), limit, requests::json_of);
         }
         requests::update(session, call, limit, |list: &mut Vec<Value>| {
-            list.push(call.value.clone())
+            list.push(call.value.clone());
         })
     }
 

@@ -268,7 +268,7 @@ fn apply(
                 lengthen(plan, &delay, bits, walk);
             }
             impairing => {
-                if !impair(plan, i, impairing, facts, draw, moment.now, walk) {
+                if !inject(plan, i, impairing, facts, draw, moment.now, walk) {
                     continue;
                 }
             }
@@ -289,7 +289,7 @@ fn lengthen(plan: &Prepared, delay: &Delay, bits: u64, walk: &mut Walk) {
 
 /// Applies an action that keeps state, or depends on the packet's size; returns whether it acted.
 #[inline(never)]
-fn impair(
+fn inject(
     plan: &mut Prepared,
     action: u32,
     of: Action,

@@ -34,6 +34,7 @@ pub struct Object<'n> {
 
 /// Whether a text is this word of the grammar, which is in lower case. Case is ignored, and `_`,
 /// `-` and a space are the same.
+#[must_use]
 pub fn is_word(text: &str, word: &str) -> bool {
     let plain = |byte: u8| match byte {
         b'-' | b' ' => b'_',
@@ -53,11 +54,13 @@ impl<'n> Object<'n> {
     }
 
     /// The value of a key.
+    #[must_use]
     pub fn get(&self, key: &str) -> Option<&'n Node> {
         self.entry(key).map(|(_, node)| node)
     }
 
     /// The position of a key.
+    #[must_use]
     pub fn key(&self, key: &str) -> Option<Span> {
         self.entry(key).map(|(k, _)| k.span)
     }
@@ -250,8 +253,9 @@ impl<'a> Reader<'a> {
     pub fn one_of<'w, T>(
         &mut self,
         node: &Node,
-        all: impl Iterator<Item = (&'w str, T)> + Clone,
+        all: impl IntoIterator<Item = (&'w str, T), IntoIter: Clone>,
     ) -> Option<At<T>> {
+        let all = all.into_iter();
         let words = || all.clone().map(|(word, _)| word);
         let choice = words().collect::<Vec<_>>().join(" or ");
         self.scalar(node, &choice, |text| {

@@ -47,7 +47,7 @@ pub fn matrix(table: &Table) -> String {
     let _ = writeln!(out, "{nodes}, {rules}, seed {}, at most {rate} packets/s", table.seed);
     if let Some(protocol) = table.protocol {
         let group = table.group.as_ref().map(|group| format!(", group {group}"));
-        let _ = writeln!(out, "reads {}{}", protocol.word(), group.unwrap_or_default());
+        let _ = writeln!(out, "reads {}{}", protocol.name, group.unwrap_or_default());
     }
     if !table.phases.is_empty() {
         out.push('\n');

@@ -69,6 +69,7 @@ mod window;
 pub use crate::yaml::diagnostic::nearest;
 pub use crate::yaml::diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span};
 pub use crate::yaml::source::Source;
+pub use actions::host_faults;
 pub use clients::Clients;
 pub use dist::{DistError, DistTable, VALUES_MAX};
 pub use groups::SetArg;

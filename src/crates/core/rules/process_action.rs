@@ -1,6 +1,6 @@
 //! Actions on nodes.
 
-use raftq_common::host_fault::HostFault;
+use super::actions::host_faults::HostAction;
 use serde::{Deserialize, Serialize};
 
 /// Actions on a node: on its process, and on its membership of the cluster.
@@ -44,22 +44,8 @@ pub enum ProcessAction {
     Upgrade,
     /// A rolling restart with the first release.
     Downgrade,
-    /// A crash after which the disk has only what was synced.
-    PowerFailure,
-    /// Its disk is full, hangs, is slow or fails.
-    Disk,
-    /// Its files are damaged.
-    Damage,
-    /// Its clock is wrong.
-    Clock,
-    /// It gets less processor time.
-    Cpu,
-    /// Its memory is limited.
-    Memory,
-    /// Its open files are limited.
-    Files,
-    /// A program of the user is run.
-    Command,
+    /// A fault of its host.
+    Host(HostAction),
 }
 
 impl ProcessAction {
@@ -86,48 +72,24 @@ impl ProcessAction {
         Self::Downgrade,
     ];
 
-    /// Those of hosts, whose settings are a [`HostFault`].
-    pub const OF_HOSTS: [Self; 8] = [
-        Self::PowerFailure,
-        Self::Disk,
-        Self::Damage,
-        Self::Clock,
-        Self::Cpu,
-        Self::Memory,
-        Self::Files,
-        Self::Command,
-    ];
-
-    /// The one with these settings.
-    #[must_use]
-    pub fn of(fault: &HostFault) -> Self {
-        match fault {
-            HostFault::PowerFailure { .. } => Self::PowerFailure,
-            HostFault::Full | HostFault::Io(_) => Self::Disk,
-            HostFault::Damage(_) => Self::Damage,
-            HostFault::Clock(_) => Self::Clock,
-            HostFault::CpuShare(_) | HostFault::CpuPauses { .. } => Self::Cpu,
-            HostFault::Memory(_) => Self::Memory,
-            HostFault::Files(_) => Self::Files,
-            HostFault::Command(_) => Self::Command,
-        }
-    }
+    /// A crash after which the disk has only what was synced.
+    pub const POWER_FAILURE: Self = Self::Host(HostAction::PowerFailure);
 
     /// All of both kinds.
     pub fn each() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain(Self::OF_HOSTS)
+        Self::ALL.into_iter().chain(HostAction::ALL.iter().copied().map(Self::Host))
     }
 
     /// Whether the node's host is gone, so that no packet passes until it is started again.
     #[must_use]
     pub fn takes_host_down(self) -> bool {
-        matches!(self, Self::Crash | Self::PowerFailure)
+        matches!(self, Self::Crash | Self::POWER_FAILURE)
     }
 
     /// Whether it changes the host of a node that goes on running.
     #[must_use]
     pub fn impairs_host(self) -> bool {
-        Self::OF_HOSTS.contains(&self) && self != Self::PowerFailure
+        matches!(self, Self::Host(_)) && self != Self::POWER_FAILURE
     }
 
     /// Its word in rule files.
@@ -153,21 +115,18 @@ impl ProcessAction {
             Self::Promote => "promote",
             Self::Upgrade => "upgrade",
             Self::Downgrade => "downgrade",
-            Self::PowerFailure => "power_failure",
-            Self::Disk => "disk",
-            Self::Damage => "damage",
-            Self::Clock => "clock",
-            Self::Cpu => "cpu",
-            Self::Memory => "memory",
-            Self::Files => "files",
-            Self::Command => "command",
+            Self::Host(action) => action.name(),
         }
     }
 
     /// The words of all, for messages.
     #[must_use]
     pub fn words() -> String {
-        Self::each().filter(|it| *it != Self::Damage).map(Self::name).collect::<Vec<_>>().join(", ")
+        Self::each()
+            .filter(|it| *it != Self::Host(HostAction::Damage))
+            .map(Self::name)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     /// Whether no packet to or from a node may pass while it is being done. The silence ends when
@@ -182,10 +141,8 @@ impl ProcessAction {
     #[must_use]
     pub fn undone_by(self) -> Option<&'static str> {
         match self {
-            Self::Kill | Self::Crash | Self::Stop | Self::PowerFailure => Some("started again"),
-            Self::Disk | Self::Clock | Self::Cpu | Self::Memory | Self::Files | Self::Command => {
-                Some("back to normal")
-            }
+            Self::Kill | Self::Crash | Self::Stop | Self::POWER_FAILURE => Some("started again"),
+            Self::Host(action) => action.lasts().then_some("back to normal"),
             Self::Pause => Some("resumed"),
             Self::Remove => Some("added back"),
             _ => None,

@@ -89,7 +89,9 @@ pub(super) fn fault(
     let action = match entry.r#do.as_slice() {
         [step] => match &step.value {
             Written::Process(action) => Some((*action, None)),
-            Written::Host(fault) => Some((ProcessAction::of(fault), Some(fault.clone()))),
+            Written::Host(fault) => {
+                Some((ProcessAction::Host(fault.action()), Some(fault.clone())))
+            }
             _ => None,
         },
         _ => None,

@@ -334,6 +334,7 @@ fn decimal(text: &str) -> Option<(Decimal, &str)> {
 }
 
 /// A duration as exact text: `1.5s`, `20ms`, `1m30s`.
+#[must_use]
 pub fn show(span: Nanos) -> String {
     const MINUTE: u64 = 60_000_000_000;
     let ns = span.0;

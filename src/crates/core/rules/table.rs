@@ -8,6 +8,7 @@ pub use super::about::{
     Bounds, Event, Masks, Meant, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
     Role, RoleWord,
 };
+use super::actions::host_faults::HostFault;
 pub use super::actions::{
     Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, Losing, Lot, Mark, Needs, Order,
     Part, Per, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
@@ -21,7 +22,6 @@ pub use super::random::{ALWAYS, Distribution, Loss};
 pub use super::window::{Activation, Draws, Phase, Window};
 use crate::packet::{Endpoint, LinkId, NodeId};
 use crate::wire::Protocol;
-use raftq_common::host_fault::HostFault;
 use serde::{Deserialize, Serialize};
 
 /// Limit of packets that are held in one queue; longer delays are refused. The kernel keeps at most
@@ -159,7 +159,7 @@ impl Fault {
     /// Its action with the settings, for people.
     #[must_use]
     pub fn does(&self) -> String {
-        let settings = self.host.as_ref().and_then(super::actions::host::shown);
+        let settings = self.host.as_ref().and_then(|fault| fault.get().shown());
         self.action.name().to_owned() + &settings.map_or(String::new(), |it| format!(" ({it})"))
     }
 }

@@ -166,11 +166,13 @@ impl Sink {
     }
 
     /// Errors so far, including those beyond the limit.
+    #[must_use]
     pub const fn errors(&self) -> usize {
         self.errors
     }
 
     /// Sorts the diagnostics by position. `files` are the texts that they refer to.
+    #[must_use]
     pub fn into_report(mut self, files: Vec<Source>) -> Report {
         self.diagnostics.sort_by_key(|d| d.span);
         // A bad line in a YAML anchor is reported once for each of its uses.
@@ -213,6 +215,7 @@ impl Report {
     }
 
     /// The errors, which stopped the compilation.
+    #[must_use]
     pub fn errors(&self) -> impl Iterator<Item = &Diagnostic> {
         self.of(Severity::Error)
     }

@@ -70,6 +70,7 @@ impl Node {
     }
 
     /// Whether the value is missing, or YAML's word for nothing.
+    #[must_use]
     pub fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar { text, plain: true }
             if matches!(text.as_str(), "" | "~" | "null"))

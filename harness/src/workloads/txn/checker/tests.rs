@@ -41,6 +41,7 @@ pub(super) fn judged(calls: &[Call], level: Isolation) -> Judgement {
         calls: calls.to_vec(),
         notes: Vec::new(),
         unsure: None,
+        are_texts: false,
         initial: Some(Value::Null),
     };
     let watch = &mut |_: &_| ControlFlow::Continue(());

@@ -1,7 +1,7 @@
 //! The actions of `do`, one file each: its fields as they are written, which editors show, how they
 //! are read and compiled, and how the action is shown.
 //!
-//! A new action needs its file, its lines in [`Action`], [`Action::describe`] and [`GRAMMAR`], and
+//! A new action needs its file, its lines in [`Action`], [`Action::describe`] and [`OF_PACKETS`], and
 //! its effect on a packet in `engine/walk.rs`.
 
 mod accept;
@@ -10,7 +10,7 @@ mod delay;
 mod drop;
 mod duplicate;
 mod hold;
-pub(super) mod host;
+pub mod host_faults;
 mod loss;
 mod lot;
 mod mark;
@@ -30,7 +30,7 @@ use super::values::At;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};
-use raftq_common::host_fault::HostFault;
+use host_faults::HostFault;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
@@ -96,8 +96,8 @@ pub enum Action {
     Trigger(Trigger),
 }
 
-/// How each action is written, in the order of messages.
-const GRAMMAR: [Grammar; 21] = [
+/// How each action on packets is written, in the order of messages.
+const OF_PACKETS: &[Grammar] = &[
     accept::GRAMMAR,
     reset::GRAMMAR,
     drop::GRAMMAR,
@@ -112,14 +112,11 @@ const GRAMMAR: [Grammar; 21] = [
     mark::GRAMMAR,
     reject::GRAMMAR,
     hold::GRAMMAR,
-    host::disk::POWER,
-    host::disk::GRAMMAR,
-    host::clock::GRAMMAR,
-    host::pressure::CPU,
-    host::pressure::MEMORY,
-    host::pressure::FILES,
-    host::command::GRAMMAR,
 ];
+
+fn grammars() -> impl Iterator<Item = &'static Grammar> {
+    OF_PACKETS.iter().chain(host_faults::GRAMMARS)
+}
 
 impl Action {
     fn describe<T>(&self, of: impl FnOnce(&dyn Describe) -> T) -> T {
@@ -282,7 +279,7 @@ struct ValueForm {
 
 /// The actions that can have a value.
 static KEYS: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
-    GRAMMAR.iter().filter(|action| action.value.is_some()).map(|action| action.word).collect()
+    grammars().filter(|action| action.value.is_some()).map(|action| action.word).collect()
 });
 
 /// Limit of steps in one `do`.
@@ -304,7 +301,7 @@ fn step(reader: &mut Reader<'_>, node: &Node) -> Option<At<Written>> {
         Value::Scalar { text, .. } => word(reader, node, text)?,
         // Its settings are next to it.
         Value::Map(entries) if entries.iter().any(|(key, _)| is_word(&key.text, "command")) => {
-            host::command::read(reader, node)?
+            host_faults::command::read(reader, node)?
         }
         Value::Map(_) => map(reader, node)?,
         Value::List(_) => {
@@ -318,7 +315,7 @@ fn step(reader: &mut Reader<'_>, node: &Node) -> Option<At<Written>> {
 
 /// Reads an action without a value.
 fn word(reader: &mut Reader<'_>, node: &Node, text: &str) -> Option<Written> {
-    let wrong = match GRAMMAR.iter().find(|action| is_word(text, action.word)) {
+    let wrong = match grammars().find(|action| is_word(text, action.word)) {
         Some(Grammar { alone: Alone::Means(action, _), .. }) => return Some(action()),
         Some(Grammar { word, alone: Alone::Needs(example), .. }) => {
             let wrong = Diagnostic::error(format!("{} needs a value", quote(word)));
@@ -329,7 +326,7 @@ fn word(reader: &mut Reader<'_>, node: &Node, text: &str) -> Option<Written> {
             if let Some(action) = processes.find(|action| is_word(text, action.name())) {
                 return Some(Written::Process(action));
             }
-            let words = GRAMMAR.iter().map(|action| action.word);
+            let words = grammars().map(|action| action.word);
             let words: Vec<&str> =
                 words.chain(ProcessAction::ALL.map(ProcessAction::name)).collect();
             let unknown = Diagnostic::error(format!("unknown action {}", quote(text)))
@@ -361,7 +358,7 @@ fn map(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let read = |Grammar { word, value, .. }: &Grammar| {
         value.as_ref().and_then(|value| reader.field(&object, word, value.read))
     };
-    let read: Vec<Option<Written>> = GRAMMAR.iter().map(read).collect();
+    let read: Vec<Option<Written>> = grammars().map(read).collect();
     read.into_iter().flatten().next()
 }
 
@@ -418,7 +415,7 @@ fn is_short(node: &Node) -> bool {
 }
 
 forms!(Written, "Action", |generator| {
-    let alone = GRAMMAR.iter().filter_map(|action| match action.alone {
+    let alone = grammars().filter_map(|action| match action.alone {
         Alone::Means(_, about) => Some((action.word, about)),
         Alone::Needs(_) => None,
     });
@@ -430,7 +427,7 @@ forms!(Written, "Action", |generator| {
             "description": PROCESSES,
         }),
     ];
-    forms.extend(GRAMMAR.iter().filter_map(|action| {
+    forms.extend(grammars().filter_map(|action| {
         let value = (action.value.as_ref()?.schema)(generator);
         Some(json_schema!({
             "type": "object",
@@ -439,7 +436,7 @@ forms!(Written, "Action", |generator| {
             "additionalProperties": false,
         }))
     }));
-    forms.push(host::command::schema(generator));
+    forms.push(host_faults::command::schema(generator));
     json_schema!({ "anyOf": forms })
 });
 
@@ -473,12 +470,12 @@ const PROCESSES: &str = "Acts on each node in `node`, and on all processes that 
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::GRAMMAR;
+    use super::grammars;
 
     /// The keys of each map that can be in an action.
     pub(in crate::rules) fn keys() -> Vec<Vec<&'static str>> {
-        let mut all = vec![super::host::command::KEYS.to_vec()];
-        for action in &GRAMMAR {
+        let mut all = vec![super::host_faults::command::KEYS.to_vec()];
+        for action in grammars() {
             let Some(value) = &action.value else { continue };
             all.push(vec![action.word]);
             all.extend(value.keys.iter().map(|keys| keys.to_vec()));

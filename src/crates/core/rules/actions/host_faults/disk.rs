@@ -1,6 +1,6 @@
-//! `power_failure` and `disk`.
+//! `disk`: the node's disk is full, hangs, is slow or fails, or its files are damaged.
 
-use super::refuse;
+use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
@@ -9,20 +9,13 @@ use crate::rules::values::Size;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use crate::yaml::word::{Word, all_words};
-use raftq_common::host_fault::{Damage, Effect, Harm, HostFault, IoFault, Operation};
+use raftq_common::Result;
+use raftq_common::host_fault::{Damage, Effect, Harm, IoFault, Operation};
 use schemars::json_schema;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub(in crate::rules::actions) const POWER: Grammar = Grammar {
-    word: "power_failure",
-    alone: Alone::Means(
-        || Written::Host(HostFault::PowerFailure { torn: false }),
-        "`power_failure`: a crash after which the node's disk has only what was synced.",
-    ),
-    value: Some(ValueForm { read: power, schema: power_schema, keys: &[TORN] }),
-};
-
-pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+pub(super) const GRAMMAR: Grammar = Grammar {
     word: "disk",
     alone: Alone::Needs("disk: full"),
     value: Some(ValueForm {
@@ -32,14 +25,20 @@ pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
     }),
 };
 
+/// A fault of a disk that lasts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DiskFault {
+    /// The disk has no free space.
+    Full,
+    /// Some operations are disturbed.
+    Io(IoFault),
+}
+
 /// The most bits or pages of a file that are damaged.
 const DAMAGE_MAX: u64 = 100_000;
 
 const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation::Sync];
 
-fields!(TORN, power_schema:
-    "torn": bool = "Whether a part of the unsynced writes is kept, chosen by the seed.",
-);
 fields!(DISK, schema:
     "slow": SlowForm = "Operations take longer.",
     "error": ErrorForm = "Operations fail with EIO.",
@@ -119,19 +118,13 @@ impl Word for Harm {
         &[("flip", Self::Flip), ("overwrite", Self::Overwrite), ("truncate", Self::Truncate)];
 }
 
-fn power(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
-    let object = reader.object(node, "`power_failure`", TORN)?;
-    let torn = reader.field(&object, "torn", Reader::boolean).is_some_and(|torn| torn.value);
-    Some(Written::Host(HostFault::PowerFailure { torn }))
-}
-
 fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     if is_short(node) {
         if reader.text(node)?.value.eq_ignore_ascii_case("slow") {
             return refuse(reader, node, "`slow` needs a value", "write { disk: { slow: 20ms } }");
         }
         return Some(Written::Host(match reader.word(node)?.value {
-            Kind::Full => HostFault::Full,
+            Kind::Full => HostFault::Disk(DiskFault::Full),
             Kind::Hang => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Hang),
             Kind::Error => io(None, None, Effect::Error(u64::MAX)),
             Kind::Damage => HostFault::Damage(Damage { how: Harm::Flip, files: None, count: None }),
@@ -199,7 +192,11 @@ fn damage(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
 }
 
 fn io(of: Option<Vec<Operation>>, files: Option<String>, effect: Effect) -> HostFault {
-    HostFault::Io(IoFault { of: of.unwrap_or_else(|| EVERYTHING.into()), files, effect })
+    HostFault::Disk(DiskFault::Io(IoFault {
+        of: of.unwrap_or_else(|| EVERYTHING.into()),
+        files,
+        effect,
+    }))
 }
 
 fn operations(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Operation>> {
@@ -210,7 +207,7 @@ fn pattern(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
     Some(reader.text(node)?.value)
 }
 
-pub(super) fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
+fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
     let what = match *effect {
         Effect::Hang => return "hang".into(),
         Effect::Error(u64::MAX) => "EIO".into(),
@@ -227,11 +224,72 @@ pub(super) fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
     format!("{what} for {} of {}", of.join(", "), files.as_deref().unwrap_or("all files"))
 }
 
-pub(super) fn damage_shown(Damage { how, files, count }: &Damage) -> String {
+fn damage_shown(Damage { how, files, count }: &Damage) -> String {
     let count = count.map_or(String::new(), |count| format!(" {count}x"));
     format!(
         "{}{count} in {}",
         Harm::WORDS[*how as usize].0,
         files.as_deref().unwrap_or("all files")
     )
+}
+
+impl Fault for DiskFault {
+    fn properties(&self) -> Properties {
+        let Self::Io(IoFault { effect, .. }) = self else {
+            return Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful };
+        };
+        let impact = match *effect {
+            Effect::Hang => Impact::Out,
+            Effect::Slow { by, jitter, rate: None } => Impact::Slow((by + jitter).into()),
+            Effect::Slow { .. } => Impact::Slow(Nanos::MAX),
+            Effect::Error(_) => Impact::Doubtful,
+        };
+        Properties { needs: Needs::Layer, may_be_fatal: matches!(effect, Effect::Error(_)), impact }
+    }
+
+    fn shown(&self) -> Option<String> {
+        Some(match self {
+            Self::Full => "full".into(),
+            Self::Io(fault) => io_shown(fault),
+        })
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        match self {
+            Self::Full => machine.limit(context.rule, Limit::DiskFull)?,
+            Self::Io(fault) => machine.disturb_io(context.rule, fault, context.seed)?,
+        }
+        Ok(None)
+    }
+
+    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        if *self == Self::Full {
+            return machine.lift(context.rule);
+        }
+        let hits = machine.heal_io(context.rule)?;
+        let done = (hits > 0).then(|| format!("operations affected: {hits}"));
+        context.acted(done, "no operation of the disk matched")
+    }
+}
+
+impl Fault for Damage {
+    fn lasts() -> bool {
+        false
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful }
+    }
+
+    fn shown(&self) -> Option<String> {
+        Some(damage_shown(self))
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        context.acted(machine.damage(self, context.seed)?, "no file with data matches")
+    }
+
+    fn heal(&self, _: &mut dyn Machine, _: Context<'_>) -> Result<Remark> {
+        Ok(None)
+    }
 }

@@ -1,16 +1,19 @@
 //! `command`: a program of the user as a fault.
 
-use super::period;
+use super::{
+    Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
+};
 use crate::rules::actions::{Alone, Grammar, Written, is_short};
 use crate::rules::fields::Reader;
 use crate::rules::forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
-use raftq_common::host_fault::{HostFault, Script};
+use raftq_common::Result;
+use raftq_common::host_fault::Script;
 use schemars::json_schema;
 use std::time::Duration;
 
-pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+pub(super) const GRAMMAR: Grammar = Grammar {
     word: "command",
     alone: Alone::Needs("command: ./break.sh, undo: ./mend.sh"),
     value: None,
@@ -48,7 +51,26 @@ fn words(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<String>> {
     )
 }
 
-pub(super) fn shown(script: &Script) -> String {
-    let own = script.run.strip_prefix(&SHELL.map(str::to_owned)).unwrap_or(&script.run);
-    own.join(" ").trim().replace('\n', "; ")
+impl Fault for Script {
+    fn is_valid(&self) -> bool {
+        let mut both = std::iter::once(&self.run).chain(&self.undo);
+        is_period(self.timeout) && both.all(|words| !words.is_empty())
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { needs: Needs::Nothing, may_be_fatal: true, impact: Impact::Doubtful }
+    }
+
+    fn shown(&self) -> Option<String> {
+        let own = self.run.strip_prefix(&SHELL.map(str::to_owned)).unwrap_or(&self.run);
+        Some(own.join(" ").trim().replace('\n', "; "))
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.run(context.rule, self)
+    }
+
+    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.undo(context.rule)
+    }
 }

@@ -1,6 +1,9 @@
 //! `clock`: the node reads a wrong time.
 
-use super::{period, refuse};
+use super::{
+    Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
+    refuse,
+};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
 use crate::rules::amounts::percent;
 use crate::rules::fields::Reader;
@@ -9,11 +12,12 @@ use crate::rules::scalar::{self, Refused, show};
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use crate::yaml::word::words;
-use raftq_common::host_fault::{HostFault, Skew};
+use raftq_common::Result;
+use raftq_common::host_fault::Skew;
 use schemars::json_schema;
 use std::time::Duration;
 
-pub(in crate::rules::actions) const GRAMMAR: Grammar = Grammar {
+pub(super) const GRAMMAR: Grammar = Grammar {
     word: "clock",
     alone: Alone::Needs("clock: { jump: +30s }"),
     value: Some(ValueForm {
@@ -106,7 +110,7 @@ fn signed(
     Some(reader.scalar(node, what, read)?.value)
 }
 
-pub(super) fn shown(&Skew { clocks, jump, drift, strobe }: &Skew) -> String {
+fn shown(&Skew { clocks, jump, drift, strobe }: &Skew) -> String {
     let sign = |amount: i64| if amount < 0 { '-' } else { '+' };
     let time = |ns: i64| format!("{}{}", sign(ns), show(Nanos(ns.unsigned_abs())));
     let parts = [
@@ -116,4 +120,26 @@ pub(super) fn shown(&Skew { clocks, jump, drift, strobe }: &Skew) -> String {
         strobe.map(|(by, every)| format!("strobe {} every {}", time(by), show(every.into()))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+impl Fault for Skew {
+    fn is_valid(&self) -> bool {
+        self.strobe.is_none_or(|(_, every)| is_period(every))
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { needs: Needs::Nothing, may_be_fatal: false, impact: Impact::Doubtful }
+    }
+
+    fn shown(&self) -> Option<String> {
+        Some(shown(self))
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.skew_clocks(context.rule, *self).map(|()| None)
+    }
+
+    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.heal_clocks(context.rule)
+    }
 }

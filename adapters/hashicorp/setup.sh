@@ -1,5 +1,11 @@
-# Builds the servers of adapters/hashicorp and adapters/pysyncobj, from this project's sources and
-# packaged releases of the two libraries. Source it after packages.sh; it runs nothing.
+#!/bin/sh
+# Builds the server into .tools/, with Debian's packages of hashicorp/raft. `make setup` runs it.
+set -eu
+cd "$(dirname "$0")/../.."
+# shellcheck source=/dev/null
+. tools/lib.sh
+# shellcheck source=/dev/null
+. tools/packages.sh
 
 # hashicorp/raft and its imports. Debian's packages also depend on others that are not needed here.
 HASHICORP_PACKAGES='
@@ -29,16 +35,5 @@ build_hashicorp() {
         end_part "$part/built" "$into"
 }
 
-# fetch_pysyncobj FOLDER VERSION: downloads the library, and copies the server next to it, where
-# Python finds it.
-fetch_pysyncobj() {
-    into=$1 version=$2
-    if [ ! -d "$into/pysyncobj" ]; then
-        say "setup: unpacking pysyncobj $version of PyPI into $into"
-        begin_part "$into"
-        pip install --no-deps --no-compile --retries 1 --timeout 20 --target "$part/root" \
-            "pysyncobj==$version" && end_part "$part/root" "$into" || return
-    fi
-    cmp -s adapters/pysyncobj/server.py "$into/raftq-pysyncobj" ||
-        as_user install -m 755 adapters/pysyncobj/server.py "$into/raftq-pysyncobj"
-}
+optional 'hashicorp/raft' build_hashicorp own .tools/hashicorp raftq-hashicorp
+optional 'hashicorp/raft 1.5' build_hashicorp trixie .tools/hashicorp-1.5 raftq-hashicorp-1.5

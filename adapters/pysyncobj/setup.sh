@@ -1,0 +1,29 @@
+#!/bin/sh
+# setup.sh [RELEASE]: puts PySyncObj and the server into .tools/.
+# `make setup` runs it without a release.
+set -eu
+cd "$(dirname "$0")/../.."
+# shellcheck source=/dev/null
+. tools/lib.sh
+# shellcheck source=/dev/null
+. tools/packages.sh
+
+# fetch_pysyncobj FOLDER VERSION: downloads the library, and copies the server next to it, where
+# Python finds it.
+fetch_pysyncobj() {
+    into=$1 version=$2
+    if [ ! -d "$into/pysyncobj" ]; then
+        say "setup: unpacking pysyncobj $version of PyPI into $into"
+        begin_part "$into"
+        pip install --no-deps --no-compile --retries 1 --timeout 20 --target "$part/root" \
+            "pysyncobj==$version" && end_part "$part/root" "$into" || return
+    fi
+    cmp -s adapters/pysyncobj/server.py "$into/raftq-pysyncobj" ||
+        as_user install -m 755 adapters/pysyncobj/server.py "$into/raftq-pysyncobj"
+}
+
+if [ $# = 0 ]; then
+    optional PySyncObj fetch_pysyncobj .tools/pysyncobj 0.3.17
+else
+    fetch_pysyncobj ".tools/pysyncobj-$1" "$1"
+fi

@@ -1,0 +1,93 @@
+//! What every fault of a host defines.
+
+use super::Machine;
+use crate::time::Nanos;
+use raftq_common::{Error, Result};
+
+/// What was done, if there is more to say than that it was done.
+pub type Remark = Option<String>;
+
+/// A fault of a host.
+pub trait Fault {
+    /// Whether it lasts until its rule ends. Otherwise it is done once, and takes no `for`.
+    #[must_use]
+    fn lasts() -> bool
+    where
+        Self: Sized,
+    {
+        true
+    }
+
+    /// What the rest of raftq has to know about it.
+    fn properties(&self) -> Properties;
+
+    /// Its settings as text.
+    fn shown(&self) -> Option<String>;
+
+    /// Whether a rule file could have these settings. An agent checks what it receives.
+    fn is_valid(&self) -> bool {
+        true
+    }
+
+    /// Begins it. An error makes the run undecided.
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark>;
+
+    /// Ends it, also after an injection that failed. Fails if it has not reached the node.
+    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark>;
+}
+
+/// What raftq has to know about a fault. A new fault has to decide on each of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Properties {
+    /// What the node has to be started with.
+    pub needs: Needs,
+    /// Whether a correct node may exit because of it. Then `processes` excuses the exit.
+    pub may_be_fatal: bool,
+    /// What `progress` may expect of the node.
+    pub impact: Impact,
+}
+
+/// What a fault needs from the start of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needs {
+    /// Nothing, so it also works on a cluster that raftq did not start.
+    Nothing,
+    /// A disk of its own.
+    Disk,
+    /// Such a disk with the FUSE layer.
+    Layer,
+}
+
+/// What a fault means for a node's part in the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Impact {
+    /// The node cannot take part: it is down or paused, or its disk hangs.
+    Out,
+    /// The node may be slower by up to this time, and may stay the leader.
+    Slow(Nanos),
+    /// The node may or may not work.
+    Doubtful,
+}
+
+/// The activation that a fault belongs to.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    /// The name of its rule.
+    pub rule: &'a str,
+    /// The seed of its random decisions.
+    pub seed: u64,
+    /// Whether it is fine if it affects nothing.
+    pub optional: bool,
+}
+
+impl Context<'_> {
+    /// Fails with `nothing` unless something was `done`: such a fault has tested nothing.
+    pub fn acted(self, done: Remark, nothing: &str) -> Result<Remark> {
+        match done {
+            None if !self.optional => {
+                Err(Error::new(format!("{nothing}; `optional: true` allows that")))
+            }
+            done => Ok(done.or_else(|| Some(nothing.to_owned()))),
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! `memory`: the node may use only so many bytes.
+
+use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
+use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
+use crate::rules::fields::Reader;
+use crate::rules::values::Size;
+use crate::yaml::document::Node;
+use raftq_common::Result;
+use schemars::SchemaGenerator;
+use serde::{Deserialize, Serialize};
+
+pub(super) const GRAMMAR: Grammar = Grammar {
+    word: "memory",
+    alone: Alone::Needs("memory: 64MB"),
+    value: Some(ValueForm { read, schema: SchemaGenerator::subschema_for::<Size>, keys: &[] }),
+};
+
+/// The most bytes of memory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memory(u64);
+
+fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    match reader.size(node)?.value.0 {
+        ..100_000 => {
+            refuse(reader, node, "no program fits into so few bytes", "write a unit: 64MB")
+        }
+        bytes => Some(Written::Host(HostFault::Memory(Memory(bytes)))),
+    }
+}
+
+impl Fault for Memory {
+    fn properties(&self) -> Properties {
+        Properties { needs: Needs::Nothing, may_be_fatal: true, impact: Impact::Doubtful }
+    }
+
+    fn shown(&self) -> Option<String> {
+        Some(format!("{:.1} MB", self.0 as f64 / 1e6))
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.limit(context.rule, Limit::Memory(self.0)).map(|()| None)
+    }
+
+    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        machine.lift(context.rule)
+    }
+}

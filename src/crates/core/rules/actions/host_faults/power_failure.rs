@@ -1,0 +1,55 @@
+//! `power_failure`: a crash after which the node's disk has only what was synced.
+
+use super::{Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark};
+use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
+use crate::rules::fields::Reader;
+use crate::yaml::document::Node;
+use raftq_common::Result;
+use serde::{Deserialize, Serialize};
+
+pub(super) const GRAMMAR: Grammar = Grammar {
+    word: "power_failure",
+    alone: Alone::Means(
+        || Written::Host(HostFault::PowerFailure(PowerFailure { torn: false })),
+        "`power_failure`: a crash after which the node's disk has only what was synced.",
+    ),
+    value: Some(ValueForm { read, schema, keys: &[TORN] }),
+};
+
+/// The disk loses what was not synced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PowerFailure {
+    /// Whether a part of that is kept.
+    pub torn: bool,
+}
+
+fields!(TORN, schema:
+    "torn": bool = "Whether a part of the unsynced writes is kept, chosen by the seed.",
+);
+
+fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
+    let object = reader.object(node, "`power_failure`", TORN)?;
+    let torn = reader.field(&object, "torn", Reader::boolean).is_some_and(|torn| torn.value);
+    Some(Written::Host(HostFault::PowerFailure(PowerFailure { torn })))
+}
+
+impl Fault for PowerFailure {
+    fn properties(&self) -> Properties {
+        Properties { needs: Needs::Layer, may_be_fatal: false, impact: Impact::Out }
+    }
+
+    fn shown(&self) -> Option<String> {
+        self.torn.then(|| "torn".into())
+    }
+
+    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+        let remark = machine.lose_power(self.torn.then_some(context.seed))?;
+        let Some(why) = machine.why_no_layer()? else { return Ok(remark) };
+        let partly = "only the page cache was lost, no name or direct write";
+        context.acted(None, &format!("{partly}: {why}"))
+    }
+
+    fn heal(&self, _: &mut dyn Machine, _: Context<'_>) -> Result<Remark> {
+        Ok(None)
+    }
+}

@@ -1,0 +1,50 @@
+//! What raftq asks of a node's helper process (`raftq-host`), one JSON line each.
+
+use super::{Context, HostFault};
+use raftq_common::host_fault::DiskPlan;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// One activation of a fault on one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Activation {
+    /// The name of its rule.
+    pub rule: String,
+    /// The fault.
+    pub fault: HostFault,
+    /// The seed of its random decisions.
+    pub seed: u64,
+    /// Whether it is fine if it affects nothing.
+    pub optional: bool,
+}
+
+impl Activation {
+    /// What the fault gets to know about it.
+    #[must_use]
+    pub fn context(&self) -> Context<'_> {
+        Context { rule: &self.rule, seed: self.seed, optional: self.optional }
+    }
+}
+
+/// What a helper is asked to do. It answers with a [`Response`].
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// Mount an empty disk at this folder, in place of a former one.
+    Format(PathBuf, DiskPlan),
+    /// Write these files to the disk, before the node starts.
+    Write(Vec<(PathBuf, String)>),
+    /// These are the node's processes now. Active faults apply to them.
+    Adopt(Vec<u32>),
+    /// The node was sent SIGKILL, or has exited: nothing may wait for its disk any more. The remark
+    /// is about the OOM killer.
+    Release,
+    /// Inject a fault.
+    Inject(Activation),
+    /// End the fault of this rule. It fails if the fault has not reached the node, or did not last.
+    /// For a rule that has ended, it fails if a wait was left uncorrected since then: the monotonic
+    /// clock stays wrong.
+    End(String),
+}
+
+/// A remark on what was done, or why it was not.
+pub type Response = Result<Option<String>, String>;
