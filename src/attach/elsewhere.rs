@@ -18,9 +18,9 @@ use crate::kernel::record::Record;
 use crate::kernel::restore::Flavour;
 use crate::kernel::sched::Urgency;
 use crate::kernel::topology::{Plan, Topology};
-use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::Error;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -62,11 +62,11 @@ pub struct Remote {
 
 impl Attached {
     /// Attached to a cluster on other hosts.
-    pub fn to_others(remote: Remote) -> Result<Self, Trouble> {
+    pub fn to_others(remote: Remote) -> Result<Self, Error> {
         let plan =
             Plan { topology: Topology::Namespaces, sites: Vec::new(), reason: remote.reason };
         let no_memory =
-            |e: io::Error| Trouble::new(format!("cannot allocate shared memory ({e})"), "");
+            |e: io::Error| Error::with_hint(format!("cannot allocate shared memory ({e})"), "");
         let heart = Arc::new(Heart::new().map_err(no_memory)?);
         let record = Record::new(&remote.table.nodes, &plan)?;
         // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which

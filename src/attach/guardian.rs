@@ -10,17 +10,15 @@
 //! raftq has left the attached phase, or the guardian has.
 
 use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
-use crate::kernel::door;
 use crate::kernel::heart::hurry::Hurry;
 use crate::kernel::heart::{Heart, Phase};
 use crate::kernel::iptables::{self, Installed};
-use crate::kernel::pidfd;
 use crate::kernel::poll::Poller;
-use crate::kernel::record;
+use crate::kernel::{door, pidfd, record};
 use crate::time::Nanos;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use raftq_common::clock;
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, Write};
 use std::os::fd::AsFd;
@@ -130,11 +128,11 @@ fn guard() -> io::Result<()> {
     let mut poller = Poller::new()?;
     let stdin = io::stdin();
     poller.add(stdin.as_fd())?;
-    let (mut look_again, mut looked, mut thawed) = (Nanos::ZERO, clock::now(), Nanos::ZERO);
+    let (mut look_again, mut looked, mut thawed) = (Nanos::ZERO, clock::now_ns(), Nanos::ZERO);
     loop {
         // Nothing more is sent through the pipe, so it is readable only when it is closed.
         let gone = poller.wait(LOOK)? > 0;
-        let now = clock::now();
+        let now = clock::now_ns();
         // If this check is late, the guardian was frozen together with raftq, as in a paused
         // container. Which of them continues first is chance, so raftq gets its full time again.
         if now.saturating_sub(looked) > FROZEN {
@@ -152,7 +150,7 @@ fn guard() -> io::Result<()> {
                     && heart.change(Phase::Attached, Phase::TakenAway) =>
             {
                 take_away(&charge, "raftq does not respond");
-                look_again = clock::now() + STUCK;
+                look_again = clock::now_ns() + STUCK;
             }
             // If raftq was stopped while it attached, programs that it had started may put rules in
             // only now.

@@ -12,21 +12,16 @@ pub mod selecting;
 
 use crate::attach::attached::Attached;
 use crate::attach::attached::following::Following;
-use crate::datapath::asker;
-use crate::datapath::capture;
-use crate::datapath::capture::{Names, Pcap};
-use crate::datapath::copies;
-use crate::datapath::mailbox;
-use crate::datapath::monitor;
-use crate::datapath::monitor::{Ear, Watcher};
+use crate::datapath::capture::{self, Names, Pcap};
+use crate::datapath::monitor::{self, Ear, Watcher};
 use crate::datapath::verdict_loop::VerdictLoop;
 use crate::datapath::wiring::Wiring;
+use crate::datapath::{asker, copies, mailbox};
 use crate::engine::{Engine, Limits, Prepared};
 use crate::kernel::capabilities::{self, limit_thread};
 use crate::kernel::chains::Spec;
 use crate::kernel::heart::Heart;
 use crate::kernel::inject::Injectors;
-use crate::kernel::iptables::{self};
 use crate::kernel::losses::Losses;
 use crate::kernel::nfq_twin::NfqTwin;
 use crate::kernel::nfqueue::NfQueue;
@@ -37,12 +32,12 @@ use crate::kernel::restore::Flavour;
 use crate::kernel::sched::Urgency;
 use crate::kernel::standing::Standing;
 use crate::kernel::topology::{self, Plan};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clean, clock, doctor, links, orphans};
+use crate::kernel::{clean, doctor, iptables, links, orphans};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
 use opening::{Opened, Opening, open_queues};
+use raftq_common::{Error, clock};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -80,7 +75,7 @@ pub struct Options<'a> {
 }
 
 /// Attaches to the cluster of this table.
-pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
+pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
     let whole = table.protocol.is_some();
     match options.queue {
         QueueKind::Raw => {
@@ -101,7 +96,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     table: Arc<Table>,
     options: &Options<'_>,
     opening: Opening<Q>,
-) -> Result<Attached, Trouble> {
+) -> Result<Attached, Error> {
     doctor::privileged()?;
     // The remains of a killed raftq would be in the way.
     let cleaned = clean::clean()?;
@@ -154,7 +149,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     match (options.local, options.observes) {
         // Another host sets the time.
         (Some(_), _) => {}
-        (None, true) => attached.observe_from(clock::now())?,
+        (None, true) => attached.observe_from(clock::now_ns())?,
         (None, false) => attached.start_clock()?,
     }
     Ok(attached)
@@ -168,8 +163,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     opened: Opened<Q>,
     record: Record,
     heart: Arc<Heart>,
-) -> Result<Attached, Trouble> {
-    let failed = |e: io::Error| Trouble::new(format!("cannot start the verdict loop ({e})"), "");
+) -> Result<Attached, Error> {
+    let failed =
+        |e: io::Error| Error::with_hint(format!("cannot start the verdict loop ({e})"), "");
     let shared = asker::shared_nodes(&plan);
     let prepared = Prepared::new(Arc::clone(&table), None, |node| shared.contains(&node));
     let counters = Arc::clone(prepared.counters());
@@ -276,7 +272,7 @@ fn open_trace(
     options: &Options<'_>,
     table: &Arc<Table>,
     reads_copies: bool,
-) -> Result<Option<(capture::Opened, Names)>, Trouble> {
+) -> Result<Option<(capture::Opened, Names)>, Error> {
     let copies = reads_copies && options.pcap.is_some_and(|pcap| pcap.all);
     let asked = capture::CaptureOptions { lines: options.trace, pcap: options.pcap, copies };
     if asked.lines.is_none() && asked.pcap.is_none() {
@@ -285,7 +281,7 @@ fn open_trace(
     let names = Names::new(Arc::clone(table));
     let opened = capture::open(&asked, names.clone()).map_err(|(path, e)| {
         let option = if Some(path.as_path()) == options.trace { "--trace" } else { "--pcap" };
-        Trouble::new(
+        Error::with_hint(
             format!("cannot write {} ({e})", path.display()),
             format!("name another file with {option}"),
         )
@@ -296,20 +292,20 @@ fn open_trace(
 fn open_watch(
     copy: Option<monitor::Copy<'_>>,
     table: &Table,
-) -> Result<Option<(Ear, Watcher)>, Trouble> {
+) -> Result<Option<(Ear, Watcher)>, Error> {
     monitor::open(table, copy).map_err(|e| {
         let shown = match copy {
             Some(monitor::Copy::File(path)) => path,
             _ => Path::new("what is said on the wire"),
         };
         let shown = shown.display();
-        Trouble::new(
+        Error::with_hint(
             format!("cannot read Raft messages in {shown} ({e})"),
             "name another file with --wire",
         )
     })
 }
 
-fn no_memory(e: &io::Error) -> Trouble {
-    Trouble::new(format!("cannot allocate shared memory ({e})"), "")
+fn no_memory(e: &io::Error) -> Error {
+    Error::with_hint(format!("cannot allocate shared memory ({e})"), "")
 }

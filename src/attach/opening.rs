@@ -3,14 +3,13 @@
 
 use crate::attach::attached::following::{Reopen, Reopened, may_move};
 use crate::datapath::verdict_loop::Lane;
-use crate::kernel::links;
 use crate::kernel::losses::LossReader;
-use crate::kernel::netns;
 use crate::kernel::queue::movable::{Movable, Place};
 use crate::kernel::queue::{PacketQueue, QueueOptions};
 use crate::kernel::topology::{Plan, Site, ips};
-use crate::kernel::trouble::Trouble;
+use crate::kernel::{links, netns};
 use crate::rules::Table;
+use raftq_common::Error;
 use std::io;
 use std::sync::Arc;
 
@@ -57,7 +56,7 @@ pub(super) fn open_queues<Q: PacketQueue + Send + 'static>(
     table: &Table,
     plan: &Plan,
     opening: Opening<Q>,
-) -> Result<Opened<Q>, Trouble> {
+) -> Result<Opened<Q>, Error> {
     let mut all = Opened {
         lanes: Vec::new(),
         numbers: Vec::new(),
@@ -142,8 +141,8 @@ fn open_queue<Q: Send>(
     }
 }
 
-fn unopened(site: &Site, e: &io::Error) -> Trouble {
-    Trouble::new(
+fn unopened(site: &Site, e: &io::Error) -> Error {
+    Error::with_hint(
         format!("cannot open a packet queue in {} ({e})", site.ns.reference().label),
         "`raftq doctor` names what is missing on this host",
     )

@@ -13,15 +13,14 @@ use crate::datapath::monitor::Ear;
 use crate::engine::counters::Count;
 use crate::kernel::chains::Spec;
 use crate::kernel::iptables::{self, Prepared};
-use crate::kernel::links;
-use crate::kernel::tap;
 use crate::kernel::topology::{Plan, Site, Topology, ips};
-use crate::kernel::trouble::Trouble;
+use crate::kernel::{links, tap};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::Table;
 use crate::rules::affected::{Always, Links};
 use crate::rules::table::{Node, Unattributed};
 use crate::time::Nanos;
+use raftq_common::Error;
 use std::sync::Arc;
 
 /// How long before a rule begins its links are selected. Changing the firewall takes some
@@ -101,7 +100,7 @@ impl Attached {
     }
 
     /// Queues only packets of these links from now on.
-    pub(crate) fn select(&mut self, links: Links) -> Result<(), Trouble> {
+    pub(crate) fn select(&mut self, links: Links) -> Result<(), Error> {
         let is_more = self.selected.as_ref().is_some_and(|before| !links.is_within(before));
         let looks_up = is_more && self.plan.sites.iter().any(|site| site.shared);
         // Connections have come and gone unseen. What is known of them is looked up again, but not
@@ -121,12 +120,12 @@ impl Attached {
     }
 
     /// Writes the same selection again, after the addresses that it applies to have changed.
-    pub(super) fn select_again(&mut self) -> Result<(), Trouble> {
+    pub(super) fn select_again(&mut self) -> Result<(), Error> {
         let links = self.selected.clone().unwrap_or_else(|| Links::all(self.table.nodes.len()));
         self.write_selection(&links)
     }
 
-    fn write_selection(&mut self, links: &Links) -> Result<(), Trouble> {
+    fn write_selection(&mut self, links: &Links) -> Result<(), Error> {
         let (chain, nodes) = (self.record.chain(), self.following.addressed(&self.table.nodes));
         let specs = specs(&self.plan, &nodes, &self.record.queues, &chain);
         let result = iptables::select(&mut self.record.installed, &specs, links);
@@ -157,7 +156,7 @@ impl Attached {
     }
 
     /// Queues all packets from and to a node.
-    pub(super) fn select_node(&mut self, node: NodeId) -> Result<(), Trouble> {
+    pub(super) fn select_node(&mut self, node: NodeId) -> Result<(), Error> {
         let Some(mut links) = self.selected.clone() else { return Ok(()) };
         links.add_node(node);
         self.select(links)
@@ -172,7 +171,7 @@ impl Attached {
     }
 
     /// Selects what a table needs before it comes into force at `t`.
-    pub(crate) fn prepare_for(&mut self, table: &Table, t: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn prepare_for(&mut self, table: &Table, t: Nanos) -> Result<(), Error> {
         let Some(selected) = &self.selected else { return Ok(()) };
         let (mut links, _) = self.needed(table, t, t);
         let needs_messages = table.rules.iter().any(|rule| rule.always() == Some(Always::Messages));
@@ -187,7 +186,7 @@ impl Attached {
     }
 
     /// Makes the verdict loop read Raft messages, for rules that depend on them.
-    fn listen(&mut self, table: &Table) -> Result<(), Trouble> {
+    fn listen(&mut self, table: &Table) -> Result<(), Error> {
         let (Some(copies), Some(protocol)) = (&self.copies, table.protocol) else { return Ok(()) };
         let known = copies.hand_over();
         self.order(Order::Listen(Box::new((Ear::alone(table, protocol), known))))?;

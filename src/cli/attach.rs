@@ -6,21 +6,17 @@ mod own;
 pub(super) use finding::cluster_at;
 pub(super) use own::OwnArgs;
 
-use super::bad_input;
 use super::fleet::FleetArgs;
 use super::listen::ListenArgs;
-use super::report;
+use super::{bad_input, report};
 use crate::attach::{Options, QueueKind};
-use crate::control;
-use crate::control::Run;
 use crate::control::session::Session;
-use crate::control::status;
+use crate::control::{self, Run, status};
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
 use crate::datapath::monitor;
 use crate::fleet;
 use crate::fleet::controller::Fleet;
 use crate::kernel::restore::Flavour;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::Hosted;
 use crate::nemesis::found::Found;
 use crate::nemesis::host::{Host, Unasked};
@@ -32,6 +28,7 @@ use crate::results::summary;
 use crate::rules::{Inputs, SetArg, Table};
 use crate::time::Nanos;
 use clap::ValueEnum;
+use raftq_common::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -153,14 +150,14 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
 
 /// The result of attaching, and the folder of the session, if one was requested.
 struct Came {
-    result: Result<Outcome, Trouble>,
+    result: Result<Outcome, Error>,
     session: Option<Session>,
 }
 
 /// Reads all files, and calls `go` to attach. Earlier errors are printed.
 fn perform(
     args: &AttachArgs,
-    go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Trouble>,
+    go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Error>,
 ) -> Result<Came, ExitCode> {
     let color = status::color();
     let asked = finding::find(args)?;
@@ -290,7 +287,7 @@ impl Came {
 /// Connects to the fleet, if one is given.
 fn connect(args: &AttachArgs, table: &Table) -> Result<Option<Fleet>, ExitCode> {
     let Some(settings) = args.fleet.settings() else { return Ok(None) };
-    let fail = |trouble: Trouble, code| {
+    let fail = |trouble: Error, code| {
         status::put(&format!("raftq: {trouble}\n"));
         ExitCode::from(code)
     };
@@ -299,8 +296,8 @@ fn connect(args: &AttachArgs, table: &Table) -> Result<Option<Fleet>, ExitCode> 
     let unfit =
         [(args.trace.is_some(), "--trace"), (matches!(args.queue, QueueArg::Nfq), "--queue nfq")];
     if let Some((_, option)) = unfit.into_iter().find(|(is_given, _)| *is_given) {
-        let way_out = "leave it out; `--pcap FILE --capture all` records every packet";
-        let trouble = Trouble::new(format!("{option} does not work with --fleet"), way_out);
+        let hint = "leave it out; `--pcap FILE --capture all` records every packet";
+        let trouble = Error::with_hint(format!("{option} does not work with --fleet"), hint);
         return Err(fail(trouble, BAD_INPUT));
     }
     let fleet = Fleet::connect(settings);

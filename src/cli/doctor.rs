@@ -66,7 +66,7 @@ fn nodes(rules: &Path, args: &DoctorArgs) -> Result<Vec<Node>, Report> {
 fn cluster(nodes: &[Node]) -> Vec<Finding> {
     let plan = match topology::plan(nodes) {
         Ok(plan) => plan,
-        Err(t) => return vec![Finding::missing("cluster", t.cause, &t.way_out)],
+        Err(t) => return vec![Finding::missing("cluster", t.message, &t.hint)],
     };
     let mut all = vec![Finding::ok("cluster", plan.reason)];
     all.extend(plan.sites.iter().filter(|site| site.shared).flat_map(|s| published(s, nodes)));
@@ -102,7 +102,7 @@ fn published(site: &Site, nodes: &[Node]) -> Vec<Finding> {
         let what = format!("node {}", nodes[usize::from(id.0)].name);
         let detail =
             format!("{proxy} listens at its address: packets between the nodes do not pass there");
-        Some(Finding::missing(what, detail, &proxy.way_out()))
+        Some(Finding::missing(what, detail, &proxy.hint()))
     };
     found.nodes.into_iter().filter_map(finding).collect()
 }

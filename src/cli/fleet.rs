@@ -6,10 +6,10 @@ use crate::fleet::PATIENCE_MIN;
 use crate::fleet::agent::{self, Allowed};
 use crate::fleet::controller::Settings;
 use crate::fleet::setup::{self, Ssh, keys};
-use crate::kernel::trouble::Trouble;
 use crate::results::outcome::ENVIRONMENT;
 use crate::time::Nanos;
 use raftq_bus::Access;
+use raftq_common::Error;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -270,7 +270,7 @@ fn about_keys(directory: &Path) -> String {
     )
 }
 
-fn ended(command: &str, result: Result<(), Trouble>) -> ExitCode {
+fn ended(command: &str, result: Result<(), Error>) -> ExitCode {
     let Err(trouble) = result else { return ExitCode::SUCCESS };
     status::put(&format!("raftq {command}: {trouble}\n"));
     ExitCode::from(ENVIRONMENT)

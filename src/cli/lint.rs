@@ -94,7 +94,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         if !args.fleet.is_empty()
             && let Err(trouble) = fleet::check(&compiled.table, &access, None)
         {
-            let error = Diagnostic::error(trouble.cause).help(trouble.way_out);
+            let error = Diagnostic::error(trouble.message).help(trouble.hint);
             return Err(Report::without_place(vec![error]));
         }
         Ok(Valid::Rules(Box::new(compiled)))
@@ -152,7 +152,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
 fn attachable(compiled: Compiled) -> Result<Compiled, Report> {
     let of_hosts = compiled.table.faults.iter().filter(|fault| fault.host.is_some());
     let refused = of_hosts.filter_map(|it| Reach::Signals.check(std::slice::from_ref(it)).err());
-    let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.cause).help(it.way_out)).collect();
+    let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.message).help(it.hint)).collect();
     if errors.is_empty() { Ok(compiled) } else { Err(Report::without_place(errors)) }
 }
 

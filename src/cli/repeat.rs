@@ -4,12 +4,11 @@ use super::report;
 use super::run::{self, Job, NoSummary};
 use crate::control::status;
 use crate::experiment::Experiment;
-use crate::experiment::repeat;
-use crate::experiment::repeat::{Attempt, Plan, Repeat, Runner};
-use crate::kernel::clock;
+use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
 use crate::kernel::tone;
 use crate::results::folder::{RunFolder, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use raftq_common::clock;
 use raftq_harness::clock::interrupted;
 use std::io;
 use std::path::Path;
@@ -89,7 +88,7 @@ struct Real {
 
 impl Runner for Real {
     fn run(&mut self, seed: u64, folder: &Path) -> Attempt {
-        let began = clock::now();
+        let began = clock::now_ns();
         // One line after each run is enough. Warnings are still printed.
         let job = Job { out: Some(folder.to_owned()), quiet: true, ..self.job.clone() };
         let made = run::prepare_again(&self.first, &job, seed).and_then(run::execute);
@@ -101,7 +100,7 @@ impl Runner for Real {
             }
             Err(ended) => (Err((ended.code, ended.why)), false),
         };
-        let took = clock::now().saturating_sub(began);
+        let took = clock::now_ns().saturating_sub(began);
         Attempt { result, took, interrupted: network_ended || interrupted() }
     }
 

@@ -4,10 +4,10 @@ use super::healing::Healing;
 use super::remote::Controller;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::{Circumstances, stuck};
-use crate::kernel::clock;
 use crate::results::gap::{Gap, Missing};
 use crate::results::outcome::Outcome;
 use crate::time::Nanos;
+use raftq_common::clock;
 
 const BYPASSED: &str = "another program changed the firewall after the last rule had ended: Raft \
                         messages may have passed unread";
@@ -48,7 +48,7 @@ impl RulesEnded {
         let lifted = if attached.is_broken() { None } else { attached.lift_rules().ok() };
         circumstances.broken |= lifted.is_none();
         let attached = if circumstances.broken { Err(attached.detach()) } else { Ok(attached) };
-        let healed = healing.released(lifted.unwrap_or_else(clock::now));
+        let healed = healing.released(lifted.unwrap_or_else(clock::now_ns));
         Observing { healed, interrupted: circumstances.interrupted, circumstances, attached }
     }
 }
@@ -59,7 +59,7 @@ impl Observing {
     pub fn finish(self) -> Outcome {
         let mut run = self.circumstances;
         let detached = self.attached.map(|mut attached| {
-            run.attached_s.1 = clock::now().seconds_since(attached.start);
+            run.attached_s.1 = clock::now_ns().seconds_since(attached.start);
             if !attached.gaps().is_empty() {
                 let after_rules = (run.seconds, run.attached_s.1);
                 run.gaps.push(Gap::new(Missing::Messages, BYPASSED, after_rules));

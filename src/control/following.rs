@@ -10,12 +10,12 @@ use super::{Control, Run, looking};
 use crate::attach::attached::following::Moved;
 use crate::attach::homes::Absence;
 use crate::kernel::capabilities::{self, Capability, limit_thread};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, record};
+use crate::kernel::record;
 use crate::nemesis::reach::Reach;
 use crate::packet::NodeId;
 use crate::rules::table::Rule;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What rules had to do with absent nodes.
@@ -45,13 +45,13 @@ impl Absences {
 
 impl Control<'_> {
     /// Looks for such nodes; `last` at the end of the run.
-    pub(super) fn follow(&mut self, last: bool) -> Result<(), Trouble> {
+    pub(super) fn follow(&mut self, last: bool) -> Result<(), Error> {
         // Nodes that raftq has started stay where they are, and their restarts are announced.
         if self.run.host.as_ref().is_some_and(|hosted| hosted.reach == Reach::Everything) {
             return Ok(());
         }
         let all = self.attached.follow(last)?;
-        let (table, now) = (&self.attached.table, clock::now());
+        let (table, now) = (&self.attached.table, clock::now_ns());
         if !all.is_empty() {
             for rule in self.status.active_rules(table) {
                 self.look.absences.active(rule, table.nodes.len(), now);

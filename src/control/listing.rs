@@ -103,7 +103,7 @@ impl Control<'_> {
 
     /// The state of the run.
     pub(super) fn how_it_goes(&self) -> Value {
-        let now = crate::kernel::clock::now();
+        let now = raftq_common::clock::now_ns();
         let totals = &self.attached.counters.totals;
         let losses = self.attached.losses();
         let active: Vec<String> = self

@@ -45,7 +45,7 @@ impl Control<'_> {
     /// The document for a live view, with rules from the `from`-th on.
     pub(super) fn look(&mut self, from: usize) -> Response {
         let table = &self.attached.table;
-        let now = crate::kernel::clock::now();
+        let now = raftq_common::clock::now_ns();
         let looked = match &self.attached.elsewhere {
             Some(live) => {
                 let mut live = live.lock();

@@ -36,13 +36,11 @@ use crate::control::remote::{Command, Controller};
 use crate::control::status::Status;
 use crate::control::wishes::{Behind, Wishes};
 use crate::datapath::mailbox::Order;
-use crate::kernel::clock;
 use crate::kernel::door::{Door, Listen};
 use crate::kernel::heart::hurry::Hurry;
 use crate::kernel::poll::{self, Poller};
 use crate::kernel::signals::Wish;
 use crate::kernel::tone::Line;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::binding::parked;
 use crate::nemesis::{Disturb, Happened, Hosted};
 use crate::observe::Invariant;
@@ -53,6 +51,7 @@ use crate::results::recorder::Recorder;
 use crate::rules::{Compiled, Report as RuleReport, Source, Table};
 use crate::time::Nanos;
 use looking::Recent;
+use raftq_common::{Error, clock};
 use selecting::{Selecting, how_queued};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
@@ -104,7 +103,7 @@ pub struct Run<'a> {
 }
 
 /// Attaches to the cluster of a table.
-pub type Attach<'a> = &'a dyn Fn(Arc<Table>, &Options<'_>) -> Result<Attached, Trouble>;
+pub type Attach<'a> = &'a dyn Fn(Arc<Table>, &Options<'_>) -> Result<Attached, Error>;
 
 /// Turns the progress of the rules into a status line.
 pub type Beside<'a> = &'a dyn Fn(&Progress) -> Option<Line>;
@@ -123,7 +122,7 @@ pub struct Progress {
 }
 
 /// Attaches, runs and detaches.
-pub fn run(table: Table, run: &Run<'_>) -> Result<Outcome, Trouble> {
+pub fn run(table: Table, run: &Run<'_>) -> Result<Outcome, Error> {
     apply(table, run, |ended| ended.detach(run.controller))
 }
 
@@ -132,7 +131,7 @@ pub fn apply<T>(
     table: Table,
     run: &Run<'_>,
     finish: impl FnOnce(RulesEnded) -> T,
-) -> Result<T, Trouble> {
+) -> Result<T, Error> {
     let wishes = Wishes::of(run.behind.as_ref())?;
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
@@ -167,7 +166,8 @@ pub fn apply<T>(
         Some(controller) => {
             let early =
                 remote::start_with(controller, &mut attached, &wishes, run.options.observes)?;
-            let ended = || Trouble::new("the run was ended before its rules' clock started", "");
+            let ended =
+                || Error::with_hint("the run was ended before its rules' clock started", "");
             (None, early.ok_or_else(ended)?)
         }
         None => (switching::serve(&mut attached, loopback, &mut status)?, Vec::new()),
@@ -265,8 +265,8 @@ struct Look {
 }
 
 impl Control<'_> {
-    fn go(&mut self) -> Result<(), Trouble> {
-        let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    fn go(&mut self) -> Result<(), Error> {
+        let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.wishes.as_fd()).map_err(unable)?;
         poller.add(self.attached.reports.bell.as_fd()).map_err(unable)?;
@@ -281,7 +281,7 @@ impl Control<'_> {
             poller.add(calls.bell()).map_err(unable)?;
         }
         loop {
-            let now = clock::now();
+            let now = clock::now_ns();
             if self.is_over(now) {
                 return Ok(());
             }
@@ -318,7 +318,7 @@ impl Control<'_> {
             self.select_links();
             self.follow(false)?;
             self.disturb()?;
-            if self.look_after(clock::now())? {
+            if self.look_after(clock::now_ns())? {
                 return Ok(());
             }
         }
@@ -349,8 +349,8 @@ impl Control<'_> {
     }
 
     /// Starts and ends the rules and faults that the verdict loop does not handle by itself.
-    fn disturb(&mut self) -> Result<(), Trouble> {
-        let t = clock::now().saturating_sub(self.attached.start);
+    fn disturb(&mut self) -> Result<(), Error> {
+        let t = clock::now_ns().saturating_sub(self.attached.start);
         if t == Nanos::ZERO || self.attached.start == Nanos::ZERO || self.is_replaced() {
             return Ok(());
         }
@@ -374,7 +374,7 @@ impl Control<'_> {
 
     /// Reports phases when they begin and end. A phase itself does nothing, its rules do.
     fn report_phases(&mut self) {
-        let t = clock::now().saturating_sub(self.attached.start);
+        let t = clock::now_ns().saturating_sub(self.attached.start);
         for happened in phases::between(&self.attached.table, self.reported.phases, t) {
             self.status.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
             self.announce(&happened);
@@ -415,7 +415,7 @@ impl Control<'_> {
     }
 
     /// Does the regular checks. Returns whether the run has to end.
-    fn look_after(&mut self, now: Nanos) -> Result<bool, Trouble> {
+    fn look_after(&mut self, now: Nanos) -> Result<bool, Error> {
         if self.attached.is_broken() {
             self.end.broken = true;
             if self.attached.was_taken_away() {
@@ -503,10 +503,13 @@ impl Control<'_> {
 
     /// Reads reports until no table is pending: the counts to be read belong to the last table.
     fn settle(&mut self) {
-        let limit = clock::now() + SETTLING;
+        let limit = clock::now_ns() + SETTLING;
         loop {
             self.read_reports();
-            if self.tables.pending.is_empty() || self.attached.is_broken() || clock::now() > limit {
+            if self.tables.pending.is_empty()
+                || self.attached.is_broken()
+                || clock::now_ns() > limit
+            {
                 return;
             }
             poll::pause(Nanos::from_millis(1));
@@ -522,7 +525,7 @@ impl Control<'_> {
         self.server = None;
         self.warn_of_silence(!self.end.interrupted);
         self.status.clear();
-        let now = clock::now();
+        let now = clock::now_ns();
         let seconds = now.saturating_sub(self.attached.start).as_secs_f64();
         let mut circumstances = Circumstances::of(&self.attached, seconds);
         circumstances.growth = self.look.growth.clone();

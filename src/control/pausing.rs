@@ -2,31 +2,30 @@
 
 use super::Control;
 use super::selecting::Selecting;
-use crate::kernel::clock;
-use crate::kernel::trouble::Trouble;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::table::{Rule, Window};
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 
 impl Control<'_> {
     /// Releases the cluster, stops raftq, and puts the rules in again when it is continued.
-    pub(super) fn stop(&mut self) -> Result<(), Trouble> {
+    pub(super) fn stop(&mut self) -> Result<(), Error> {
         if self.attached.is_elsewhere() {
             self.status
                 .warn("rules on other hosts cannot be paused with Ctrl-Z: end them by Ctrl-C");
             return Ok(());
         }
-        let from = clock::now().saturating_sub(self.attached.start);
+        let from = clock::now_ns().saturating_sub(self.attached.start);
         if !self.attached.step_aside()? {
             // The guardian has removed the rules, so the regular check ends the run.
             return Ok(());
         }
         self.status.warn("stopped: the cluster runs undisturbed until raftq is continued");
-        self.wishes.stop_here().map_err(|e| Trouble::new(format!("cannot stop ({e})"), ""))?;
+        self.wishes.stop_here().map_err(|e| Error::with_hint(format!("cannot stop ({e})"), ""))?;
         self.attached.come_back()?;
         self.selecting = Selecting::after(self.t());
         self.status.warn("continued: the rules are active again");
-        self.note_pause(from, clock::now().saturating_sub(self.attached.start));
+        self.note_pause(from, clock::now_ns().saturating_sub(self.attached.start));
         Ok(())
     }
 

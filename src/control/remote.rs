@@ -7,12 +7,11 @@ use super::wishes::Wishes;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
-use crate::kernel::clock;
 use crate::kernel::poll::Poller;
 use crate::kernel::signals::Wish;
-use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -55,9 +54,9 @@ pub(super) fn start_with(
     attached: &mut Attached,
     wishes: &Wishes<'_>,
     observes: bool,
-) -> Result<Option<Vec<Command>>, Trouble> {
+) -> Result<Option<Vec<Command>>, Error> {
     controller.attached(attached);
-    let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(controller.bell()).map_err(unable)?;
     poller.add(wishes.as_fd()).map_err(unable)?;
@@ -78,7 +77,7 @@ pub(super) fn start_with(
                 }
                 Command::StartAfter(after) => {
                     lead = Some(after);
-                    let late = clock::now().saturating_sub(attached.start + after);
+                    let late = clock::now_ns().saturating_sub(attached.start + after);
                     if late > Nanos::ZERO {
                         let ms = late.as_secs_f64() * 1e3;
                         let what =
@@ -90,7 +89,7 @@ pub(super) fn start_with(
             }
         }
         let start = origin.zip(lead).map(|(origin, lead): (Nanos, _)| origin + lead);
-        let left = start.map(|at| at.saturating_sub(clock::now()));
+        let left = start.map(|at| at.saturating_sub(clock::now_ns()));
         if let (Some(at), Some(Nanos::ZERO)) = (start, left) {
             if observes {
                 attached.start_rules_after(lead)?;
@@ -105,7 +104,7 @@ pub(super) fn start_with(
 
 impl Control<'_> {
     /// Does what the controller wants.
-    pub(super) fn obey(&mut self) -> Result<(), Trouble> {
+    pub(super) fn obey(&mut self) -> Result<(), Error> {
         let Some(controller) = self.run.controller else { return Ok(()) };
         let mut early = std::mem::take(&mut self.commands).into_iter();
         while let Some(command) = early.next().or_else(|| controller.command()) {

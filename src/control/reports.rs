@@ -4,11 +4,11 @@ use super::Control;
 use crate::attach::attached::following::RESTART;
 use crate::datapath::mailbox::Report;
 use crate::engine::{Silenced, Turned};
-use crate::kernel::clock;
 use crate::nemesis::{Happened, ON_WIRE};
 use crate::observe::Turn;
 use crate::packet::NodeId;
 use crate::results::gap::Missing;
+use raftq_common::clock;
 
 impl Control<'_> {
     pub(super) fn read_reports(&mut self) {
@@ -90,7 +90,7 @@ impl Control<'_> {
     pub(super) fn report_alarms(&mut self) {
         while let Some((invariant, said)) = self.attached.alarm() {
             self.reported.violations[invariant as usize] += 1;
-            let t = clock::now().saturating_sub(self.attached.start);
+            let t = clock::now_ns().saturating_sub(self.attached.start);
             self.status.violated(&said);
             self.announce(&Happened::rule(t, "invariants", &said));
         }

@@ -8,12 +8,12 @@ use super::Control;
 use crate::attach::attached::Attached;
 use crate::attach::selecting::AHEAD;
 use crate::datapath::mailbox::Order;
-use crate::kernel::trouble::Trouble;
 use crate::packet::LinkId;
 use crate::rules::Table;
 use crate::rules::affected::{Always, Links};
 use crate::rules::table::Rule;
 use crate::time::Nanos;
+use raftq_common::Error;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -173,7 +173,7 @@ impl Control<'_> {
     }
 
     /// Another program may have removed or locked raftq's rules.
-    fn not_selected(&mut self, now: Nanos, trouble: &Trouble) {
+    fn not_selected(&mut self, now: Nanos, trouble: &Error) {
         self.selecting.again = now + AGAIN;
         if !self.attached.is_broken() {
             self.passed_unseen(format!(

@@ -2,10 +2,8 @@
 //!
 //! It is like the folder of a run, but without clients' histories and nodes' logs.
 
-use crate::kernel::clock;
 use crate::nemesis::found::Found;
-use crate::results::folder::RunFolder;
-use crate::results::folder::{PCAP, WIRE};
+use crate::results::folder::{PCAP, RunFolder, WIRE};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{LOGS, Sampler, Watched};
@@ -13,11 +11,11 @@ use crate::results::timeline::Timeline;
 use crate::results::verdict_stored::{Finding, SUMMARY};
 use crate::results::words::RunVerdict;
 use crate::rules::{Inputs, Table};
+use raftq_common::clock;
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 /// The version of the format. Its key distinguishes such a file from that of `raftq run`.
 pub const VERSION: u32 = 1;
@@ -177,7 +175,7 @@ fn fill(
     table: &Table,
     found: Option<&Arc<Found>>,
 ) -> io::Result<(Arc<Recorder>, Option<Sampler>)> {
-    let epoch = clock::now();
+    let epoch = clock::now_ns();
     folder.write("rules.yaml", inputs.rules.text())?;
     if let Some(cluster) = &inputs.cluster {
         folder.write("cluster.yaml", cluster.text())?;

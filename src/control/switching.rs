@@ -2,17 +2,14 @@
 //! the state of the run. Each gets its response once it is in force, with the time from which
 //! packets are judged by it. If that takes too long, `serve.rs` responds instead.
 
-use super::Control;
-use super::looking;
+use super::{Control, looking};
 use crate::attach::attached::{Attached, Pending};
 use crate::control::api::serve::{Call, Server};
 use crate::control::api::{Command, Switch, To};
 use crate::control::status::Status;
 use crate::engine::{Prepared, Silenced};
-use crate::kernel::clock;
 use crate::kernel::door::{Door, Visitor};
 use crate::kernel::http::Response;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::binding::parked;
 use crate::nemesis::switches::{Switched, Switches, Unable, bind};
 use crate::nemesis::{Disturb, Happened, Ordered as Done};
@@ -21,6 +18,7 @@ use crate::rules::binding::Bound;
 use crate::rules::table::Rule;
 use crate::rules::{Source, Table, nearest};
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -88,7 +86,7 @@ pub(super) fn serve(
     attached: &mut Attached,
     loopback: Option<Door>,
     status: &mut Status,
-) -> Result<Option<Server>, Trouble> {
+) -> Result<Option<Server>, Error> {
     let mut doors = Vec::new();
     match Door::own(attached.run_id()) {
         Ok(own) => doors.push(own),
@@ -108,7 +106,7 @@ pub(super) fn serve(
 
 impl<'a> Control<'a> {
     /// Carries out the requests that have come since the last call.
-    pub(super) fn answer_calls(&mut self) -> Result<(), Trouble> {
+    pub(super) fn answer_calls(&mut self) -> Result<(), Error> {
         let Some(server) = &self.server else { return Ok(()) };
         server.calls.open();
         // While loaded rules are not in force yet, requests wait: they are about those rules.
@@ -116,7 +114,7 @@ impl<'a> Control<'a> {
             && let Some(call) = self.server.as_ref().and_then(|server| server.calls.take())
         {
             // A request that has timed out must not take effect after its response.
-            if clock::now() < call.until {
+            if clock::now_ns() < call.until {
                 let id = call.id;
                 if let Some(answer) = self.carry_out(call)? {
                     self.answer(id, answer);
@@ -127,7 +125,7 @@ impl<'a> Control<'a> {
     }
 
     /// Carries out a request. Returns the response, or `None` if that has to wait.
-    fn carry_out(&mut self, call: Call) -> Result<Option<Response>, Trouble> {
+    fn carry_out(&mut self, call: Call) -> Result<Option<Response>, Error> {
         let Call { id, by, command, .. } = call;
         Ok(match command {
             Command::List(None) => Some(Response::json(200, &self.list())),
@@ -154,7 +152,7 @@ impl<'a> Control<'a> {
 
     /// The time on the rules' clock.
     pub(super) fn t(&self) -> Nanos {
-        clock::now().saturating_sub(self.attached.start)
+        clock::now_ns().saturating_sub(self.attached.start)
     }
 
     fn switch(
@@ -163,9 +161,9 @@ impl<'a> Control<'a> {
         by: Visitor,
         name: String,
         switch: Switch,
-    ) -> Result<Option<Response>, Trouble> {
+    ) -> Result<Option<Response>, Error> {
         let t = self.t();
-        let refused = |(why, way_out): Unable| Response::error(409, &why, way_out);
+        let refused = |(why, hint): Unable| Response::error(409, &why, hint);
         let rule = self.tables.switches.file().rules.iter().position(|rule| rule.name == name);
         if let Some(i) = rule {
             return Ok(match self.switched(t, i, switch) {
@@ -237,12 +235,12 @@ impl<'a> Control<'a> {
         let rules = file.rules.iter().map(|rule| rule.name.as_str());
         let names: Vec<&str> =
             rules.chain(self.disturb.faults().map(|(_, fault)| fault.name.as_str())).collect();
-        let way_out = match nearest(name, names.iter().copied()) {
+        let hint = match nearest(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => "there are no rules; PUT /v1/rules loads some".into(),
             None => "GET /v1/rules lists them".into(),
         };
-        Response::error(404, &format!("there is no rule `{name}`"), &way_out)
+        Response::error(404, &format!("there is no rule `{name}`"), &hint)
     }
 
     fn load(&mut self, id: u64, by: Visitor, name: String, text: String) -> Option<Response> {
@@ -264,16 +262,16 @@ impl<'a> Control<'a> {
         let deed = Deed::Loaded(name, compiled.warnings.json());
         match self.replace_rules(compiled.table, Asked { id, by, deed }) {
             Ok(()) => None,
-            Err(trouble) => Some(Response::error(409, &trouble.cause, &trouble.way_out)),
+            Err(trouble) => Some(Response::error(409, &trouble.message, &trouble.hint)),
         }
     }
 
     /// Replaces the rules after the file was read again.
-    pub(super) fn reread(&mut self, table: Table) -> Result<(), Trouble> {
+    pub(super) fn reread(&mut self, table: Table) -> Result<(), Error> {
         let is_bound = |rule: &Rule| rule.words.is_some();
         let bound = |table: &Table| !table.faults.is_empty() || table.rules.iter().any(is_bound);
         if self.disturb.is_meant() || bound(&table) {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "rules that depend on roles, or act on processes, are bound",
                 "load them by `raftq rules load FILE`",
             ));
@@ -284,15 +282,14 @@ impl<'a> Control<'a> {
     }
 
     /// Replaces the rules in force by rules that a client has loaded.
-    fn replace_rules(&mut self, table: Table, asked: Asked) -> Result<(), Trouble> {
+    fn replace_rules(&mut self, table: Table, asked: Asked) -> Result<(), Error> {
         let (run, t) = (self.run, self.t());
         let mut next = self.disturb.successor(&table, &self.tables.switches, t)?;
         let end = run.end_of(&table);
         let mut switches = self.tables.switches.clone();
         switches.replace(Arc::new(parked(table)));
-        rebind(&mut switches, &mut next, t).map_err(|(why, way_out)| {
-            Trouble::new(format!("{why} (it is switched on)"), way_out)
-        })?;
+        rebind(&mut switches, &mut next, t)
+            .map_err(|(why, hint)| Error::with_hint(format!("{why} (it is switched on)"), hint))?;
         let former = std::mem::replace(&mut self.tables.switches, switches);
         let ordered = self.order_table(Why::Loaded(asked, Box::new(next), end));
         ordered.inspect_err(|_| self.tables.switches = former)
@@ -304,7 +301,7 @@ impl<'a> Control<'a> {
     }
 
     /// Orders the table that results from the file and the switches.
-    pub(super) fn order_table(&mut self, why: Why<'a>) -> Result<(), Trouble> {
+    pub(super) fn order_table(&mut self, why: Why<'a>) -> Result<(), Error> {
         let table = self.tables.switches.table();
         self.select_for(&table);
         let former =

@@ -4,7 +4,7 @@
 
 use crate::datapath::mailbox::Inbox;
 use crate::kernel::signals::{Signals, Wish};
-use crate::kernel::trouble::Trouble;
+use raftq_common::Error;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
@@ -25,12 +25,12 @@ pub(crate) enum Wishes<'a> {
 
 impl<'a> Wishes<'a> {
     /// Blocks signals from here on, unless another part of this process reads them.
-    pub(crate) fn of(behind: Option<&'a Behind<'_>>) -> Result<Self, Trouble> {
+    pub(crate) fn of(behind: Option<&'a Behind<'_>>) -> Result<Self, Error> {
         match behind {
             Some(behind) => Ok(Self::Mail(&behind.wishes)),
             None => Signals::block()
                 .map(Self::Signals)
-                .map_err(|e| Trouble::new(format!("cannot set up signal handling ({e})"), "")),
+                .map_err(|e| Error::with_hint(format!("cannot set up signal handling ({e})"), "")),
         }
     }
 

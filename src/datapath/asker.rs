@@ -7,10 +7,10 @@ use crate::kernel::owners::{Owner, Owners};
 use crate::kernel::poll::{self, Poller};
 use crate::kernel::sched;
 use crate::kernel::topology::{Plan, Site};
-use crate::kernel::trouble::Trouble;
 use crate::packet::{Endpoint, NodeId};
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::io;
 use std::os::fd::AsFd;
@@ -132,7 +132,7 @@ pub(crate) fn shared_nodes(plan: &Plan) -> Vec<NodeId> {
 }
 
 /// Opens the search for socket owners in every shared stack.
-pub(crate) fn open_stacks(table: &Table, plan: &Plan) -> Result<Stacks, Trouble> {
+pub(crate) fn open_stacks(table: &Table, plan: &Plan) -> Result<Stacks, Error> {
     let mut stacks = Stacks::new();
     for (i, site) in plan.sites.iter().enumerate().filter(|(_, site)| site.shared) {
         let owners = open_owners(table, site).map_err(|e| unasked(site, &e))?;
@@ -153,8 +153,8 @@ pub(crate) fn open_owners(table: &Table, site: &Site) -> io::Result<Owners> {
     site.ns.enter(|| Owners::open(nodes))?
 }
 
-pub(crate) fn unasked(site: &Site, e: &io::Error) -> Trouble {
-    Trouble::new(
+pub(crate) fn unasked(site: &Site, e: &io::Error) -> Error {
+    Error::with_hint(
         format!("the senders in {} cannot be identified ({e})", site.ns.reference().label),
         "`raftq doctor` shows what is missing on this host",
     )

@@ -15,13 +15,14 @@ use super::wall_clock::WallClock;
 use crate::engine::counters::Count;
 use crate::engine::{Content, Turned};
 use crate::kernel::capabilities::{self, limit_thread};
+use crate::kernel::poll;
 use crate::kernel::tap::{LATEST, SHORT_MAX, Tap};
-use crate::kernel::{clock, poll};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
 use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -177,7 +178,7 @@ pub fn start(
         sources: places.into_iter().enumerate().flat_map(sources).collect(),
         moved: places_in,
         missed_before: 0,
-        wall: WallClock::new(clock::now(), since_1970()),
+        wall: WallClock::new(clock::now_ns(), since_1970()),
         entered: Entered::new(watches_exits),
         senders: Senders::new(table, shared, stacks),
         elsewhere,
@@ -285,7 +286,7 @@ impl Reader {
                 poll::pause(LATEST);
             }
             // Other taps may still have packets that came before the later ones.
-            let now = clock::now();
+            let now = clock::now_ns();
             let until = if over { now } else { now.saturating_sub(LATEST) };
             self.wall.update(now, since_1970());
             self.read(start, until);
@@ -307,14 +308,14 @@ impl Reader {
             poll::pause(ROUND);
         }
         if let Some(ear) = &mut self.ear {
-            ear.finish(clock::now());
+            ear.finish(clock::now_ns());
         }
     }
 
     /// Reads all copies of packets that arrived by `until`, in the order of their arrival.
     fn read(&mut self, start: Nanos, until: Nanos) {
         let wall = self.wall;
-        let arrival = |stamp| wall.arrival(stamp, clock::now);
+        let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         loop {
             // The source of the earliest packet, and the time up to which no other one has any.
             let (mut first, mut next) = (None, until);
@@ -338,7 +339,7 @@ impl Reader {
     /// Reads the copies of one source up to a time.
     fn read_source(&mut self, i: usize, start: Nanos, until: Nanos) {
         let wall = self.wall;
-        let arrival = |stamp| wall.arrival(stamp, clock::now);
+        let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         let Self {
             sources,
             entered,

@@ -16,13 +16,13 @@ use crate::engine::{
     Changes, Content, Copies, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Question, Release,
     Rst, Token, Verdict,
 };
-use crate::kernel::clock;
 use crate::kernel::heart::Heart;
 use crate::kernel::inject::Injectors;
 use crate::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketQueue, PacketVerdict};
 use crate::packet::{LinkId, PacketView};
 use crate::rules::table::Mark;
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 
@@ -355,7 +355,7 @@ impl<Q: PacketQueue> Outlet for Leaving<'_, Q> {
     }
 
     fn go_on(&mut self) {
-        self.heart.beat(clock::now());
+        self.heart.beat(clock::now_ns());
     }
 }
 

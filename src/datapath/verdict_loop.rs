@@ -27,13 +27,13 @@ use crate::datapath::elsewhere::Elsewhere;
 use crate::engine::flows::FlowKey;
 use crate::engine::held::HELD_MAX;
 use crate::engine::{Engine, Question, Token};
-use crate::kernel::clock;
 use crate::kernel::inject::Injected;
 use crate::kernel::poll::{self, Poller, Pulse};
 use crate::kernel::queue::{Faults, Packet, PacketQueue, PacketVerdict};
 use crate::kernel::sched::{self, Urgency};
 use crate::packet::{LinkId, Proto};
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 use std::os::fd::AsFd;
@@ -155,7 +155,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 // A flood in one queue must not starve the others, so all are polled again.
                 self.poller.wait(Nanos::ZERO)?;
             } else {
-                let now = clock::now();
+                let now = clock::now_ns();
                 self.wiring.heart.sleeps(now);
                 self.sleep()?;
                 sleeps = Some(now);
@@ -185,7 +185,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// Runs one round, after a sleep that began at `slept`. Returns whether some queue had a full
     /// batch, so that there may be more.
     fn round(&mut self, slept: Option<Nanos>) -> io::Result<bool> {
-        let now = clock::now();
+        let now = clock::now_ns();
         self.now = now;
         self.wiring.heart.beat(now);
         let waited = if self.reading && !self.stuck { &self.poller } else { &self.idle };
@@ -217,7 +217,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         self.lanes.flush()?;
         self.stuck = self.lanes.have_unsent();
         if !self.left.is_empty() {
-            let now = clock::now();
+            let now = clock::now_ns();
             for (link, due) in self.left.drain(..) {
                 self.engine.left(link, due, now);
             }
@@ -250,7 +250,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         if got == 0 {
             return Ok(0);
         }
-        let now = clock::now();
+        let now = clock::now_ns();
         self.wiring.heart.beat(now);
         self.report_silences()?;
         self.let_out(now)?;
@@ -294,7 +294,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         if !self.engine.has_unreported_silence() && !self.engine.has_orphans() {
             return Ok(());
         }
-        self.let_go(clock::now(), |engine, reports, out| {
+        self.let_go(clock::now_ns(), |engine, reports, out| {
             engine.drop_orphans(out);
             let send_report = |silenced| reports.send(Report::Silenced(silenced)).is_ok();
             engine.report_silences(send_report, out);
@@ -357,7 +357,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     fn read_mail(&mut self, now: Nanos) -> io::Result<()> {
         self.wiring.orders.open();
         while let Some(order) = self.wiring.orders.take() {
-            self.wiring.heart.beat(clock::now());
+            self.wiring.heart.beat(clock::now_ns());
             match order {
                 Order::Start(known, since) => {
                     // While raftq's rules were out, new connections may have taken known ports.
@@ -479,14 +479,14 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 PacketVerdict::Accept
             };
             self.lanes.flush()?;
-            while self.lanes.queue(i)?.receive(&mut pass)? > 0 && clock::now() < limit {
+            while self.lanes.queue(i)?.receive(&mut pass)? > 0 && clock::now_ns() < limit {
                 self.lanes.flush()?;
             }
         }
         self.engine.segments_are_in();
         self.lanes.flush()?;
         while self.lanes.have_unsent() {
-            if clock::now() > limit {
+            if clock::now_ns() > limit {
                 return Err(io::Error::other(
                     "the kernel had no memory for the last verdicts: held packets are lost",
                 ));
@@ -522,7 +522,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             self.poller.wait(Nanos::MAX)?;
             return Ok(());
         };
-        let now = clock::now();
+        let now = clock::now_ns();
         let rest = due.saturating_sub(now);
         if rest > STRETCH {
             let early = rest.saturating_sub(STRETCH);
@@ -534,8 +534,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             return Ok(());
         }
         // Packets that come meanwhile end the spinning.
-        while self.poller.wait(Nanos::ZERO)? == 0 && clock::now() < due {}
-        let end = clock::now();
+        while self.poller.wait(Nanos::ZERO)? == 0 && clock::now_ns() < due {}
+        let end = clock::now_ns();
         self.spin.spend(end, end.saturating_sub(now));
         Ok(())
     }

@@ -9,12 +9,12 @@ use super::{Course, Failure};
 use crate::attach::Options;
 use crate::control::ended::{Observing, RulesEnded};
 use crate::control::{self, Progress, Run};
-use crate::kernel::clock;
 use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
 use crate::nemesis::reach::Reach;
 use crate::nemesis::{Happened, Hosted};
 use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
+use raftq_common::clock;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ impl Course<'_> {
                     left: progress.left,
                     share: progress.share,
                     leader: progress.leader.clone(),
-                    rate: loads.rate(clock::now()),
+                    rate: loads.rate(clock::now_ns()),
                     active: &progress.active,
                 }
                 .line()

@@ -1,9 +1,9 @@
 //! Judges a history on a separate thread, so that progress is shown and Ctrl-C ends it at once.
 
 use crate::control::status::Status;
-use crate::kernel::clock;
 use crate::kernel::tone::{Line, Tone};
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::check::{Judgement, Progress, Watch};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -59,7 +59,7 @@ pub fn judge(
     };
     let thread = std::thread::Builder::new().name("judge".into()).spawn(judge);
     thread.map_err(|e| NotJudged::Failed(format!("cannot start a thread ({e})")))?;
-    let began = clock::now();
+    let began = clock::now_ns();
     let mut ends_at = None;
     let judged = loop {
         match result.recv_timeout(LOOK) {
@@ -69,7 +69,7 @@ pub fn judge(
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
-        let now = clock::now();
+        let now = clock::now_ns();
         if ends_at.is_none() && interrupted() {
             end.store(true, Ordering::Relaxed);
             ends_at = Some(now + ENDS_WITHIN);

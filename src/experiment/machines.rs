@@ -3,9 +3,8 @@
 
 use super::verdict::{SUMMARY, Summary};
 use crate::experiment::{Experiment, Failure};
-use crate::kernel::clock;
-use crate::results::junit;
-use crate::results::junit::{JUNIT, Made, Unjudged};
+use crate::results::junit::{self, JUNIT, Made, Unjudged};
+use raftq_common::clock;
 use std::time::Duration;
 
 impl Experiment {

@@ -37,8 +37,7 @@ use crate::fleet::controller::{Fleet, Settings};
 use crate::kernel::door::{Door, Listen};
 use crate::kernel::restore::Flavour;
 use crate::kernel::signals::Signals;
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll, sched};
+use crate::kernel::{poll, sched};
 use crate::nemesis::cluster_host::{ClusterHost, check_offered};
 use crate::results::folder::{NODES, RunFolder};
 use crate::results::recorder::Recorder;
@@ -48,6 +47,7 @@ use crate::time::Nanos;
 use aside::Hurry;
 use disturbing::Disturbed;
 use raftq_common::check::CheckName;
+use raftq_common::{Error, clock};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch};
 use raftq_harness::clients::{Probe, Sessions};
@@ -124,12 +124,6 @@ impl From<raftq_harness::Error> for Failure {
     fn from(error: raftq_harness::Error) -> Self {
         let why = error.to_string();
         if error.is_interruption() { Self::Interrupted(why) } else { Self::Environment(why) }
-    }
-}
-
-impl From<Trouble> for Failure {
-    fn from(trouble: Trouble) -> Self {
-        Self::Environment(trouble.to_string())
     }
 }
 
@@ -430,8 +424,8 @@ impl Course<'_> {
         // The limit for a time without a write is derived from the undisturbed system.
         let run = self.run;
         let measured = run.wants(CheckName::Available) && run.scenario.available_within.is_none();
-        let end = clock::now() + BASELINE_MAX;
-        while measured && probe.succeeded() < BASELINE_WRITES && clock::now() < end {
+        let end = clock::now_ns() + BASELINE_MAX;
+        while measured && probe.succeeded() < BASELINE_WRITES && clock::now_ns() < end {
             self.wait(Nanos::from_millis(20), "warming up", cluster, loads)?;
         }
         Ok(())
@@ -446,9 +440,9 @@ impl Course<'_> {
         cluster: &Cluster,
         loads: &Loads,
     ) -> Result<(), Failure> {
-        let end = clock::now() + time;
+        let end = clock::now_ns() + time;
         loop {
-            let now = clock::now();
+            let now = clock::now_ns();
             if interrupted() {
                 return Err(Failure::Interrupted("interrupted".into()));
             }

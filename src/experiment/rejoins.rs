@@ -3,11 +3,12 @@
 use super::lateness::weigh;
 use super::recovery::STEP;
 use super::{Course, Failure, replicas, since};
-use crate::kernel::{clock, poll};
+use crate::kernel::poll;
 use crate::results::run_record::Checked;
 use crate::results::words::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::clock;
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, NodeState};
@@ -85,11 +86,11 @@ impl Course<'_> {
         let limit = (self.recovery_limit().max(start) + cut_for.min(BACKOFF_MAX)).0;
         let sessions = replicas::local(cluster.adapter(), sessions);
         let mut nodes =
-            Inspection { cluster, sessions, since: clock::now().into(), is_written: false };
+            Inspection { cluster, sessions, since: clock::now_ns().into(), is_written: false };
         let (mut began, mut is_announced) = (since(self.epoch), false);
         let absences = loop {
             if let Some(now) = self.mend(cluster)? {
-                (began, nodes.since) = (now, clock::now().into());
+                (began, nodes.since) = (now, clock::now_ns().into());
             }
             let is_late = self.is_late(cluster, began, limit) || !has_recovered;
             let absences = cluster.clients().inside(|| nodes.absences(has_recovered))?;

@@ -1,9 +1,9 @@
 //! The fleet's own traffic must never be disturbed: refuses clusters whose rules would do so.
 
 use crate::kernel::topology::ips;
-use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use raftq_bus::{Access, ServerAddr};
+use raftq_common::Error;
 use std::net::{SocketAddr, ToSocketAddrs};
 
 /// The usual port for clients of NATS.
@@ -11,10 +11,10 @@ const NATS_PORT: u16 = 4222;
 
 /// Whether a fleet can be controlled through this server while its rules act on these nodes.
 /// `is_clustered` is what the server reports, if raftq is connected to it.
-pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Result<(), Trouble> {
-    let servers = access.servers().map_err(|e| Trouble::new(e.to_string(), ""))?;
+pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Result<(), Error> {
+    let servers = access.servers().map_err(|e| Error::with_hint(e.to_string(), ""))?;
     let refuse = |server: &ServerAddr, why: &str| {
-        Trouble::new(
+        Error::with_hint(
             format!(
                 "the rules would disturb raftq itself: {}:{} {why}",
                 server.host(),

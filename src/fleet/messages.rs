@@ -16,7 +16,6 @@ use crate::kernel::losses::Losses;
 use crate::kernel::restore::Flavour;
 use crate::kernel::round_trips::RoundTrip;
 use crate::kernel::topology::Nearness;
-use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::results::gap::Gap;
@@ -26,6 +25,7 @@ use crate::rules::table::{Event, Node, NodeBits, ProcessAction};
 use crate::time::Nanos;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
+use raftq_common::Error;
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
 use raftq_harness::system::{self, Answer, Failure, Promise};
 use serde::de::DeserializeOwned;
@@ -87,7 +87,7 @@ pub(super) struct Present {
 /// How certain it is that each node is on a host, or why it is not.
 pub(super) type Found = Vec<Result<Nearness, String>>;
 
-/// To one agent. It answers with a value or a [`Trouble`].
+/// To one agent. It answers with a value or a [`Error`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) run: String,
@@ -300,7 +300,7 @@ pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 /// Reads a message. One that is not understood was sent by another version of raftq.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Trouble> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(&expand(bytes)?).map_err(not_understood)
 }
 
@@ -316,7 +316,7 @@ pub(super) fn compress(text: Vec<u8>) -> Vec<u8> {
 }
 
 /// The counterpart of [`compress`].
-pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Trouble> {
+pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Error> {
     if bytes.first() != Some(&ZLIB) {
         return Ok(bytes.to_vec());
     }
@@ -325,14 +325,14 @@ pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Trouble> {
     Ok(text)
 }
 
-fn not_understood(why: impl std::fmt::Display) -> Trouble {
-    let way_out = "install the same version of raftq on all hosts";
-    Trouble::new(format!("a message was not understood ({why})"), way_out)
+fn not_understood(why: impl std::fmt::Display) -> Error {
+    let hint = "install the same version of raftq on all hosts";
+    Error::with_hint(format!("a message was not understood ({why})"), hint)
 }
 
 /// An error for which there is no advice.
-pub(super) fn trouble(why: impl std::fmt::Display) -> Trouble {
-    Trouble::new(why.to_string(), "")
+pub(super) fn trouble(why: impl std::fmt::Display) -> Error {
+    Error::with_hint(why.to_string(), "")
 }
 
 #[cfg(test)]

@@ -9,9 +9,9 @@
 //! of the run. The time is that of the controller's monotonic clock, and differs in each envelope.
 //! `agent/replays.rs` uses it to refuse repeated and delayed messages.
 
-use crate::kernel::clock;
 use crate::time::Nanos;
 use raftq_bus::{PublicKey, SIGNATURE, SigningKey};
+use raftq_common::clock;
 use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::{self, Read};
@@ -40,7 +40,7 @@ impl Signer {
     }
 
     pub(super) fn seal(&self, subject: &str, message: &[u8]) -> Vec<u8> {
-        self.last.fetch_max(clock::now().0, Ordering::Relaxed);
+        self.last.fetch_max(clock::now_ns().0, Ordering::Relaxed);
         let sent = self.last.fetch_add(1, Ordering::Relaxed);
         let contents = [&sent.to_le_bytes(), message].concat();
         let sign = |key: &SigningKey| key.sign(&covered(subject, &contents));

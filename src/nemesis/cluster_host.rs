@@ -7,7 +7,6 @@ use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
 use crate::kernel::capabilities::Capability;
 use crate::kernel::terminal;
-use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeIs};
 use crate::results::recorder::{PROCESSES, Recorder};
@@ -15,6 +14,7 @@ use crate::rules::Table;
 use crate::rules::host_faults::{Activation, HostFault};
 use crate::rules::table::{Fault, ProcessAction, Window};
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) struct ClusterHost {
 impl ClusterHost {
     /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
     /// of the nodes' processes are written to the events.
-    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Trouble> {
+    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Error> {
         let deaths = Arc::clone(recorder);
         cluster.on_death(move |death| {
             let what = format!("{} exited by itself: {}", death.name, death.how);
@@ -39,8 +39,8 @@ impl ClusterHost {
         let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
-        let calls =
-            Calls::new().map_err(|e| Trouble::new(format!("cannot open a channel ({e})"), ""))?;
+        let calls = Calls::new()
+            .map_err(|e| Error::with_hint(format!("cannot open a channel ({e})"), ""))?;
         Ok(Self { cluster: Arc::clone(cluster), calls })
     }
 }

@@ -2,12 +2,13 @@
 
 use super::host::{Done, Job, Worker};
 use super::{Disturb, binding};
-use crate::kernel::{clock, poll};
+use crate::kernel::poll;
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
+use raftq_common::clock;
 
 /// The longest that the end of a run waits for ordered jobs.
 const SETTLING: Nanos = Nanos::from_secs(10);
@@ -91,8 +92,8 @@ impl Disturb<'_> {
     }
 
     pub(super) fn wait_for_jobs(&mut self, t: Nanos) {
-        let limit = clock::now() + SETTLING;
-        while clock::now() < limit {
+        let limit = clock::now_ns() + SETTLING;
+        while clock::now_ns() < limit {
             while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
                 self.note_done(t, &job, result);
             }

@@ -26,7 +26,6 @@ pub mod switches;
 
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::host::{Host, Worker};
 use crate::nemesis::reach::Reach;
 use crate::nemesis::schedule::{Due, Schedule, Scheduled};
@@ -37,6 +36,7 @@ use crate::rules::Table;
 use crate::rules::binding::Draws;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
 
@@ -113,29 +113,30 @@ struct Leads {
 
 impl<'a> Disturb<'a> {
     /// For a table. Refuses one that needs more of the cluster than raftq can ask or do.
-    pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Trouble> {
+    pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let mut disturb = Self::idle(table, hosted)?;
         disturb.hire()?;
         Ok(disturb)
     }
 
     /// Starts the threads that act on processes, if there are faults to do.
-    fn hire(&mut self) -> Result<(), Trouble> {
+    fn hire(&mut self) -> Result<(), Error> {
         let acting = |hosted: &&Hosted| hosted.reach != Reach::Nothing;
         if let Some(hosted) = self.hosted.filter(acting)
             && !self.faults.is_empty()
             && self.worker.is_none()
         {
             let worker = Worker::start(&hosted.host);
-            let worker = worker
-                .map_err(|e| Trouble::new(format!("cannot start a thread for faults ({e})"), ""))?;
+            let worker = worker.map_err(|e| {
+                Error::with_hint(format!("cannot start a thread for faults ({e})"), "")
+            })?;
             self.worker = Some(worker);
         }
         Ok(())
     }
 
     /// The same as [`Disturb::new`], without the threads.
-    fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Trouble> {
+    fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let schedule = Schedule::new(table);
         hosted.map_or(Reach::Nothing, |hosted| hosted.reach).check(&table.faults)?;
         let follows_client =
@@ -143,7 +144,7 @@ impl<'a> Disturb<'a> {
         if let Some(rule) =
             follows_client.filter(|_| hosted.and_then(|it| it.host.calls()).is_none())
         {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 format!("the rule `{}` waits for a client, and raftq sees only its own", rule.name),
                 "write a scenario, and let `raftq run` drive the clients",
             ));
@@ -151,7 +152,7 @@ impl<'a> Disturb<'a> {
         let is_heard = table.protocol.is_some();
         let is_known = is_heard || hosted.is_some_and(|hosted| hosted.host.knows_leader());
         if !is_known && schedule.needs_roles() {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "raftq cannot find out which node is the leader",
                 "set the protocol of its nodes: `protocol: etcd` in `cluster`; or let raftq ask \
                  them: --adapter NAME --attach http://HOST:PORT; or use a group, and set its node: \

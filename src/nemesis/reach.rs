@@ -1,8 +1,8 @@
 //! Which faults raftq may apply to a cluster's processes: this depends on what started them.
 
-use crate::kernel::trouble::Trouble;
 use crate::rules::host_faults::Needs;
 use crate::rules::table::{Fault, ProcessAction};
+use raftq_common::Error;
 
 /// What raftq may do to the processes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,13 +17,13 @@ pub enum Reach {
 
 impl Reach {
     /// Returns an error for the first fault that is not allowed.
-    pub fn check(self, faults: &[Fault]) -> Result<(), Trouble> {
+    pub fn check(self, faults: &[Fault]) -> Result<(), Error> {
         faults.iter().try_for_each(|fault| match self {
             Self::Everything => Ok(()),
             Self::Signals => by_signal(fault),
             // If `--allow-process-faults` would not be enough, that error comes first.
             Self::Nothing => by_signal(fault).and_then(|()| {
-                Err(Trouble::new(
+                Err(Error::with_hint(
                     format!("the rule `{}` acts on a process that raftq did not start", fault.name),
                     "pass --allow-process-faults to allow it; or write a scenario, and let `raftq \
                      run` start the cluster",
@@ -34,13 +34,13 @@ impl Reach {
 }
 
 /// Returns an error for a fault that needs more than signals.
-fn by_signal(fault: &Fault) -> Result<(), Trouble> {
+fn by_signal(fault: &Fault) -> Result<(), Error> {
     use ProcessAction::{Crash, Kill, Pause, Resume, Stop};
     let (name, action) = (&fault.name, fault.action.name());
     let refuse = |why: String, instead: &str| {
-        let way_out = "or write a scenario, and let `raftq run` start the cluster";
-        let way_out = format!("{instead}; {way_out}");
-        Err(Trouble::new(why, way_out))
+        let hint = "or write a scenario, and let `raftq run` start the cluster";
+        let hint = format!("{instead}; {hint}");
+        Err(Error::with_hint(why, hint))
     };
     match fault.action {
         _ if fault

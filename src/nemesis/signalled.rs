@@ -12,14 +12,15 @@ use crate::kernel::container::Proxy;
 use crate::kernel::netns::NetNs;
 use crate::kernel::owners::Owners;
 use crate::kernel::pidfd::{Paused, Pidfd, Signal};
+use crate::kernel::poll;
 use crate::kernel::topology::{self, Plan};
-use crate::kernel::{clock, poll};
 use crate::nemesis::found::Found;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::host_faults::{Activation, Request};
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::helper::Helper;
 use std::collections::BTreeMap;
 use std::io;
@@ -103,11 +104,11 @@ impl Signalled {
 
     /// Waits until all have ended. Returns one that is still alive after the time limit.
     fn first_alive<'p>(&self, processes: &'p [Pidfd]) -> Option<&'p Pidfd> {
-        let limit = clock::now() + END_MAX;
+        let limit = clock::now_ns() + END_MAX;
         processes.iter().find(|one| {
             // Short steps, so that giving up is noticed.
             while !one.ends_within(Nanos::from_millis(20)) {
-                if clock::now() > limit || self.given_up.load(Ordering::Relaxed) {
+                if clock::now_ns() > limit || self.given_up.load(Ordering::Relaxed) {
                     return !one.ends_within(Nanos::ZERO);
                 }
             }
@@ -124,9 +125,9 @@ impl Signalled {
             return Err(format!("process {} had been stopped by another program", one.pid()));
         }
         site.paused.stop(node, processes).map_err(|e| format!("it cannot be stopped ({e})"))?;
-        let limit = clock::now() + STILL_MAX;
+        let limit = clock::now_ns() + STILL_MAX;
         while !site.paused.stand_still(node) {
-            if clock::now() > limit || self.given_up.load(Ordering::Relaxed) {
+            if clock::now_ns() > limit || self.given_up.load(Ordering::Relaxed) {
                 resume(site, node)?;
                 return Err("it did not stop, and continues".into());
             }
@@ -185,9 +186,9 @@ fn pids(owners: &mut Owners, node: NodeId) -> Result<Vec<u32>, String> {
         }
         // Killing a proxy would harm the container and leave the node alive.
         if let Some(proxy) = Proxy::of(*pid) {
-            let way_out = proxy.way_out();
+            let hint = proxy.hint();
             return Err(format!(
-                "process {pid} at its address is {proxy}, and not the node: {way_out}"
+                "process {pid} at its address is {proxy}, and not the node: {hint}"
             ));
         }
         if others.contains(pid) {

@@ -3,30 +3,33 @@
 //! No fault may be under way then: reports of the verdict loop name a fault by its index.
 
 use super::{Disturb, Scheduled};
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::switches::{Switched, Switches};
 use crate::rules::Table;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
+use raftq_common::Error;
 
 impl Disturb<'_> {
     /// Prepares other rules from `t` on, which [`Disturb::succeed`] puts in the place of these.
     /// Refused if a fault of these is under way, or could be triggered by a packet meanwhile.
-    pub fn successor(&self, table: &Table, switches: &Switches, t: Nanos) -> Result<Self, Trouble> {
+    pub fn successor(&self, table: &Table, switches: &Switches, t: Nanos) -> Result<Self, Error> {
         // Access to the API must not be enough to run programs as root.
         let is_new = |fault: &&Fault| self.faults.iter().all(|known| known.host != fault.host);
         let mut commands =
             table.faults.iter().filter(|it| it.action == ProcessAction::Host(HostAction::Command));
         if let Some(fault) = commands.find(is_new) {
             let why = format!("`{}` has a command that raftq was not started with", fault.name);
-            return Err(Trouble::new(why, "put it into the first rule file, with `at: switch`"));
+            return Err(Error::with_hint(
+                why,
+                "put it into the first rule file, with `at: switch`",
+            ));
         }
         for (fault, under_way) in self.faults.iter().zip(&self.under_way) {
             let begun = under_way.awaits_silence || !under_way.victims.is_empty();
             if begun || !under_way.silent.is_empty() {
                 let why = format!("`{}` is active", fault.name);
-                return Err(Trouble::new(why, "switch it off first, which undoes it, or wait"));
+                return Err(Error::with_hint(why, "switch it off first, which undoes it, or wait"));
             }
             let off = switches.of(&fault.name) == Some(&Switched::Off);
             if under_way.by_packet && !off {
@@ -34,12 +37,12 @@ impl Disturb<'_> {
                     "`{}` is waiting for a packet, which may come at any moment",
                     fault.name
                 );
-                return Err(Trouble::new(why, "switch it off first"));
+                return Err(Error::with_hint(why, "switch it off first"));
             }
         }
         if self.worker.as_ref().is_some_and(|worker| !worker.is_idle()) {
-            let way_out = "try again in a moment";
-            return Err(Trouble::new("a fault of a process is in progress", way_out));
+            let hint = "try again in a moment";
+            return Err(Error::with_hint("a fault of a process is in progress", hint));
         }
         let mut next = Self::idle(table, self.hosted)?;
         next.schedule.restart(t);

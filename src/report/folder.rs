@@ -16,18 +16,18 @@ use std::path::Path;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
     why: String,
-    way_out: &'static str,
+    hint: &'static str,
 }
 
 impl Unreadable {
-    pub(super) fn new(why: String, way_out: &'static str) -> Self {
-        Self { why, way_out }
+    pub(super) fn new(why: String, hint: &'static str) -> Self {
+        Self { why, hint }
     }
 }
 
 impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}\n  help: {}", self.why, self.way_out)
+        write!(f, "{}\n  help: {}", self.why, self.hint)
     }
 }
 
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_run_is_refused_with_a_way_out() {
+    fn what_is_no_run_is_refused_with_a_hint() {
         let folder = tempfile::tempdir().expect("a folder");
         let said = |path: &Path| is_run(path).expect_err("no run").to_string();
         let none = said(&folder.path().join("none"));

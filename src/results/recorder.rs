@@ -7,8 +7,8 @@
 use super::facts::Fact;
 use super::happened::Happened;
 use super::timeline::{PhaseTime, Timeline};
-use crate::kernel::clock;
 use crate::time::Nanos;
+use raftq_common::clock;
 use serde::Serialize;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -113,7 +113,7 @@ impl Recorder {
 
     /// Records that a phase of the run begins.
     pub fn phase(&self, name: &'static str) {
-        let now = clock::now();
+        let now = clock::now_ns();
         held(&self.phases).push((name, now.saturating_sub(self.epoch)));
         let fact = Fact::Phase { phase: name.to_owned() };
         self.put(now, RUN, name, &[], Some(&fact));
@@ -122,7 +122,7 @@ impl Recorder {
     /// The clocks and phases of the run, which ends now.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
-        let length_ns = clock::now().saturating_sub(self.epoch).0;
+        let length_ns = clock::now_ns().saturating_sub(self.epoch).0;
         let phases = held(&self.phases);
         let next = phases.iter().skip(1).map(|(_, from)| from.0).chain([length_ns]);
         let one = |((name, from), to): (&(&'static str, Nanos), u64)| PhaseTime {
@@ -149,7 +149,7 @@ impl Recorder {
     /// Records an event, with its time on the rules' clock.
     pub fn note(&self, happened: &Happened) {
         let start = self.rules_start.load(Ordering::Relaxed);
-        let at = if start == u64::MAX { clock::now() } else { Nanos(start) + happened.t };
+        let at = if start == u64::MAX { clock::now_ns() } else { Nanos(start) + happened.t };
         let Happened { rule, what, nodes, fact, .. } = happened;
         self.put(at, rule, what, nodes, fact.as_ref());
     }
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn a_phase_lasts_until_the_next_one_begins() {
         let folder = tempfile::tempdir().expect("a folder");
-        let recorder = Recorder::create(folder.path(), clock::now()).expect("a file");
+        let recorder = Recorder::create(folder.path(), clock::now_ns()).expect("a file");
         recorder.phase("starting");
         recorder.phase("warming up");
         let Timeline { phases, length_ns, .. } = recorder.timeline();

@@ -6,8 +6,8 @@
 
 use super::facts::{Fact, RoleIs};
 use super::recorder::{ASKED, Recorder};
-use crate::kernel::clock;
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::cluster::View;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -131,7 +131,7 @@ impl Looking {
     }
 
     fn look(&mut self) {
-        let now = clock::now().saturating_sub(self.recorder.epoch());
+        let now = clock::now_ns().saturating_sub(self.recorder.epoch());
         if let Some(index) = &mut self.index {
             for (i, path) in self.watched.logs.iter().enumerate() {
                 let bytes = fs::metadata(path).map_or(0, |file| file.len());

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_summary_is_refused_with_the_place_and_a_way_out() {
+    fn what_is_no_summary_is_refused_with_the_place_and_a_hint() {
         assert!(refused(None).contains("did not finish"));
         assert!(refused(Some("")).contains("cut off"));
         assert!(refused(Some("{ \"version\": 1,")).contains("cut off"));

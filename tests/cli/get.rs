@@ -48,7 +48,7 @@ fn a_system_is_downloaded_once_and_can_be_started() {
 }
 
 #[test]
-fn what_cannot_be_downloaded_is_an_error_with_a_way_out() {
+fn what_cannot_be_downloaded_is_an_error_with_a_hint() {
     let folder = tempfile::tempdir().expect("a folder");
     let adapter = folder.path().join("own.yaml");
     let replaced = [

@@ -223,7 +223,7 @@ fn a_file_truncated_anywhere_does_not_hide_the_rest() {
 }
 
 #[test]
-fn the_command_makes_the_page_and_refuses_with_a_way_out() {
+fn the_command_makes_the_page_and_refuses_with_a_hint() {
     let folder = copy(RUN);
     let at = shown(folder.path());
     let (code, stdout, stderr) = raftq(&["report", &at]);

@@ -66,20 +66,20 @@ fn answer_all(server: &Server) -> usize {
 
 /// Answers calls until their number is `wanted`.
 fn answer(server: &Server, wanted: usize) {
-    let start = raftq::kernel::clock::now();
+    let start = raftq_common::clock::now_ns();
     let mut n = 0;
     while n < wanted {
         n += answer_all(server);
-        let took = raftq::kernel::clock::now().saturating_sub(start);
+        let took = raftq_common::clock::now_ns().saturating_sub(start);
         assert!(took.0 < SOON.as_nanos() as u64, "{n} of {wanted} calls came");
         raftq::kernel::poll::pause(raftq::time::Nanos::from_millis(1));
     }
 }
 
 fn is_quick(what: impl FnOnce()) {
-    let start = raftq::kernel::clock::now();
+    let start = raftq_common::clock::now_ns();
     what();
-    let took = raftq::kernel::clock::now().saturating_sub(start);
+    let took = raftq_common::clock::now_ns().saturating_sub(start);
     assert!(took.0 < SOON.as_nanos() as u64, "it took {took:?}");
 }
 
@@ -174,10 +174,10 @@ fn a_refused_body_is_answered_although_it_is_still_being_sent() {
 fn no_address_but_the_loopback_is_listened_at() {
     for address in ["0.0.0.0:0", "192.0.2.1:80", "[::]:0"] {
         let trouble = Door::loopback(self::address(address)).expect_err(address);
-        assert!(trouble.cause.contains("not a loopback address"), "{trouble}");
-        assert!(trouble.way_out.contains("127.0.0.1:"), "{trouble}");
+        assert!(trouble.message.contains("not a loopback address"), "{trouble}");
+        assert!(trouble.hint.contains("127.0.0.1:"), "{trouble}");
     }
     let (_server, at) = start();
     let taken = Door::loopback(at.into()).expect_err("another program listens there");
-    assert!(taken.way_out.contains("another port"), "{taken}");
+    assert!(taken.hint.contains("another port"), "{taken}");
 }

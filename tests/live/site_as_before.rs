@@ -18,7 +18,7 @@ fn try_install(
     lab: &Lab,
     chain: &str,
     flavour: Flavour,
-) -> Result<Vec<Installed>, raftq::kernel::trouble::Trouble> {
+) -> Result<Vec<Installed>, raftq_common::Error> {
     let nodes: Vec<Node> = vec![
         node("n1", &["127.0.0.1:2381", "[::1]:2381"], Place::Netns(lab.name.clone())),
         node("n2", &["127.0.0.1:2382", "[::1]:2382"], Place::Netns(lab.name.clone())),
@@ -150,7 +150,7 @@ fn a_chain_that_exists_is_refused_and_left_alone() {
         }
         let before = lab.firewall();
         let error = try_install(&lab, "RAFTQ-a", flavour).expect_err("refused");
-        assert!(!error.way_out.is_empty(), "{error}");
+        assert!(!error.hint.is_empty(), "{error}");
         assert_eq!(lab.firewall(), before, "{flavour}: {error}");
     }
 }

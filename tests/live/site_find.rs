@@ -7,25 +7,25 @@ use live_site_lab::{Lab, Star, at, need_root, node, run, until};
 use raftq::kernel::links;
 use raftq::kernel::netns::{NetNs, free_queue};
 use raftq::kernel::topology::{self, Family, Hook, Plan, Topology};
-use raftq::kernel::trouble::Trouble;
 use raftq::rules::table::{Node, Place};
+use raftq_common::Error;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
 
-fn plan_in(lab: &Lab, nodes: &[Node]) -> Result<Plan, Trouble> {
+fn plan_in(lab: &Lab, nodes: &[Node]) -> Result<Plan, Error> {
     lab.ns.enter(|| topology::plan(nodes)).expect("entering")
 }
 
 /// Checks that the refusal contains both words and suggests a solution.
-fn refused(result: Result<Plan, Trouble>, words: [&str; 2]) {
+fn refused(result: Result<Plan, Error>, words: [&str; 2]) {
     let trouble = match result {
         Ok(plan) => panic!("not refused: {}", plan.reason),
         Err(trouble) => trouble,
     };
     for word in words {
-        assert!(trouble.cause.contains(word), "{word:?} is not in: {trouble}");
+        assert!(trouble.message.contains(word), "{word:?} is not in: {trouble}");
     }
-    assert!(!trouble.way_out.is_empty(), "{trouble}");
+    assert!(!trouble.hint.is_empty(), "{trouble}");
 }
 
 /// A process that sleeps in a namespace until it is dropped.

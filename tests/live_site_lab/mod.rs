@@ -7,13 +7,13 @@
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use raftq::kernel::clock;
 use raftq::kernel::iptables::Flavour;
 use raftq::kernel::netns::NetNs;
 use raftq::kernel::topology::Family;
 use raftq::packet::Endpoint;
 use raftq::rules::table::{Node, Place};
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
@@ -198,9 +198,9 @@ pub fn receive(socket: &UdpSocket, limit_ms: u16) -> Option<SocketAddr> {
 
 /// Checks a condition repeatedly until it holds. Fails the test after ten seconds.
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = clock::now() + Nanos::from_secs(10);
+    let limit = clock::now_ns() + Nanos::from_secs(10);
     while !holds() {
-        assert!(clock::now() < limit, "waited ten seconds: {what}");
+        assert!(clock::now_ns() < limit, "waited ten seconds: {what}");
         poll(&mut [], PollTimeout::from(5u8)).expect("poll");
     }
 }

@@ -10,7 +10,6 @@
 
 use nix::sys::socket::{setsockopt, sockopt};
 use raftq::engine::mangle::HEADERS_MAX;
-use raftq::kernel::clock;
 use raftq::kernel::losses::{LossReader, Losses};
 use raftq::kernel::nfq_twin::NfqTwin;
 use raftq::kernel::nfqueue::NfQueue;
@@ -18,6 +17,7 @@ use raftq::kernel::poll::{self, Poller};
 use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::packet::PacketView;
 use raftq::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::netns::Stack;
 use std::io::{self, ErrorKind};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -198,9 +198,9 @@ pub fn pump<Q: PacketQueue>(
 ) {
     let mut poller = Poller::new().expect("polling works");
     poller.add(queue.fd()).expect("polling works");
-    let limit = clock::now() + LIMIT;
+    let limit = clock::now_ns() + LIMIT;
     while !done() {
-        assert!(clock::now() < limit, "it took too long until {what}");
+        assert!(clock::now_ns() < limit, "it took too long until {what}");
         poller.wait(Nanos::from_millis(5)).expect("polling works");
         queue.receive(&mut each).expect("receiving works");
         queue.flush().expect("sending works");
@@ -209,9 +209,9 @@ pub fn pump<Q: PacketQueue>(
 
 /// Waits for a condition that does not depend on a queue.
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let limit = clock::now() + LIMIT;
+    let limit = clock::now_ns() + LIMIT;
     while !done() {
-        assert!(clock::now() < limit, "it took too long until {what}");
+        assert!(clock::now_ns() < limit, "it took too long until {what}");
         poll::pause(Nanos::from_millis(2));
     }
 }

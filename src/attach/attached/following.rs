@@ -22,11 +22,11 @@ use crate::kernel::losses::LossReader;
 use crate::kernel::netns::NetNs;
 use crate::kernel::standing::Standing;
 use crate::kernel::topology::{Hook, Plan, Site};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, links, record};
+use crate::kernel::{links, record};
 use crate::packet::NodeId;
 use crate::rules::table::{Node, Place};
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::os::fd::AsFd as _;
@@ -38,7 +38,7 @@ pub(crate) const RESTART: u16 = u16::MAX;
 const LOOK_EVERY: Nanos = Nanos::from_millis(20);
 
 /// Opens the queues of a site again in another namespace, and replaces the former ones.
-pub(crate) type Reopen = Box<dyn Fn(&Site) -> Result<Reopened, Trouble> + Send>;
+pub(crate) type Reopen = Box<dyn Fn(&Site) -> Result<Reopened, Error> + Send>;
 
 /// The queues that were opened.
 pub(crate) struct Reopened {
@@ -118,7 +118,7 @@ impl Following {
             reopen.map(|reopen| Mover { reopen, exits: exits(i) })
         };
         let movers: Vec<_> = reopens.into_iter().enumerate().map(mover).collect();
-        let (homes, warnings) = Homes::find(nodes, plan, |i| movers[i].is_some(), clock::now());
+        let (homes, warnings) = Homes::find(nodes, plan, |i| movers[i].is_some(), clock::now_ns());
         (Self { homes, movers, ..Self::default() }, warnings)
     }
 
@@ -155,8 +155,8 @@ impl Attached {
 
     /// Finds nodes that have ended, left their addresses or come back, and adapts queues and rules.
     /// The `last` look leaves nothing for later.
-    pub fn follow(&mut self, last: bool) -> Result<Vec<Moved>, Trouble> {
-        let now = clock::now();
+    pub fn follow(&mut self, last: bool) -> Result<Vec<Moved>, Error> {
+        let now = clock::now_ns();
         let is_due = last || now >= self.following.homes.looked() + LOOK_EVERY;
         if !self.complete || self.is_broken() || !is_due {
             return Ok(Vec::new());
@@ -174,7 +174,7 @@ impl Attached {
                     self.following.vacated.insert(node);
                     self.select_again()?;
                     self.end_silence(node)?;
-                    self.births().inspect(|births| births.gone(clock::now(), node));
+                    self.births().inspect(|births| births.gone(clock::now_ns(), node));
                     moved.push(Moved::Vacated(node));
                 }
                 Change::Back(node, ns) => self.take_back(node, ns, &mut moved)?,
@@ -190,7 +190,7 @@ impl Attached {
     }
 
     fn report_replaced(&self, node: NodeId) {
-        self.births().inspect(|births| births.replaced(clock::now(), node));
+        self.births().inspect(|births| births.replaced(clock::now_ns(), node));
     }
 
     /// A node has its addresses again, in the same namespace or in this one.
@@ -199,7 +199,7 @@ impl Attached {
         node: NodeId,
         ns: Option<NetNs>,
         moved: &mut Vec<Moved>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Error> {
         let i = self.site_of(node);
         let has_moved = ns.is_some();
         if let Some(ns) = ns {
@@ -207,7 +207,7 @@ impl Attached {
             let result = match self.plan.sites[i].hook {
                 Hook::Bridge => Ok(false),
                 Hook::Input if self.following.has(i) => self.move_to(i, ns, moved),
-                Hook::Input => Err(Trouble::new("raftq cannot move its rules there", "")),
+                Hook::Input => Err(Error::with_hint("raftq cannot move its rules there", "")),
             };
             if let Err(trouble) = &result {
                 let why = format!("it has started again in {place}: {trouble}");
@@ -228,7 +228,7 @@ impl Attached {
     }
 
     /// Drops all packets to and from a node, including those that are held.
-    fn silence(&mut self, node: NodeId) -> Result<(), Trouble> {
+    fn silence(&mut self, node: NodeId) -> Result<(), Error> {
         self.select_node(node)?;
         self.order(Order::Silence(RESTART, 1 << node.0, true))?;
         let ours = |report: &Report| matches!(report, Report::Silenced(s) if s.fault == RESTART);
@@ -236,7 +236,7 @@ impl Attached {
         self.await_report(ours).map(drop)
     }
 
-    fn end_silence(&mut self, node: NodeId) -> Result<(), Trouble> {
+    fn end_silence(&mut self, node: NodeId) -> Result<(), Error> {
         if !self.following.silent.remove(&node) {
             return Ok(());
         }
@@ -245,7 +245,7 @@ impl Attached {
 
     /// Moves queues and rules of a site to another namespace. Returns whether a connection was open
     /// there before.
-    fn move_to(&mut self, i: usize, ns: NetNs, moved: &mut Vec<Moved>) -> Result<bool, Trouble> {
+    fn move_to(&mut self, i: usize, ns: NetNs, moved: &mut Vec<Moved>) -> Result<bool, Error> {
         let lock = record::lock()?;
         let old = self.plan.sites[i].clone();
         let site = Site { ns, ..old.clone() };

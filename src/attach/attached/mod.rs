@@ -22,7 +22,6 @@ use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::Prepared;
 use crate::engine::counters::Counters;
 use crate::kernel::chains::Spec;
-use crate::kernel::clock;
 use crate::kernel::container::Proxy;
 use crate::kernel::heart::{Heart, Phase};
 use crate::kernel::iptables;
@@ -34,13 +33,13 @@ use crate::kernel::restore::Flavour;
 use crate::kernel::sched::Urgency;
 use crate::kernel::standing::{Gap, Standing};
 use crate::kernel::topology::{self, Plan, Site};
-use crate::kernel::trouble::Trouble;
 use crate::observe::Invariant;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::affected::Links;
 use crate::time::Nanos;
 use following::Following;
+use raftq_common::{Error, clock};
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Add;
@@ -77,7 +76,7 @@ pub struct Attached {
     pub(crate) early: Vec<Report>,
     pub(crate) queue: QueueKind,
     /// Why raftq cannot send packets of its own, if it cannot.
-    pub(crate) no_injection: Option<Trouble>,
+    pub(crate) no_injection: Option<Error>,
     pub(crate) orders: Post<Order>,
     pub(crate) heart: Arc<Heart>,
     pub(crate) record: Record,
@@ -131,9 +130,9 @@ impl Attached {
         &mut self,
         prepared: &[iptables::Prepared],
         lock: &Lock,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Error> {
         self.record.save()?;
-        self.heart.beat(clock::now());
+        self.heart.beat(clock::now_ns());
         self.heart.change(Phase::Detached, Phase::Attached);
         self.in_place = true;
         iptables::install_all_under(lock.as_fd(), prepared)?;
@@ -143,17 +142,17 @@ impl Attached {
 
     /// Starts the rules' clock. On a shared stack packets wait in the queue until the existing
     /// connections are known.
-    pub(crate) fn start_clock(&mut self) -> Result<(), Trouble> {
+    pub(crate) fn start_clock(&mut self) -> Result<(), Error> {
         self.start_clock_with(|_| None)
     }
 
     /// Starts the rules' clock with a time that has just passed.
-    pub(crate) fn start_clock_at(&mut self, start: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn start_clock_at(&mut self, start: Nanos) -> Result<(), Error> {
         self.start_clock_with(|_| Some(start))
     }
 
     /// Corrects the start of the rules' clock, which another host has set.
-    pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Error> {
         self.start = start;
         if let Some(copies) = &self.copies {
             copies.start_clock(start);
@@ -165,7 +164,7 @@ impl Attached {
     fn start_clock_with(
         &mut self,
         since: impl FnOnce(&mut Self) -> Option<Nanos>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Error> {
         let known = self.known_connections()?;
         self.warn_of_unclear_nodes()?;
         let since = since(self);
@@ -181,8 +180,8 @@ impl Attached {
     }
 
     /// The connections between nodes that share a network stack.
-    pub(crate) fn known_connections(&self) -> Result<KnownConnections, Trouble> {
-        let mut known = KnownConnections { at: clock::now(), all: Vec::new() };
+    pub(crate) fn known_connections(&self) -> Result<KnownConnections, Error> {
+        let mut known = KnownConnections { at: clock::now_ns(), all: Vec::new() };
         for site in self.plan.sites.iter().filter(|site| site.shared) {
             let found = asker::open_owners(&self.table, site)
                 .and_then(|mut owners| asker::known_connections(&mut owners));
@@ -192,7 +191,7 @@ impl Attached {
     }
 
     /// Warns about nodes on a shared network stack whose packets cannot be recognized.
-    fn warn_of_unclear_nodes(&mut self) -> Result<(), Trouble> {
+    fn warn_of_unclear_nodes(&mut self) -> Result<(), Error> {
         for site in self.plan.sites.iter().filter(|site| site.shared) {
             let found = asker::open_owners(&self.table, site)
                 .and_then(|mut owners| owners.refresh())
@@ -207,7 +206,7 @@ impl Attached {
                         "{proxy}, listens at the address of {}, and packets between the nodes do \
                          not pass there: {}",
                         self.table.nodes[usize::from(id.0)].name,
-                        proxy.way_out()
+                        proxy.hint()
                     )));
                 }
             }
@@ -230,15 +229,15 @@ impl Attached {
     /// Orders the verdict loop to adopt another table after `former`, the last one ordered. Call
     /// [`Attached::take_over`] when the loop reports [`Report::Adopted`]. Refuses a table for
     /// another cluster, or one that needs what this queue cannot do.
-    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Trouble> {
+    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Error> {
         if table.nodes != former.nodes {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "the nodes are not those that raftq is attached to",
                 "end this raftq and start another for the new cluster",
             ));
         }
         if (table.protocol, &table.group) != (former.protocol, &former.group) {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "`cluster.protocol` and `cluster.group` differ from those that raftq reads",
                 "attach again: connections have to be read from their start",
             ));
@@ -246,7 +245,7 @@ impl Attached {
         let cut = |table: &Table| (table.needs_segments(), table.needs().bytes);
         let recut = cut(&table) != cut(former);
         if self.queue == QueueKind::Nfq && recut {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "`chance`, `what: data` and rules about messages need packets split into segments, \
                  which --queue nfq can only set at the start",
                 "attach again, or without --queue nfq",
@@ -329,7 +328,7 @@ impl Attached {
     }
 
     /// Starts a guardian if none is running. Returns whether it started one.
-    pub fn keep_guarded(&mut self) -> Result<bool, Trouble> {
+    pub fn keep_guarded(&mut self) -> Result<bool, Error> {
         if self.is_elsewhere() {
             return Ok(false);
         }
@@ -337,7 +336,9 @@ impl Attached {
             return Ok(false);
         }
         let guardian = Guardian::start(&self.heart, &self.record.run_id, &self.record.installed)
-            .map_err(|e| Trouble::new(format!("cannot start the guardian process ({e})"), ""))?;
+            .map_err(|e| {
+                Error::with_hint(format!("cannot start the guardian process ({e})"), "")
+            })?;
         self.record.guardian = Some(guardian.pid());
         self.guardian = Some(guardian);
         self.record.save()?;
@@ -346,9 +347,9 @@ impl Attached {
 
     /// Removes the rules and releases all held packets, but stays ready to come back. Returns false
     /// if the guardian has removed the rules first.
-    pub fn step_aside(&mut self) -> Result<bool, Trouble> {
+    pub fn step_aside(&mut self) -> Result<bool, Error> {
         self.paused.close().map_err(|e| {
-            Trouble::new(format!("stopped processes could not be resumed ({e})"), "")
+            Error::with_hint(format!("stopped processes could not be resumed ({e})"), "")
         })?;
         self.order(Order::Drain)?;
         self.await_report(|report| matches!(report, Report::Drained(_)))?;
@@ -365,7 +366,7 @@ impl Attached {
     }
 
     /// Puts the rules in again after [`Attached::step_aside`]. The rules' clock has kept running.
-    pub fn come_back(&mut self) -> Result<(), Trouble> {
+    pub fn come_back(&mut self) -> Result<(), Error> {
         let lock = record::lock()?;
         self.record.installed.clear();
         let others = record::installed();
@@ -418,17 +419,17 @@ impl Attached {
     }
 
     /// Sends an order to the loop.
-    pub(crate) fn order(&self, order: Order) -> Result<(), Trouble> {
+    pub(crate) fn order(&self, order: Order) -> Result<(), Error> {
         let ended = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         self.orders.send(order).map_err(|_| untaken(ended()))
     }
 
     /// Waits for a certain report. Others that come before it are kept in `early`.
-    fn await_report(&mut self, wanted: impl Fn(&Report) -> bool) -> Result<Report, Trouble> {
-        let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    fn await_report(&mut self, wanted: impl Fn(&Report) -> bool) -> Result<Report, Error> {
+        let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.reports.bell.as_fd()).map_err(unable)?;
-        let limit = clock::now() + self.patience;
+        let limit = clock::now_ns() + self.patience;
         loop {
             self.reports.open();
             while let Some(report) = self.reports.take() {
@@ -437,12 +438,12 @@ impl Attached {
                 }
                 self.early.push(report);
             }
-            let left = limit.saturating_sub(clock::now());
+            let left = limit.saturating_sub(clock::now_ns());
             if self.thread.as_ref().is_some_and(JoinHandle::is_finished) {
-                return Err(Trouble::new("the verdict loop has ended", ""));
+                return Err(Error::with_hint("the verdict loop has ended", ""));
             }
             if left == Nanos::ZERO {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("the verdict loop does not answer: {}", self.heart.why()),
                     "",
                 ));
@@ -458,11 +459,11 @@ impl Attached {
 }
 
 /// Why an order was not accepted: the loop's mailbox is full, or the loop has ended.
-fn untaken(ended: bool) -> Trouble {
+fn untaken(ended: bool) -> Error {
     if ended {
-        return Trouble::new("the verdict loop has ended", "");
+        return Error::with_hint("the verdict loop has ended", "");
     }
-    Trouble::new(
+    Error::with_hint(
         "the verdict loop is too slow: its mailbox is full",
         "try again in a moment, and give raftq more processor time",
     )
@@ -474,7 +475,7 @@ mod tests {
 
     #[test]
     fn a_full_mailbox_is_not_taken_for_a_loop_that_has_ended() {
-        assert!(untaken(false).cause.contains("mailbox is full"));
-        assert!(untaken(true).cause.contains("has ended"));
+        assert!(untaken(false).message.contains("mailbox is full"));
+        assert!(untaken(true).message.contains("has ended"));
     }
 }

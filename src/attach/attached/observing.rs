@@ -3,9 +3,9 @@
 
 use super::Attached;
 use crate::datapath::mailbox::{Order, Report};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
+use crate::kernel::poll;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 
 /// How long before the start of the rules' clock other hosts get the order.
 const AHEAD: Nanos = Nanos::from_millis(150);
@@ -13,7 +13,7 @@ const AHEAD: Nanos = Nanos::from_millis(150);
 impl Attached {
     /// Lets all packets pass, and reads their messages, whose times count from `origin`. A later
     /// call corrects that time.
-    pub(crate) fn observe_from(&mut self, origin: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn observe_from(&mut self, origin: Nanos) -> Result<(), Error> {
         if let Some(watcher) = &self.watcher {
             watcher.origin().read_from(origin);
         }
@@ -25,22 +25,22 @@ impl Attached {
     }
 
     /// Starts the rules' clock now, after [`Attached::observe_from`].
-    pub fn start_rules(&mut self) -> Result<(), Trouble> {
+    pub fn start_rules(&mut self) -> Result<(), Error> {
         if !self.is_elsewhere() {
             return self.start_rules_after(None);
         }
-        let start = clock::now() + AHEAD;
+        let start = clock::now_ns() + AHEAD;
         self.set_start(start);
         self.order(Order::StartAfter(self.lead))?;
-        poll::pause(start.saturating_sub(clock::now()));
+        poll::pause(start.saturating_sub(clock::now_ns()));
         Ok(())
     }
 
     /// Starts the rules' clock on this host: now, or at a time after [`Attached::observe_from`]
     /// that has just passed.
-    pub(crate) fn start_rules_after(&mut self, lead: Option<Nanos>) -> Result<(), Trouble> {
+    pub(crate) fn start_rules_after(&mut self, lead: Option<Nanos>) -> Result<(), Error> {
         self.start_clock_with(|attached| {
-            attached.set_start(lead.map_or_else(clock::now, |lead| attached.start + lead));
+            attached.set_start(lead.map_or_else(clock::now_ns, |lead| attached.start + lead));
             Some(attached.start)
         })
     }
@@ -54,7 +54,7 @@ impl Attached {
 
     /// Ends all rules and releases held packets, but goes on reading messages. Returns when that
     /// happened.
-    pub(crate) fn lift_rules(&mut self) -> Result<Nanos, Trouble> {
+    pub(crate) fn lift_rules(&mut self) -> Result<Nanos, Error> {
         self.order(Order::Observe)?;
         match self.await_report(|report| matches!(report, Report::Drained(_)))? {
             Report::Drained(at) => Ok(at),

@@ -8,17 +8,15 @@ use crate::datapath::mailbox::{Order, Report};
 use crate::datapath::monitor;
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::{Engine, Limits, Prepared};
-use crate::kernel::clock;
 use crate::kernel::heart::Phase;
 use crate::kernel::heart::hurry::Hurry;
 use crate::kernel::inject::Injected;
 use crate::kernel::iptables::{self, Removal};
-use crate::kernel::links;
 use crate::kernel::losses::{LossReader, Losses};
-use crate::kernel::poll;
 use crate::kernel::queue::Faults;
-use crate::kernel::trouble::Trouble;
+use crate::kernel::{links, poll};
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -150,7 +148,7 @@ impl Attached {
         drop(self.order(Order::Stop));
         // A loop that did not respond to `Drain` has had its time.
         let limit = if released.is_some() { self.patience } else { Nanos::from_millis(200) };
-        let ended = match join(thread, clock::now() + limit) {
+        let ended = match join(thread, clock::now_ns() + limit) {
             Some(ended) => ended.map_err(&mut note).ok(),
             None if released.is_none() => None,
             None => {
@@ -205,11 +203,11 @@ impl Attached {
     }
 
     /// Removes the rules. If the loop `is_answering`, it gets time for the last queued packets.
-    pub(super) fn remove_rules(&self, is_answering: bool) -> Vec<Result<Removal, Trouble>> {
+    pub(super) fn remove_rules(&self, is_answering: bool) -> Vec<Result<Removal, Error>> {
         iptables::remove_all_with(&self.record.installed, || {
-            let limit = clock::now() + LAST_PACKETS;
+            let limit = clock::now_ns() + LAST_PACKETS;
             let waits = |queue: &LossReader| queue.read().is_ok_and(|now| now.waiting > 0);
-            while is_answering && self.losses.iter().any(waits) && clock::now() < limit {
+            while is_answering && self.losses.iter().any(waits) && clock::now_ns() < limit {
                 poll::pause(Nanos::from_millis(1));
             }
         })
@@ -242,7 +240,7 @@ fn join(
     limit: Nanos,
 ) -> Option<Result<LoopResults, String>> {
     while !thread.is_finished() {
-        if clock::now() > limit {
+        if clock::now_ns() > limit {
             return None;
         }
         poll::pause(Nanos::from_millis(1));

@@ -180,7 +180,7 @@ impl Homes {
         let is_due = last || (now >= self.next_search && !has_left);
         if is_due && self.nodes.iter().any(Watched::is_sought) {
             self.search(nodes, now, last, &mut changes);
-            let end = crate::kernel::clock::now();
+            let end = raftq_common::clock::now_ns();
             self.next_search = end + Nanos(end.saturating_sub(now).0 * SHARE).min(SEARCH_EVERY);
         }
         let has_ended = |one: &Watched| one.stopped.is_some() || one.away.is_some();

@@ -94,8 +94,8 @@ pub fn route(request: &Request, by: &Visitor, token: Option<Token>) -> Routed {
 type Refused = Box<Response>;
 
 #[expect(clippy::unnecessary_box_returns, reason = "it is the small half of a result")]
-fn refuse(status: u16, error: &str, way_out: &str) -> Refused {
-    Box::new(Response::error(status, error, way_out))
+fn refuse(status: u16, error: &str, hint: &str) -> Refused {
+    Box::new(Response::error(status, error, hint))
 }
 
 /// The command; `None` if the request is for the description of the API.
@@ -127,8 +127,8 @@ fn command(request: &Request) -> Result<Option<Command>, Refused> {
         }
         (_, method) => {
             let why = format!("{method} is not allowed for {path}");
-            let way_out = format!("use {methods}");
-            let answer = Response { allow: Some(methods), ..Response::error(405, &why, &way_out) };
+            let hint = format!("use {methods}");
+            let answer = Response { allow: Some(methods), ..Response::error(405, &why, &hint) };
             Err(Box::new(answer))
         }
     }
@@ -141,19 +141,19 @@ fn from_here(request: &Request, by: &Visitor) -> Result<(), Refused> {
     let Visitor::Address { at, .. } = by else { return Ok(()) };
     let ours = [at.to_string(), format!("localhost:{}", at.port())];
     let is_ours = |host: &str| ours.iter().any(|one| one.eq_ignore_ascii_case(host));
-    let way_out = format!("send requests to http://{at}, and not from a web page");
+    let hint = format!("send requests to http://{at}, and not from a web page");
     match request.header("host") {
         Some(host) if is_ours(host) => {}
         Some(host) => {
-            return Err(refuse(403, &format!("this host is not `{host}`"), &way_out));
+            return Err(refuse(403, &format!("this host is not `{host}`"), &hint));
         }
-        None => return Err(refuse(400, "the request has no Host header", &way_out)),
+        None => return Err(refuse(400, "the request has no Host header", &hint)),
     }
     match request.header("origin") {
         Some(origin) if !origin.strip_prefix("http://").is_some_and(is_ours) => Err(refuse(
             403,
             &format!("requests from the web page `{origin}` are not allowed"),
-            &way_out,
+            &hint,
         )),
         _ => Ok(()),
     }
@@ -162,15 +162,15 @@ fn from_here(request: &Request, by: &Visitor) -> Result<(), Refused> {
 /// Checks `Authorization: Bearer TOKEN` (RFC 6750).
 fn has_token(request: &Request, token: Option<Token>) -> Result<(), Refused> {
     let Some(token) = token else { return Ok(()) };
-    let way_out = "send `Authorization: Bearer TOKEN` with the token in the file of --listen-token";
+    let hint = "send `Authorization: Bearer TOKEN` with the token in the file of --listen-token";
     let Some(sent) = request.header("authorization") else {
-        return Err(refuse(401, "this raftq requires a token", way_out));
+        return Err(refuse(401, "this raftq requires a token", hint));
     };
     match sent.split_once(' ') {
         Some((scheme, sent)) if scheme.eq_ignore_ascii_case("bearer") && token.is(sent.trim()) => {
             Ok(())
         }
-        _ => Err(refuse(401, "wrong token", way_out)),
+        _ => Err(refuse(401, "wrong token", hint)),
     }
 }
 

@@ -2,11 +2,11 @@
 //! first request for them, and ends when there was none for a while.
 
 use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
 use crate::kernel::round_trips::{RoundTrip, Stacks};
 use crate::kernel::topology::Plan;
 use crate::rules::table::Node;
 use crate::time::Nanos;
+use raftq_common::clock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -48,7 +48,7 @@ struct Shared {
 impl RoundTrips {
     /// Returns the last measurement, and starts the thread if it does not run.
     pub fn look(&mut self, nodes: &[Node], plan: &Plan) -> Looked {
-        self.shared.wanted.store(clock::now().0, Ordering::Release);
+        self.shared.wanted.store(clock::now_ns().0, Ordering::Release);
         if self.thread.as_ref().is_none_or(JoinHandle::is_finished) {
             let (shared, nodes, plan) = (Arc::clone(&self.shared), nodes.to_vec(), plan.clone());
             let thread = std::thread::Builder::new().name("raftq-trips".into());
@@ -81,9 +81,9 @@ impl Drop for RoundTrips {
 impl Shared {
     fn keep_looking(&self, nodes: &[Node], plan: &Plan) {
         let (mut stacks, mut troubles) = Stacks::open(nodes, plan);
-        let mut next_search = clock::now() + SEARCH_EVERY;
+        let mut next_search = clock::now_ns() + SEARCH_EVERY;
         while !self.end.load(Ordering::Acquire) {
-            let now = clock::now();
+            let now = clock::now_ns();
             if now.saturating_sub(Nanos(self.wanted.load(Ordering::Acquire))) > ALONE {
                 break;
             }

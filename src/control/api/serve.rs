@@ -5,17 +5,15 @@
 //! read its answer occupies a place until its time is over, or until another client needs the
 //! place. If the main thread does not answer in time, this thread sends an error instead.
 
-use crate::control::api;
-use crate::control::api::{Command, Routed};
+use crate::control::api::{self, Command, Routed};
 use crate::datapath::mailbox::{Inbox, Post, post};
 use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
 use crate::kernel::door::{Door, Stream, Visitor};
 use crate::kernel::http::{self, Parsed, Response};
 use crate::kernel::record;
-use crate::kernel::trouble::Trouble;
 use crate::time::Nanos;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use raftq_common::{Error, clock};
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -62,8 +60,9 @@ pub struct Server {
 
 impl Server {
     /// Starts the server thread.
-    pub fn start(doors: Vec<Door>) -> Result<Self, Trouble> {
-        let failed = |e: io::Error| Trouble::new(format!("cannot start the API thread ({e})"), "");
+    pub fn start(doors: Vec<Door>) -> Result<Self, Error> {
+        let failed =
+            |e: io::Error| Error::with_hint(format!("cannot start the API thread ({e})"), "");
         let places = PLACES * doors.len().max(1);
         let (calls_out, calls) = post(places).map_err(failed)?;
         // Some answers are for clients that have stopped waiting.
@@ -142,7 +141,7 @@ impl House {
         while !self.end.load(Ordering::Acquire) {
             self.wait();
             self.pass_on();
-            let now = clock::now();
+            let now = clock::now_ns();
             for i in 0..self.guests.len() {
                 self.attend(i, now);
             }
@@ -153,8 +152,8 @@ impl House {
         self.pass_on();
         for guest in &mut self.guests {
             if matches!(guest.doing, Doing::Waiting(_) | Doing::Speaking(_)) {
-                let way_out = "the cluster runs undisturbed; start another raftq to disturb it";
-                guest.announce(&Response::error(503, "raftq is detaching", way_out));
+                let hint = "the cluster runs undisturbed; start another raftq to disturb it";
+                guest.announce(&Response::error(503, "raftq is detaching", hint));
             }
         }
     }
@@ -172,7 +171,7 @@ impl House {
 
     /// Waits until there is something to do.
     fn wait(&mut self) {
-        let now = clock::now();
+        let now = clock::now_ns();
         let doors = if now < self.deaf_until { 0 } else { self.doors.len() };
         let bell = PollFd::new(self.answers.bell.as_fd(), PollFlags::POLLIN);
         let open = self.doors.iter().take(doors);
@@ -277,11 +276,11 @@ impl House {
                     guest.doing = Doing::Waiting(id);
                     let call = Call { id, by, command, until: guest.until };
                     if self.calls.send(call).is_err() {
-                        let way_out = "try again in a moment";
+                        let hint = "try again in a moment";
                         guest.announce(&Response::error(
                             503,
                             "too many requests are in progress",
-                            way_out,
+                            hint,
                         ));
                     }
                 }
@@ -334,7 +333,7 @@ impl Guest {
     }
 
     fn announce(&mut self, answer: &Response) {
-        self.until = clock::now() + PATIENCE;
+        self.until = clock::now_ns() + PATIENCE;
         self.doing = Doing::Reported(answer.bytes(), 0);
         self.say();
     }
@@ -354,7 +353,7 @@ impl Guest {
         }
         self.stream.end();
         self.doing = Doing::Leaving;
-        self.until = clock::now() + REST;
+        self.until = clock::now_ns() + REST;
         self.read_rest();
     }
 

@@ -1,6 +1,7 @@
 //! The monotonic clock, and waiting for conditions instead of fixed times. Every wait has a limit,
 //! and its error names the condition.
 
+use crate::time::Nanos;
 use crate::{Error, Result};
 use nix::poll::{PollTimeout, poll};
 use nix::time::{ClockId, clock_gettime};
@@ -13,15 +14,39 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 /// Time since boot, the same in every process of this host.
 #[must_use]
 pub fn now() -> Duration {
-    Duration::from_nanos(now_ns())
+    now_ns().into()
 }
 
 /// The same in nanoseconds.
 #[must_use]
 #[inline]
-pub fn now_ns() -> u64 {
+pub fn now_ns() -> Nanos {
     let t = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("CLOCK_MONOTONIC exists on Linux");
-    t.tv_sec().cast_unsigned() * 1_000_000_000 + t.tv_nsec().cast_unsigned()
+    Nanos(t.tv_sec().cast_unsigned() * 1_000_000_000 + t.tv_nsec().cast_unsigned())
+}
+
+/// The date and time in UTC, in the form that is used in names: `20261124T155012Z`.
+#[must_use]
+pub fn stamp() -> String {
+    let t = clock_gettime(ClockId::CLOCK_REALTIME).expect("CLOCK_REALTIME exists on Linux");
+    jiff::Timestamp::from_second(t.tv_sec())
+        .map_or_else(|_| t.tv_sec().to_string(), |at| at.strftime("%Y%m%dT%H%M%SZ").to_string())
+}
+
+/// The UTC date and time at a moment of [`now`]'s clock, in RFC 3339 format with milliseconds.
+#[must_use]
+pub fn day_at(moment: Nanos) -> String {
+    let then = i128::from(moment.0) + i128::from(since_1970().0);
+    jiff::Timestamp::from_nanosecond(then)
+        .map_or_else(|_| String::new(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
+}
+
+/// The difference between the wall clock's time since 1970 and [`now`].
+#[must_use]
+pub fn since_1970() -> Nanos {
+    let t = clock_gettime(ClockId::CLOCK_REALTIME).expect("CLOCK_REALTIME exists on Linux");
+    let wall = t.tv_sec().cast_unsigned() * 1_000_000_000 + t.tv_nsec().cast_unsigned();
+    Nanos(wall).saturating_sub(now_ns())
 }
 
 /// The time since `start`, a value of [`now`].

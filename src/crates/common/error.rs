@@ -1,30 +1,36 @@
-//! Errors as sentences, from the outermost step to the cause.
-//!
-//! Callers do not distinguish kinds of errors: they are only shown to the user, and contain what
-//! failed and what to do.
+//! The error type for users: what went wrong, from the outermost step to the cause, and a hint.
 
+use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
 
-/// A failure of raftq or of its host. Its text should say what to do next.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A failure of raftq or of its host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
-    what: String,
+    /// What went wrong, as a sentence without its full stop.
+    pub message: String,
+    /// What the user can do, likewise; empty if the message says it, or nothing helps.
+    pub hint: String,
     interruption: bool,
 }
 
-/// The result type of nearly every function in this package.
+/// A result with this error, unless another is named.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
-    /// Creates an error without a further cause.
-    pub fn new(what: impl Into<String>) -> Self {
-        Self { what: what.into(), interruption: false }
+    /// An error without a hint.
+    pub fn new(message: impl Into<String>) -> Self {
+        Self::with_hint(message, "")
     }
 
-    /// Creates an error for a step that was cut short because the program was interrupted.
-    pub fn interruption(what: impl Into<String>) -> Self {
-        Self { what: what.into(), interruption: true }
+    /// An error with what the user can do about it.
+    pub fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { message: message.into(), hint: hint.into(), interruption: false }
+    }
+
+    /// An error for a step that was cut short because the program was interrupted.
+    pub fn interruption(message: impl Into<String>) -> Self {
+        Self { interruption: true, ..Self::new(message) }
     }
 
     /// Whether this was created by [`Error::interruption`], and so is not a failure.
@@ -36,7 +42,8 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)
+        let separator = if self.hint.is_empty() { "" } else { "; " };
+        write!(f, "{}{separator}{}", self.message, self.hint)
     }
 }
 
@@ -53,7 +60,7 @@ impl<T, E: fmt::Display + 'static> Context<T> for std::result::Result<T, E> {
         self.map_err(|cause| {
             let own = (&cause as &dyn Any).downcast_ref::<Error>();
             let interruption = own.is_some_and(Error::is_interruption);
-            Error { what: format!("{}: {cause}", what()), interruption }
+            Error { interruption, ..Error::new(format!("{}: {cause}", what())) }
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! process   the state of a process; pidfds, which never refer to another process
-//! clock     waiting for conditions
+//! clock     the one clock, and waiting for conditions; time: its nanoseconds
 //! input     reads files safely: endless files, pipes without a writer
 //! text      text encodings: byte-order marks, UTF-16; text from others on a terminal
 //! schema    JSON schemas from types
@@ -27,5 +27,6 @@ pub mod number;
 pub mod process;
 pub mod schema;
 pub mod text;
+pub mod time;
 
 pub use error::{Error, Result};

@@ -16,6 +16,7 @@ pub mod engine;
 pub mod observe;
 pub mod packet;
 pub mod rules;
-pub mod time;
 pub mod wire;
 pub mod yaml;
+
+pub use raftq_common::time;

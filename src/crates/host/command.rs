@@ -42,7 +42,7 @@ struct Started(Child);
 
 impl Commands {
     pub(crate) fn new(net: &Path) -> Self {
-        let net = NetNs::named(&net.to_string_lossy()).map_err(|e| Error::new(e.cause));
+        let net = NetNs::named(&net.to_string_lossy()).map_err(|e| Error::new(e.message));
         Self { net, active: BTreeMap::new() }
     }
 

@@ -103,7 +103,7 @@ fn respond(result: Result<Option<String>>) {
 
 /// Records a change before it is made.
 fn record(change: &Change) -> Result<Recorded> {
-    Recorded::new(change).map_err(|trouble| Error::new(trouble.to_string()))
+    Recorded::new(change)
 }
 
 /// Ignores lock poisoning: after a panic, faults still have to be undone.

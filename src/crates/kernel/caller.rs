@@ -1,11 +1,11 @@
 //! The client side of a control socket: connects, sends one request and reads the response, within
 //! a time limit.
 
-use super::clock;
 use nix::sys::socket::{
     AddressFamily, SockFlag, SockType, UnixAddr, connect, setsockopt, socket, sockopt,
 };
 use nix::sys::time::TimeVal;
+use raftq_common::clock;
 use raftq_core::time::Nanos;
 use std::fmt::Write as _;
 use std::io::{self, Read, Write};
@@ -32,7 +32,7 @@ pub struct Question<'a> {
 /// `TimedOut` if that took longer than `limit`, and `ConnectionRefused` or `NotFound` if no process
 /// listens.
 pub fn ask(path: &Path, question: &Question<'_>, limit: Nanos) -> io::Result<(u16, Vec<u8>)> {
-    let until = clock::now() + limit;
+    let until = clock::now_ns() + limit;
     let mut stream = dial(path, limit).map_err(timed_out)?;
     let (kind, body) = question.body.unwrap_or_default();
     let mut head = format!(
@@ -112,7 +112,7 @@ fn parse(answer: &[u8]) -> io::Result<(u16, Vec<u8>)> {
 }
 
 fn left(until: Nanos) -> io::Result<Duration> {
-    match until.saturating_sub(clock::now()) {
+    match until.saturating_sub(clock::now_ns()) {
         Nanos::ZERO => Err(io::ErrorKind::TimedOut.into()),
         left => Ok(Duration::from_nanos(left.0)),
     }

@@ -4,19 +4,16 @@
 //! Finds namespaces again by identity, leaves the rules of live raftqs alone, and may be run any
 //! number of times.
 
-use super::door;
 use super::iptables::{self, Removal};
 use super::netns::NetNs;
 use super::orphans::{self, Removed};
-use super::pidfd;
 use super::record::{self, Record};
-use super::trouble::Trouble;
-use super::undo;
+use super::{door, pidfd, undo};
+use raftq_common::Error;
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::fmt;
-use std::fs;
 use std::path::Path;
+use std::{fmt, fs};
 
 /// The result of a cleanup.
 #[derive(Debug, Default, Serialize)]
@@ -111,7 +108,7 @@ impl fmt::Display for Report {
 /// Like [`clean`], but also removes chains of raftq without a record from every namespace of this
 /// host. It does not if this raftq has a record folder of its own: the chains may be recorded
 /// elsewhere.
-pub fn clean_all() -> Result<Report, Trouble> {
+pub fn clean_all() -> Result<Report, Error> {
     let mut report = clean()?;
     if !record::is_common_folder() {
         return Ok(report);
@@ -133,7 +130,7 @@ pub fn clean_all() -> Result<Report, Trouble> {
 }
 
 /// Cleans up after every dead raftq.
-pub fn clean() -> Result<Report, Trouble> {
+pub fn clean() -> Result<Report, Error> {
     let mut report = Report::default();
     // Without the folder no raftq has ever attached here, and `lock` would create it.
     if !record::folder().exists() {

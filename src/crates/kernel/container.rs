@@ -12,16 +12,16 @@ mod proxies;
 pub use cgroups::is_id;
 pub use proxies::Proxy;
 
-use super::trouble::Trouble;
 use cgroups::Ambiguous;
 use clients::Lookup;
+use raftq_common::Error;
 
 /// The pid of a running container.
-pub fn pid_of(name: &str) -> Result<u32, Trouble> {
+pub fn pid_of(name: &str) -> Result<u32, Error> {
     // `docker inspect` prints it with a slash.
     let name = name.strip_prefix('/').unwrap_or(name);
     if !is_name(name) {
-        return Err(Trouble::new(
+        return Err(Error::with_hint(
             format!("{name:?} is not the name of a container"),
             "names have letters, digits, `_`, `.` and `-`; `docker ps` or `podman ps` shows them",
         ));
@@ -31,13 +31,13 @@ pub fn pid_of(name: &str) -> Result<u32, Trouble> {
         match answer {
             Lookup::Pid(pid) => return Ok(*pid),
             Lookup::Stopped => {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("{tool} reports that the container {name} is not running"),
                     format!("start it: {tool} start {name}"),
                 ));
             }
             Lookup::Several(n) => {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("{tool} knows {n} running containers named {name}"),
                     "give the id of the one you mean",
                 ));
@@ -48,7 +48,7 @@ pub fn pid_of(name: &str) -> Result<u32, Trouble> {
     // Where podman is rootless, only its own user's client knows the container.
     let ids = proxies::ids_by_conmon(name);
     if ids.len() > 1 {
-        return Err(Trouble::new(
+        return Err(Error::with_hint(
             format!("{} running containers are named {name}", ids.len()),
             "give the id of the one you mean",
         ));
@@ -57,12 +57,15 @@ pub fn pid_of(name: &str) -> Result<u32, Trouble> {
 }
 
 /// The first process of the running container with this id, which may be abbreviated.
-pub fn by_id(id: &str) -> Result<Option<u32>, Trouble> {
+pub fn by_id(id: &str) -> Result<Option<u32>, Error> {
     if !cgroups::is_id(id) {
         return Ok(None);
     }
     cgroups::first_process(id, &cgroups::members()).map_err(|Ambiguous(n)| {
-        Trouble::new(format!("{n} containers have an id that begins with {id}"), "give more digits")
+        Error::with_hint(
+            format!("{n} containers have an id that begins with {id}"),
+            "give more digits",
+        )
     })
 }
 
@@ -78,7 +81,7 @@ fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.bytes().all(allowed)
 }
 
-fn not_found(name: &str, answers: &[(&str, Lookup)]) -> Trouble {
+fn not_found(name: &str, answers: &[(&str, Lookup)]) -> Error {
     let asked = |(tool, answer): &(&str, Lookup)| match answer {
         Lookup::Late => format!("{tool}, which did not answer"),
         _ => (*tool).to_owned(),
@@ -87,7 +90,7 @@ fn not_found(name: &str, answers: &[(&str, Lookup)]) -> Trouble {
         [] => "none of docker, podman, nerdctl, crictl and ctr is installed".to_owned(),
         tools => format!("asked {}", tools.iter().map(asked).collect::<Vec<_>>().join(", ")),
     };
-    Trouble::new(
+    Error::with_hint(
         format!("found no running container {name} ({asked}; no control group has this id)"),
         "give its id, or `pid:` of a process inside it",
     )
@@ -98,12 +101,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_container_is_an_error_with_a_way_out() {
+    fn an_unknown_container_is_an_error_with_a_hint() {
         let error = not_found("raft9", &[("docker", Lookup::Late), ("podman", Lookup::Unknown)]);
         let expected = "found no running container raft9 (asked docker, which did not answer, \
                         podman; no control group has this id)";
-        assert_eq!(error.cause, expected);
-        assert!(error.way_out.contains("`pid:`"), "{error}");
+        assert_eq!(error.message, expected);
+        assert!(error.hint.contains("`pid:`"), "{error}");
     }
 
     #[test]

@@ -5,9 +5,9 @@
 //! requests.
 
 use super::run_folder::folder;
-use super::trouble::Trouble;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::unistd::Uid;
+use raftq_common::Error;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::fs::{self, Permissions};
@@ -95,10 +95,10 @@ impl Door {
 
     /// Listens on a loopback address. Any other is refused, since every host that reaches it could
     /// cut the cluster.
-    pub fn loopback(listen: Listen) -> Result<Self, Trouble> {
+    pub fn loopback(listen: Listen) -> Result<Self, Error> {
         let Listen { at: address, token } = listen;
         if !address.ip().is_loopback() {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 format!(
                     "{address} is not a loopback address: other hosts could control the cluster"
                 ),
@@ -112,7 +112,7 @@ impl Door {
             Ok(Self::Loopback(listener, Listen { at: bound, token }))
         };
         listen().map_err(|e| {
-            Trouble::new(
+            Error::with_hint(
                 format!("cannot listen at {address} ({e})"),
                 "name another port with --listen; 0 takes a free one",
             )

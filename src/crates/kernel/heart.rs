@@ -8,10 +8,10 @@ mod account;
 pub mod hurry;
 mod pulse;
 
-use super::clock;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use pulse::Pulse;
+use raftq_common::clock;
 use raftq_core::time::Nanos;
 use std::io;
 use std::num::NonZeroUsize;
@@ -83,7 +83,7 @@ impl Heart {
 
     /// Makes the calling thread the one that is watched: it runs the verdict loop.
     pub fn belongs_here(&self) {
-        *self.pulse() = Pulse::of_this_thread(clock::now());
+        *self.pulse() = Pulse::of_this_thread(clock::now_ns());
     }
 
     /// Records that the loop goes to sleep, for a tenth of a second at most.
@@ -103,7 +103,7 @@ impl Heart {
     /// Why the loop has not beaten: a sentence for the user, with figures.
     #[must_use]
     pub fn why(&self) -> String {
-        let (now, sleeps) = (clock::now(), Nanos(self.sleeps.load(Ordering::Relaxed)));
+        let (now, sleeps) = (clock::now_ns(), Nanos(self.sleeps.load(Ordering::Relaxed)));
         let sleeps = Some(sleeps).filter(|since| *since >= self.last_beat());
         self.pulse().why(now, sleeps.map_or(Nanos::ZERO, |since| now.saturating_sub(since)))
     }
@@ -111,7 +111,7 @@ impl Heart {
     /// Gives the loop the highest priority for good if it is ready to run and gets no processor.
     /// Used at the end, when packets wait for what the loop still has to do.
     pub fn hasten(&self) {
-        self.pulse().hasten(clock::now());
+        self.pulse().hasten(clock::now_ns());
     }
 
     fn pulse(&self) -> MutexGuard<'_, Pulse> {

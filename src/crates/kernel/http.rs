@@ -59,8 +59,8 @@ impl Response {
 
     /// An error in the form of all API errors: what is wrong, and a way out.
     #[must_use]
-    pub fn error(status: u16, error: &str, way_out: &str) -> Self {
-        Self::json(status, &json!({ "error": error, "way_out": way_out }))
+    pub fn error(status: u16, error: &str, hint: &str) -> Self {
+        Self::json(status, &json!({ "error": error, "way_out": hint }))
     }
 
     /// The bytes to send. The connection is closed after them.
@@ -144,8 +144,8 @@ pub fn read(bytes: &[u8]) -> Parsed {
 /// The length of the body.
 fn length(request: &Request) -> Result<usize, Response> {
     if request.header("transfer-encoding").is_some() {
-        let way_out = "send the body with its Content-Length (curl: --data-binary @FILE)";
-        return Err(Response::error(411, "chunked bodies are not supported", way_out));
+        let hint = "send the body with its Content-Length (curl: --data-binary @FILE)";
+        return Err(Response::error(411, "chunked bodies are not supported", hint));
     }
     let mut said = request.headers.iter().filter(|(name, _)| name == "content-length");
     let Some((_, first)) = said.next() else { return Ok(0) };
@@ -163,8 +163,8 @@ fn length(request: &Request) -> Result<usize, Response> {
     }
 }
 
-fn refused(status: u16, error: &str, way_out: &str) -> Parsed {
-    Parsed::Refused(Response::error(status, error, way_out))
+fn refused(status: u16, error: &str, hint: &str) -> Parsed {
+    Parsed::Refused(Response::error(status, error, hint))
 }
 
 fn reason(status: u16) -> &'static str {

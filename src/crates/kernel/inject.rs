@@ -13,11 +13,11 @@
 
 use super::queue::Neighbour;
 use super::topology::{Family, Hook, Plan, Site};
-use super::trouble::Trouble;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, SockaddrIn6, sendto,
     setsockopt, socket, sockopt,
 };
+use raftq_common::Error;
 use raftq_core::packet::{NodeId, mapped};
 use raftq_core::rules::table::Node;
 use rustc_hash::FxBuildHasher;
@@ -99,7 +99,7 @@ impl Injectors {
 
     /// Opens the ways to all nodes. Fails if the privilege for raw sockets is missing, or if a
     /// namespace forbids them.
-    pub fn open(nodes: &[Node], plan: &Plan) -> Result<Self, Trouble> {
+    pub fn open(nodes: &[Node], plan: &Plan) -> Result<Self, Error> {
         let mut all = Self::none();
         for (way, site) in plan.sites.iter().enumerate() {
             all.ways.push(open(site).map_err(|e| forbidden(site, &e))?);
@@ -245,8 +245,8 @@ fn send_out_of(fd: &OwnedFd, to: Neighbour, ip: IpAddr, packet: &[u8]) -> io::Re
     usize::try_from(sent).map_err(|_| io::Error::last_os_error())
 }
 
-fn forbidden(site: &Site, e: &io::Error) -> Trouble {
-    Trouble::new(
+fn forbidden(site: &Site, e: &io::Error) -> Error {
+    Error::with_hint(
         format!("raftq cannot send packets in {} ({e})", site.ns),
         "run as root; in a container CAP_NET_RAW is needed as well as CAP_NET_ADMIN",
     )

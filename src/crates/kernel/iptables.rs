@@ -13,7 +13,7 @@ use super::netns::{NetNs, NsRef};
 use super::nftables;
 use super::restore::{self, Running};
 use super::topology::{Family, Hook};
-use super::trouble::Trouble;
+use raftq_common::Error;
 use raftq_core::rules::affected::Links;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -75,7 +75,7 @@ pub enum Removal {
 
 /// Prepares the rules of a site, one [`Prepared`] for each family, and notes what exists. The
 /// caller holds the record lock, so that no other raftq attaches or detaches meanwhile.
-pub fn prepare(spec: &Spec<'_>, flavour: Flavour) -> Result<Vec<Prepared>, Trouble> {
+pub fn prepare(spec: &Spec<'_>, flavour: Flavour) -> Result<Vec<Prepared>, Error> {
     let site = spec.site;
     let ready = |&family: &Family| {
         let script = script(spec, family, None)?;
@@ -114,17 +114,17 @@ fn absent(family: Family) -> io::Result<(bool, Vec<String>)> {
 }
 
 /// Installs all of them in parallel; if one fails, the others are removed again.
-pub fn install_all(prepared: &[Prepared]) -> Result<(), Trouble> {
+pub fn install_all(prepared: &[Prepared]) -> Result<(), Error> {
     install(prepared, None)
 }
 
 /// Like [`install_all`], but the programs that install the rules hold the record lock as well. They
 /// continue if raftq is killed, and a cleanup has to wait for them.
-pub fn install_all_under(lock: BorrowedFd<'_>, prepared: &[Prepared]) -> Result<(), Trouble> {
+pub fn install_all_under(lock: BorrowedFd<'_>, prepared: &[Prepared]) -> Result<(), Error> {
     install(prepared, Some(lock))
 }
 
-fn install(prepared: &[Prepared], lock: Option<BorrowedFd<'_>>) -> Result<(), Trouble> {
+fn install(prepared: &[Prepared], lock: Option<BorrowedFd<'_>>) -> Result<(), Error> {
     let start = |p: &Prepared| p.installed.start(p.script.text.clone(), lock);
     let running: Vec<_> = prepared.iter().map(start).collect();
     let (mut done, mut failed) = (Vec::new(), Vec::new());
@@ -148,7 +148,7 @@ fn install(prepared: &[Prepared], lock: Option<BorrowedFd<'_>>) -> Result<(), Tr
 /// Removes all of them: first the rules in all namespaces in parallel, because packets may be
 /// waiting for that; then the empty chains and tables that raftq created.
 #[must_use]
-pub fn remove_all(installed: &[Installed]) -> Vec<Result<Removal, Trouble>> {
+pub fn remove_all(installed: &[Installed]) -> Vec<Result<Removal, Error>> {
     remove_all_with(installed, || {})
 }
 
@@ -157,7 +157,7 @@ pub fn remove_all(installed: &[Installed]) -> Vec<Result<Removal, Trouble>> {
 pub fn remove_all_with(
     installed: &[Installed],
     between: impl FnOnce(),
-) -> Vec<Result<Removal, Trouble>> {
+) -> Vec<Result<Removal, Error>> {
     let found: Vec<_> = installed.iter().map(Installed::reopened).collect();
     let start = |i: &Installed| i.start(i.removal_script(), None);
     let running: Vec<_> =
@@ -197,11 +197,7 @@ fn tidied(installed: &Installed) {
 /// Makes rules that are installed queue only the packets of these links: in one step for each
 /// place, and in all places at about the same time. Each of `specs` is what some of the rules were
 /// made from.
-pub fn select(
-    installed: &mut [Installed],
-    specs: &[Spec<'_>],
-    links: &Links,
-) -> Result<(), Trouble> {
+pub fn select(installed: &mut [Installed], specs: &[Spec<'_>], links: &Links) -> Result<(), Error> {
     let mut running = Vec::new();
     for one in installed {
         let Some(spec) = specs.iter().find(|spec| spec.site.ns.id() == one.ns.id) else { continue };
@@ -233,7 +229,7 @@ impl Prepared {
 
 impl Installed {
     /// Removes these rules; does nothing if they are gone.
-    pub fn remove(&self) -> Result<Removal, Trouble> {
+    pub fn remove(&self) -> Result<Removal, Error> {
         remove_all(std::slice::from_ref(self)).pop().expect("one result for each")
     }
 
@@ -320,7 +316,7 @@ impl Installed {
     /// or may have held the iptables lock for longer than ours waits: then the rules are complete.
     /// Tries several times, because another program may interfere again, such as the last one that
     /// a killed raftq started.
-    fn remove_rest(&self) -> Result<Removal, Trouble> {
+    fn remove_rest(&self) -> Result<Removal, Error> {
         let ns = self.open.as_ref().expect("only called on a reopened one");
         let is_whole = self.is_installed().unwrap_or(false);
         let mut failed = None;
@@ -399,30 +395,30 @@ fn leftovers(save: &str, chains: &[String]) -> Option<String> {
 }
 
 /// An error that names every place where installing failed.
-fn refused(failed: &[(&Installed, io::Error)]) -> Trouble {
+fn refused(failed: &[(&Installed, io::Error)]) -> Error {
     let places: Vec<_> = failed.iter().map(|(i, e)| format!("{}: {e}", i.ns.label)).collect();
     let cause = format!("the rules could not be installed in {}", places.join("; in "));
-    let way_out = if cause.contains("exists") {
+    let hint = if cause.contains("exists") {
         "`raftq clean` removes what a killed raftq left behind"
     } else {
         "`raftq doctor` shows what is missing on this host"
     };
-    Trouble::new(cause, way_out)
+    Error::with_hint(cause, hint)
 }
 
-fn stays(installed: &Installed, e: &io::Error) -> Trouble {
-    Trouble::new(format!("rules are left in {}: {e}", installed.ns.label), "run `raftq clean`")
+fn stays(installed: &Installed, e: &io::Error) -> Error {
+    Error::with_hint(format!("rules are left in {}: {e}", installed.ns.label), "run `raftq clean`")
 }
 
-fn hidden(installed: &Installed, e: &io::Error) -> Trouble {
-    Trouble::new(
+fn hidden(installed: &Installed, e: &io::Error) -> Error {
+    Error::with_hint(
         format!("{} was not found again ({e}); rules may be left there", installed.ns.label),
         "run `raftq clean` as root; in a container it needs CAP_SYS_PTRACE",
     )
 }
 
-fn unasked(ns: &NetNs, e: &io::Error) -> Trouble {
-    Trouble::new(
+fn unasked(ns: &NetNs, e: &io::Error) -> Error {
+    Error::with_hint(
         format!("cannot read the firewall of {ns} ({e})"),
         "`raftq doctor` shows what is missing on this host",
     )

@@ -7,17 +7,16 @@
 
 use super::capabilities::Capability;
 use super::container;
-use super::trouble::Trouble;
 use nix::sched::{CloneFlags, setns, unshare};
+use raftq_common::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fmt;
 use std::fs::{self, File};
-use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// Where `ip netns` keeps its names.
 const NAMED: &str = "/run/netns";
@@ -74,10 +73,10 @@ impl NetNs {
     }
 
     /// A namespace that `ip netns list` shows, or the one a path leads to.
-    pub fn named(name: &str) -> Result<Self, Trouble> {
+    pub fn named(name: &str) -> Result<Self, Error> {
         let path = path_of_name(name);
         Self::open(&path, format!("netns {name}")).map_err(|e| {
-            Trouble::new(
+            Error::with_hint(
                 format!("cannot open the network namespace {name} ({}: {e})", path.display()),
                 "`ip netns list` shows the names; a path works too",
             )
@@ -85,19 +84,19 @@ impl NetNs {
     }
 
     /// The namespace of a process.
-    pub fn of_pid(pid: u32) -> Result<Self, Trouble> {
+    pub fn of_pid(pid: u32) -> Result<Self, Error> {
         let path = path_of_pid(pid);
         Self::open(&path, format!("the namespace of pid {pid}")).map_err(|e| {
-            let way_out = match e.kind() {
+            let hint = match e.kind() {
                 io::ErrorKind::NotFound => "does the process still exist?",
                 _ => "run as root; in a container CAP_SYS_PTRACE is needed",
             };
-            Trouble::new(format!("cannot open {} ({e})", path.display()), way_out)
+            Error::with_hint(format!("cannot open {} ({e})", path.display()), hint)
         })
     }
 
     /// The namespace of a container of docker, podman, nerdctl or a CRI runtime.
-    pub fn of_container(name: &str) -> Result<Self, Trouble> {
+    pub fn of_container(name: &str) -> Result<Self, Error> {
         let pid = container::pid_of(name)?;
         Ok(Self::of_pid(pid)?.labelled(format!("container {name}")))
     }
@@ -307,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_namespace_is_refused_with_a_way_out() {
+    fn what_is_no_namespace_is_refused_with_a_hint() {
         let error = NetNs::named("/dev/null").expect_err("not a namespace");
         assert!(error.to_string().contains("not a network namespace"), "{error}");
         let error = NetNs::named("no-such-name").expect_err("no such name");

@@ -5,18 +5,16 @@
 //! cleaning hold [`lock`]. A record belongs to a live raftq if the process that wrote it still
 //! runs: same boot, same pid, same start time. Next: `clean.rs`.
 
-use super::clock;
-use super::door;
 use super::iptables::{Installed, Prepared};
-use super::links;
 use super::netns::{NetNs, NsRef};
 pub use super::run_folder::{folder, is_common_folder};
 use super::topology::{Plan, Topology, ips};
-use super::trouble::Trouble;
+use super::{door, links};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::poll::{PollTimeout, poll};
 use raftq_common::process::Stat;
+use raftq_common::{Error, clock};
 use raftq_core::rules::table::Node;
 use raftq_core::time::Nanos;
 use serde::{Deserialize, Serialize};
@@ -77,19 +75,19 @@ impl AsFd for Lock {
 }
 
 /// Takes the lock of the run folder; waits for another raftq, but only for a limited time.
-pub fn lock() -> Result<Lock, Trouble> {
+pub fn lock() -> Result<Lock, Error> {
     let path = folder().join("lock");
     let failed = |e: io::Error| unwritable(&path, &e);
     make_folder().map_err(failed)?;
     let mut options = File::options();
     let mut file = options.write(true).create(true).mode(0o600).open(&path).map_err(failed)?;
-    let limit = clock::now() + LOCK_LIMIT;
+    let limit = clock::now_ns() + LOCK_LIMIT;
     loop {
         match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
             Ok(lock) => return Ok(Lock(lock)),
-            Err((again, Errno::EWOULDBLOCK)) if clock::now() < limit => file = again,
+            Err((again, Errno::EWOULDBLOCK)) if clock::now_ns() < limit => file = again,
             Err((_, Errno::EWOULDBLOCK)) => {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("another raftq has locked {} for over 10 s", path.display()),
                     format!("find it with: fuser -v {}", path.display()),
                 ));
@@ -144,8 +142,8 @@ pub fn same_boot(record: &Record) -> bool {
 
 impl Record {
     /// A record of this process for a cluster, with a new run id; written by [`Self::save`].
-    pub fn new(nodes: &[Node], plan: &Plan) -> Result<Self, Trouble> {
-        let no_proc = || Trouble::new("/proc does not show this process", "mount /proc");
+    pub fn new(nodes: &[Node], plan: &Plan) -> Result<Self, Error> {
+        let no_proc = || Error::with_hint("/proc does not show this process", "mount /proc");
         let pid = std::process::id();
         let recorded = |node: &Node| RecordedNode {
             name: node.name.clone(),
@@ -182,7 +180,7 @@ impl Record {
     }
 
     /// Writes the record, or replaces it.
-    pub fn save(&self) -> Result<(), Trouble> {
+    pub fn save(&self) -> Result<(), Error> {
         let path = self.path();
         self.write(&path).map_err(|e| unwritable(&path, &e))
     }
@@ -210,9 +208,9 @@ impl Record {
 
     /// Why another raftq must not attach to the same cluster.
     #[must_use]
-    pub fn refusal(&self) -> Trouble {
+    pub fn refusal(&self) -> Error {
         let names: Vec<_> = self.nodes.iter().map(|n| n.name.as_str()).collect();
-        Trouble::new(
+        Error::with_hint(
             format!(
                 "another raftq (pid {}) already controls this cluster ({})",
                 self.pid,
@@ -282,10 +280,10 @@ fn start_time(pid: u32) -> Option<u64> {
     Stat::of(pid).filter(|stat| !stat.is_ending()).map(|stat| stat.start_time)
 }
 
-pub(super) fn unwritable(path: &Path, e: &io::Error) -> Trouble {
-    let way_out = match e.kind() {
+pub(super) fn unwritable(path: &Path, e: &io::Error) -> Error {
+    let hint = match e.kind() {
         io::ErrorKind::PermissionDenied => "run raftq as root: sudo raftq ...",
         _ => "set RAFTQ_RUN_DIR to a folder that you can write to and that lasts until a reboot",
     };
-    Trouble::new(format!("cannot write {} ({e})", path.display()), way_out)
+    Error::with_hint(format!("cannot write {} ({e})", path.display()), hint)
 }

@@ -6,8 +6,8 @@
 use super::netns::NetNs;
 use super::nftables;
 use super::topology::Family;
-use super::trouble::Trouble;
 use crate::distribution::{Distribution, Package};
+use raftq_common::Error;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Write as _};
@@ -37,10 +37,10 @@ impl fmt::Display for Flavour {
 
 impl Flavour {
     /// The flavour of this host's `iptables`.
-    pub fn found() -> Result<Self, Trouble> {
+    pub fn found() -> Result<Self, Error> {
         let ask = |path| Command::new(path).arg("--version").output().ok();
         let Some(output) = which("iptables").and_then(ask) else {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "iptables is not installed, or not accessible for this user",
                 format!("install it: {}", Distribution::of_this_host().install(Package::Iptables)),
             ));

@@ -5,15 +5,14 @@
 //! has no power over the host. In particular, it gets no real-time priority.
 
 use super::capabilities::Capability;
-use super::trouble::Trouble;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
-use std::fs;
-use std::io;
+use raftq_common::Error;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::{fs, io};
 
 /// Settings that keep ordinary users of a host from it: the value that does, and the one that does
 /// not.
@@ -32,23 +31,23 @@ const LOCK: &str = "xtables.lock";
 
 /// Makes this process root in new namespaces, unless it may create networks already. Root in a
 /// container often may not. Returns whether it did. No other thread may run yet.
-pub fn enter() -> Result<bool, Trouble> {
+pub fn enter() -> Result<bool, Error> {
     if Capability::NetAdmin.is_held() && Capability::SysAdmin.is_held() {
         return Ok(false);
     }
-    let way_out = if geteuid().is_root() {
+    let hint = if geteuid().is_root() {
         "start this container with --cap-add NET_ADMIN --cap-add SYS_ADMIN"
     } else {
         "run: sudo raftq ..."
     };
     become_root().map(|()| true).map_err(|e| {
-        let (why, way_out) = match obstacle() {
-            Some((why, change)) => (why, format!("{way_out}, or: {change}")),
-            None => (e.to_string(), way_out.to_owned()),
+        let (why, hint) = match obstacle() {
+            Some((why, change)) => (why, format!("{hint}, or: {change}")),
+            None => (e.to_string(), hint.to_owned()),
         };
-        Trouble::new(
+        Error::with_hint(
             format!("an experiment needs root, or a user namespace of its own ({why})"),
-            way_out,
+            hint,
         )
     })
 }

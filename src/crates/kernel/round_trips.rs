@@ -8,11 +8,10 @@
 //! stack [`Owners`] finds them, as it does for packets: once for each connection, and at most every
 //! two seconds, because that reads the descriptors of processes.
 
-use super::clock;
 use super::diag::{Diag, Measured, Sock};
 use super::owners::Owners;
 use super::topology::{self, Plan};
-use super::trouble::Trouble;
+use raftq_common::{Error, clock};
 use raftq_core::packet::{Endpoint, NodeId};
 use raftq_core::rules::table::Node;
 use raftq_core::time::Nanos;
@@ -72,7 +71,7 @@ impl Stacks {
     /// Opens the stacks. Those that cannot be opened are left out, and an error is returned for
     /// each.
     #[must_use]
-    pub fn open(nodes: &[Node], plan: &Plan) -> (Self, Vec<Trouble>) {
+    pub fn open(nodes: &[Node], plan: &Plan) -> (Self, Vec<Error>) {
         let (mut by_addr, mut by_end) = (FxHashMap::default(), FxHashMap::default());
         for (i, node) in nodes.iter().enumerate() {
             let id = NodeId::at(i);
@@ -134,7 +133,7 @@ impl Stacks {
     }
 }
 
-fn open(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<Stack, Trouble> {
+fn open(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<Stack, Error> {
     let (ns, local) = topology::home(nodes, id, plan)?;
     let ends = |id: &NodeId| (*id, nodes[usize::from(id.0)].endpoints.clone());
     let nodes: Vec<(NodeId, Vec<Endpoint>)> = local.iter().map(ends).collect();
@@ -144,7 +143,7 @@ fn open(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<Stack, Trouble> {
     });
     let (diag, owners) = opened.and_then(|opened| opened).map_err(|e| {
         let why = format!("cannot list the sockets of {ns} ({e})");
-        Trouble::new(why, "`raftq doctor` shows what is missing on this host")
+        Error::with_hint(why, "`raftq doctor` shows what is missing on this host")
     })?;
     let shared = owners.map(|owners| Sharing {
         owners,
@@ -159,7 +158,7 @@ impl Sharing {
     fn learn(&mut self, socks: &[(Sock, Measured)]) -> io::Result<()> {
         let there: FxHashSet<_> = socks.iter().map(|(sock, _)| (sock.local, sock.remote)).collect();
         self.known.retain(|ends, _| there.contains(ends));
-        let now = clock::now();
+        let now = clock::now_ns();
         let is_new = there.iter().any(|ends| !self.known.contains_key(ends));
         if !is_new || now < self.next_search {
             return Ok(());

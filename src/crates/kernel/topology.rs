@@ -6,20 +6,18 @@
 //! no site are refused, and a bridge's settings are never changed. Next: `chains.rs` for the rules
 //! of a site, `iptables.rs` for their installation.
 
-use super::clock;
 use super::links::{self, LinkAddr, addresses};
 use super::netns::{self, NetNs};
-use super::trouble::Trouble;
+use raftq_common::{Error, clock};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::table::{Node, Place};
 use raftq_core::time::Nanos;
 use serde::{Deserialize, Serialize};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fs, io};
 
 /// The least time between searches for nodes whose namespace no known path leads to.
 const SEARCH_EVERY: Nanos = Nanos::from_secs(10);
@@ -106,16 +104,16 @@ impl Plan {
 }
 
 /// Finds out where the nodes are and where their packets are to be queued.
-pub fn plan(nodes: &[Node]) -> Result<Plan, Trouble> {
+pub fn plan(nodes: &[Node]) -> Result<Plan, Error> {
     plan_part(nodes, &(0..nodes.len()).map(NodeId::at).collect::<Vec<_>>())
 }
 
 /// The same for the nodes of this host only. The others are on other hosts.
-pub fn plan_part(nodes: &[Node], local: &[NodeId]) -> Result<Plan, Trouble> {
+pub fn plan_part(nodes: &[Node], local: &[NodeId]) -> Result<Plan, Error> {
     let here = Here::look()?;
     let node = |id: NodeId| &nodes[usize::from(id.0)];
     let found = local.iter().map(|&id| Ok((id, here.find(node(id))?)));
-    let found = found.collect::<Result<Vec<_>, Trouble>>()?;
+    let found = found.collect::<Result<Vec<_>, Error>>()?;
     if found.iter().any(|(_, spot)| spot.is_behind()) {
         match here.bridge_plan(nodes, &found) {
             Ok(plan) => return Ok(plan),
@@ -128,7 +126,7 @@ pub fn plan_part(nodes: &[Node], local: &[NodeId]) -> Result<Plan, Trouble> {
                     }
                     spot @ Spot::In(_) => Ok((id, spot)),
                 });
-                return namespaces_plan(nodes, &owners.collect::<Result<Vec<_>, Trouble>>()?);
+                return namespaces_plan(nodes, &owners.collect::<Result<Vec<_>, Error>>()?);
             }
         }
     }
@@ -146,7 +144,7 @@ pub enum Nearness {
 
 /// Looks for nodes on this host. The result has an entry for each node: how certain it is, or why
 /// it was not found.
-pub fn look_for(nodes: &[Node]) -> Result<Vec<Result<Nearness, Trouble>>, Trouble> {
+pub fn look_for(nodes: &[Node]) -> Result<Vec<Result<Nearness, Error>>, Error> {
     let here = Here::look()?;
     let nearness = |spot: Spot| if spot.is_behind() { Nearness::Behind } else { Nearness::Here };
     Ok(nodes.iter().map(|node| here.find(node).map(nearness)).collect())
@@ -154,7 +152,7 @@ pub fn look_for(nodes: &[Node]) -> Result<Vec<Result<Nearness, Trouble>>, Troubl
 
 /// The namespace with a node's own sockets, and the nodes that share it. For a node behind a bridge
 /// it is searched for.
-pub fn home(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<(NetNs, Vec<NodeId>), Trouble> {
+pub fn home(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<(NetNs, Vec<NodeId>), Error> {
     let site = plan.sites.iter().find(|site| site.local.contains(&id));
     if let Some(site) = site.filter(|site| site.hook == Hook::Input) {
         return Ok((site.ns.clone(), site.local.clone()));
@@ -169,7 +167,7 @@ pub fn home(nodes: &[Node], id: NodeId, plan: &Plan) -> Result<(NetNs, Vec<NodeI
     };
     let candidates = [NetNs::all_named, NetNs::all_of_processes];
     let ns = candidates.iter().find_map(|all| all().into_iter().find(owns)).ok_or_else(|| {
-        Trouble::new(
+        Error::with_hint(
             format!("no network namespace has the addresses of node {}", node.name),
             "give it a `netns:`, `pid:` or `container:`",
         )
@@ -221,7 +219,7 @@ pub fn moved(nodes: &[Node], plan: &Plan) -> Vec<String> {
 /// Whether the last search was long enough ago. If so, the next interval begins.
 fn may_search() -> bool {
     static NEXT: AtomicU64 = AtomicU64::new(0);
-    let now = clock::now();
+    let now = clock::now_ns();
     let may = now.0 >= NEXT.load(Ordering::Relaxed);
     if may {
         NEXT.store((now + SEARCH_EVERY).0, Ordering::Relaxed);
@@ -250,33 +248,36 @@ struct Here {
 }
 
 impl Here {
-    fn look() -> Result<Self, Trouble> {
+    fn look() -> Result<Self, Error> {
         let ns = NetNs::current().map_err(|e| {
-            Trouble::new(format!("cannot open raftq's own network namespace ({e})"), "mount /proc")
+            Error::with_hint(
+                format!("cannot open raftq's own network namespace ({e})"),
+                "mount /proc",
+            )
         })?;
         let addrs = addresses(&ns).map_err(|e| unread(&ns, &e))?;
         Ok(Self { ns, addrs })
     }
 
-    fn find(&self, node: &Node) -> Result<Spot, Trouble> {
+    fn find(&self, node: &Node) -> Result<Spot, Error> {
         let ns = match &node.place {
             Place::Unsaid => return self.find_by_address(node),
             Place::Netns(name) => NetNs::named(name),
             Place::Pid(pid) => NetNs::of_pid(*pid),
             Place::Container(name) => NetNs::of_container(name),
         }
-        .map_err(|t| Trouble::new(format!("node {}: {}", node.name, t.cause), t.way_out))?;
+        .map_err(|t| Error::with_hint(format!("node {}: {}", node.name, t.message), t.hint))?;
         let present = addresses(&ns).map_err(|e| unread(&ns, &e))?;
         match ips(node).find(|ip| !present.iter().any(|a| a.is_local(*ip))) {
             None => Ok(Spot::In(ns)),
-            Some(ip) => Err(Trouble::new(
+            Some(ip) => Err(Error::with_hint(
                 format!("node {}: {ns} has no address {ip} ({})", node.name, list(&present)),
                 "correct the address, or name the namespace that has it",
             )),
         }
     }
 
-    fn find_by_address(&self, node: &Node) -> Result<Spot, Trouble> {
+    fn find_by_address(&self, node: &Node) -> Result<Spot, Error> {
         if ips(node).all(|ip| self.addrs.iter().any(|a| a.is_local(ip))) {
             return Ok(Spot::In(self.ns.clone()));
         }
@@ -285,7 +286,7 @@ impl Here {
         }
         self.search(node)?.map(Spot::In).ok_or_else(|| {
             let ips: Vec<_> = ips(node).map(|ip| ip.to_string()).collect();
-            Trouble::new(
+            Error::with_hint(
                 format!(
                     "node {}: {} is not an address of this network namespace, nor behind a bridge \
                      in it, nor in another namespace that raftq could inspect",
@@ -309,7 +310,7 @@ impl Here {
     }
 
     /// The only namespace that has the node's addresses: a named one, or else one of a process.
-    fn search(&self, node: &Node) -> Result<Option<NetNs>, Trouble> {
+    fn search(&self, node: &Node) -> Result<Option<NetNs>, Error> {
         // Every namespace has a loopback of its own, so those addresses identify none.
         if ips(node).any(|ip| ip.is_loopback()) {
             return Ok(None);
@@ -321,7 +322,7 @@ impl Here {
             });
             let first = owners.next();
             if let (Some(a), Some(b)) = (&first, owners.next()) {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("node {}: {a} and {b} both have its addresses", node.name),
                     "choose one with `netns:` or `pid:`",
                 ));
@@ -333,7 +334,7 @@ impl Here {
         Ok(None)
     }
 
-    fn bridge_plan(&self, nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Trouble> {
+    fn bridge_plan(&self, nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Error> {
         let mut bridges = BTreeSet::new();
         for (id, spot) in found {
             match spot {
@@ -342,7 +343,7 @@ impl Here {
             };
         }
         if bridges.len() > 1 {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 format!("the nodes are behind several bridges ({bridges:?})"),
                 "packets between bridges are routed, not bridged; give each node a `netns:`",
             ));
@@ -393,9 +394,9 @@ pub(super) fn hidden_by_bridge(ns: &NetNs, family: Family) -> Option<String> {
     }
 }
 
-fn unbridged(bridge: &str, family: Family, why: &str) -> Trouble {
+fn unbridged(bridge: &str, family: Family, why: &str) -> Error {
     let setting = bridge_setting(family);
-    Trouble::new(
+    Error::with_hint(
         format!("bridge {bridge} leads to the nodes, but iptables does not see its packets: {why}"),
         format!(
             "give each node a `netns:`, `pid:` or `container:`, so that packets are queued there; \
@@ -405,12 +406,12 @@ fn unbridged(bridge: &str, family: Family, why: &str) -> Trouble {
     )
 }
 
-fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, Spot)]) -> Trouble {
+fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, Spot)]) -> Error {
     let name = |id: NodeId| nodes[usize::from(id.0)].name.as_str();
     let behind = found.iter().find(|(_, spot)| spot.is_behind());
     let behind = behind.map_or("another", |(id, _)| name(*id));
     let node = name(id);
-    Trouble::new(
+    Error::with_hint(
         format!(
             "node {node} is in {ns} and node {behind} behind a bridge: no single hook sees the \
              packets of both directions once"
@@ -419,7 +420,7 @@ fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, Spot)]) -> 
     )
 }
 
-fn namespaces_plan(nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Trouble> {
+fn namespaces_plan(nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Error> {
     let mut sites: Vec<Site> = Vec::new();
     for (id, spot) in found {
         let (id, Spot::In(ns)) = (*id, spot) else { continue };
@@ -463,13 +464,13 @@ fn place(nodes: &[Node], site: &Site) -> String {
 }
 
 /// Returns an error if a node listens on loopback, but has peers in other namespaces.
-fn unreachable_loopback(nodes: &[Node], sites: &[Site]) -> Result<(), Trouble> {
+fn unreachable_loopback(nodes: &[Node], sites: &[Site]) -> Result<(), Error> {
     if sites.len() < 2 {
         return Ok(());
     }
     let on_loopback = nodes.iter().find(|node| ips(node).all(|ip| ip.is_loopback()));
     on_loopback.map_or(Ok(()), |node| {
-        Err(Trouble::new(
+        Err(Error::with_hint(
             format!(
                 "node {} has a loopback address, but the nodes are in {} network namespaces, so \
                  its peers cannot reach it",
@@ -496,10 +497,10 @@ fn list(present: &[LinkAddr]) -> String {
     if all.is_empty() { "it has no addresses".into() } else { format!("it has {}", all.join(", ")) }
 }
 
-fn unread(ns: &NetNs, e: &io::Error) -> Trouble {
-    let way_out = match e.kind() {
+fn unread(ns: &NetNs, e: &io::Error) -> Error {
+    let hint = match e.kind() {
         io::ErrorKind::PermissionDenied => "run as root; in a container CAP_SYS_ADMIN is needed",
         _ => "`raftq doctor` shows what is missing on this host",
     };
-    Trouble::new(format!("cannot read the addresses of {ns} ({e})"), way_out)
+    Error::with_hint(format!("cannot read the addresses of {ns} ({e})"), hint)
 }

@@ -7,9 +7,9 @@
 
 use super::netns::{NetNs, NsRef};
 use super::record::{boot_id, folder, make_folder, unwritable};
-use super::trouble::Trouble;
 use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
+use raftq_common::Error;
 use raftq_common::clock::{Deadline, now_ns};
 use raftq_common::process::{self, Stat};
 use raftq_core::rules::host_faults::Response;
@@ -147,7 +147,7 @@ pub struct Recorded {
 
 impl Recorded {
     /// Records a change that is about to be made.
-    pub fn new(change: &Change) -> Result<Self, Trouble> {
+    pub fn new(change: &Change) -> Result<Self, Error> {
         Self::write(change).map_err(|e| unwritable(&folder(), &e))
     }
 

@@ -4,11 +4,11 @@ use super::merge::Merge;
 use super::pcap::Pcapng;
 use super::{BYTES, CaptureOptions, Kind, Pcap, RING, Record, Shared, Tracer, lines};
 use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
 use crate::results::capture::{Captured, Traced};
 use crate::rules::Table;
 use crate::time::Nanos;
 use crossbeam_channel::{Receiver, bounded};
+use raftq_common::clock;
 use rtrb::{Consumer, RingBuffer};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
@@ -266,7 +266,7 @@ impl Source {
                     break;
                 }
                 if let Some(pcap) = &mut pcap {
-                    pcap.rest(clock::now());
+                    pcap.rest(clock::now_ns());
                 }
                 std::thread::park_timeout(IDLE);
                 continue;
@@ -311,7 +311,7 @@ impl Source {
             }
         }
         let over = self.is_over();
-        merge.next((!over).then(clock::now))
+        merge.next((!over).then(clock::now_ns))
     }
 
     /// Whether no more records come.

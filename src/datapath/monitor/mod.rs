@@ -12,7 +12,6 @@ pub mod tally;
 pub mod wire_check;
 use crate::datapath::monitor::tally::{Tally, TallyWriter};
 use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
 use crate::observe::file::Header;
 use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
 use crate::packet::{LinkId, NodeId, PacketView};
@@ -22,6 +21,7 @@ use crate::time::Nanos;
 use crate::wire::{Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
 pub use origin::TimeOrigin;
+use raftq_common::clock;
 use raftq_harness::number::to_u32;
 use sink::Sink;
 use std::io;
@@ -401,7 +401,7 @@ impl Watch {
     fn results(mut self) -> WatcherResults {
         // If the rules never started, all messages came before them.
         let lead = Some(self.origin.lead()).filter(|lead| *lead < Nanos::MAX);
-        self.set_lead(lead.unwrap_or_else(|| self.since(clock::now())));
+        self.set_lead(lead.unwrap_or_else(|| self.since(clock::now_ns())));
         let unwritten = self.sink.and_then(Sink::finish);
         WatcherResults::of(&self.observer, self.protocol.name, unwritten)
     }
@@ -504,7 +504,7 @@ impl Watch {
 
     /// Sends what was written to another host, if it is time to.
     fn pass_on(&mut self) {
-        let now = clock::now();
+        let now = clock::now_ns();
         let t = self.since(now);
         if let Some(sink) = &mut self.sink {
             sink.pass_on(now, t);

@@ -185,7 +185,7 @@ fn the_worst_of_all_runs_decides_how_it_ends() {
 }
 
 #[test]
-fn a_file_of_another_kind_is_refused_with_a_way_out() {
+fn a_file_of_another_kind_is_refused_with_a_hint() {
     let folder = tempfile::tempdir().expect("a folder");
     for text in ["", "{}", "{ \"version\": 2 }", "{ \"version\": 1 }"] {
         fs::write(folder.path().join(REPEAT), text).expect("a file");

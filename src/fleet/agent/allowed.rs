@@ -1,12 +1,12 @@
 //! The limits that the owner of a host sets for all controllers: ports, kinds of faults, programs.
 
 use crate::fleet::messages::{Asked, Ordered};
-use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Action, Node, ProcessAction};
 use crate::time::Nanos;
 use clap::ValueEnum;
+use raftq_common::Error;
 use std::ops::RangeInclusive;
 
 /// The default of `--allow-timeout`.
@@ -72,15 +72,15 @@ impl Allowed {
         ports.chain(kinds).chain(timeout).chain(attach_only).collect()
     }
 
-    pub(super) fn request(&self, asked: &Asked) -> Result<(), Trouble> {
+    pub(super) fn request(&self, asked: &Asked) -> Result<(), Error> {
         match asked {
             Asked::Find { nodes, .. } => self.nodes(nodes),
             Asked::Join { patience, .. } => self.timeout(*patience),
             Asked::Attach(attach) if attach.capture.is_some() => {
                 self.kind(Kind::Capture).map_err(|refusal| {
-                    Trouble::new(
-                        refusal.cause,
-                        format!("use --capture none, or {}", refusal.way_out),
+                    Error::with_hint(
+                        refusal.message,
+                        format!("use --capture none, or {}", refusal.hint),
                     )
                 })
             }
@@ -96,7 +96,7 @@ impl Allowed {
         }
     }
 
-    pub(super) fn order(&self, order: &Ordered) -> Result<(), Trouble> {
+    pub(super) fn order(&self, order: &Ordered) -> Result<(), Error> {
         match order {
             Ordered::Adopt(table) => self.table(table),
             Ordered::Silence { .. } => self.silence(),
@@ -111,7 +111,7 @@ impl Allowed {
     }
 
     /// Faults of nodes are checked when they are requested: they may be meant for other hosts.
-    pub(super) fn table(&self, table: &Table) -> Result<(), Trouble> {
+    pub(super) fn table(&self, table: &Table) -> Result<(), Error> {
         self.nodes(&table.nodes)?;
         let mut actions = table.rules.iter().flat_map(|rule| &rule.actions);
         actions.try_for_each(|action| match action {
@@ -133,27 +133,27 @@ impl Allowed {
         })
     }
 
-    fn nodes(&self, nodes: &[Node]) -> Result<(), Trouble> {
+    fn nodes(&self, nodes: &[Node]) -> Result<(), Error> {
         let is_allowed = |port: &u16| {
             self.allow_ports.is_empty() || self.allow_ports.iter().any(|it| it.contains(port))
         };
         let mut ports = nodes.iter().flat_map(|node| &node.endpoints).map(|end| end.port);
         ports.find(|port| !is_allowed(port)).map_or(Ok(()), |port| {
             let why = format!("its agent does not allow port {port}");
-            Err(Trouble::new(why, "add it to the agent's --allow-ports"))
+            Err(Error::with_hint(why, "add it to the agent's --allow-ports"))
         })
     }
 
-    fn timeout(&self, patience: Nanos) -> Result<(), Trouble> {
+    fn timeout(&self, patience: Nanos) -> Result<(), Error> {
         let most = self.allow_timeout.unwrap_or(TIMEOUT);
         if patience <= most {
             return Ok(());
         }
         let why = format!("its agent allows no --fleet-timeout above {} s", most.as_secs_f64());
-        Err(Trouble::new(why, "use a shorter one, or raise the agent's --allow-timeout"))
+        Err(Error::with_hint(why, "use a shorter one, or raise the agent's --allow-timeout"))
     }
 
-    fn action(&self, action: ProcessAction) -> Result<(), Trouble> {
+    fn action(&self, action: ProcessAction) -> Result<(), Error> {
         self.kind(match action {
             ProcessAction::Kill | ProcessAction::Crash | ProcessAction::Stop => Kind::Kill,
             ProcessAction::Pause | ProcessAction::Resume => Kind::Pause,
@@ -166,24 +166,24 @@ impl Allowed {
     }
 
     /// The packets of a node are dropped while it is killed or paused.
-    fn silence(&self) -> Result<(), Trouble> {
+    fn silence(&self) -> Result<(), Error> {
         self.kind(Kind::Kill).or(self.kind(Kind::Pause)).or(self.kind(Kind::Network))
     }
 
-    fn kind(&self, kind: Kind) -> Result<(), Trouble> {
+    fn kind(&self, kind: Kind) -> Result<(), Error> {
         if self.allow_faults.is_empty() || self.allow_faults.contains(&kind) {
             return Ok(());
         }
         let why = format!("its agent does not allow `{}`", kind.word());
-        Err(Trouble::new(why, "add it to the agent's --allow-faults"))
+        Err(Error::with_hint(why, "add it to the agent's --allow-faults"))
     }
 
-    fn program(&self) -> Result<(), Trouble> {
+    fn program(&self) -> Result<(), Error> {
         if self.programs() {
             return Ok(());
         }
-        let way_out = "start it without --attach-only, --allow-ports and --allow-faults";
-        Err(Trouble::new("its agent starts no nodes or commands", way_out))
+        let hint = "start it without --attach-only, --allow-ports and --allow-faults";
+        Err(Error::with_hint("its agent starts no nodes or commands", hint))
     }
 }
 

@@ -3,8 +3,8 @@
 use super::{answer, invalid, left, part};
 use crate::fleet::messages::{Called, Step, trouble};
 use crate::fleet::{lock, valid};
-use crate::kernel::trouble::Trouble;
 use raftq_bus::Reply;
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::cluster::{Here, Machine};
 use raftq_harness::system::Session;
@@ -35,7 +35,7 @@ impl Experiment {
         Self { adapter, places, node, log: folder.join("node.log"), sessions: Mutex::default() }
     }
 
-    pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Trouble> {
+    pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Error> {
         let nodes = match &step {
             Step::Path(joining) | Step::Start(joining) => joining.members.as_slice(),
             Step::Call { node, .. } => std::slice::from_ref(node),
@@ -84,11 +84,11 @@ impl Experiment {
     fn node<T>(
         &self,
         work: impl FnOnce(&mut Here) -> raftq_harness::Result<T>,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, Error> {
         work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(trouble)
     }
 
-    fn session(&self, number: u64, node: usize) -> Result<Connection, Trouble> {
+    fn session(&self, number: u64, node: usize) -> Result<Connection, Error> {
         Ok(match lock(&self.sessions).entry(number) {
             Entry::Occupied(open) => Arc::clone(open.get()),
             Entry::Vacant(place) => {

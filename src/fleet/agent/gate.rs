@@ -6,10 +6,9 @@ use super::say;
 use crate::fleet::lock;
 use crate::fleet::messages::{Request, ToAll, decode, trouble};
 use crate::fleet::signed::{is_id, open};
-use crate::kernel::clock;
-use crate::kernel::trouble::Trouble;
 use crate::time::Nanos;
 use raftq_bus::{PublicKey, Received};
+use raftq_common::{Error, clock};
 use std::io;
 use std::sync::Mutex;
 
@@ -31,36 +30,37 @@ impl Gate {
     }
 
     pub(super) fn challenge(&self) -> io::Result<String> {
-        lock(&self.replays).challenge(clock::now())
+        lock(&self.replays).challenge(clock::now_ns())
     }
 
     /// Reads a request to this agent.
-    pub(super) fn request(&self, message: &Received) -> Result<Request, Trouble> {
+    pub(super) fn request(&self, message: &Received) -> Result<Request, Error> {
         let (sent, body) = self.open(message)?;
         let request: Request = decode(body)?;
         if !is_id(&request.run) {
             return Err(self.refuse("the id of its run is not valid"));
         }
-        let fresh = lock(&self.replays).request(&request.run, &request.asked, sent, clock::now());
+        let fresh =
+            lock(&self.replays).request(&request.run, &request.asked, sent, clock::now_ns());
         fresh.map(|()| request).map_err(|why| self.refuse(why))
     }
 
     /// Reads a message to all agents of a run.
-    pub(super) fn to_all(&self, run: &str, message: &Received) -> Result<ToAll, Trouble> {
+    pub(super) fn to_all(&self, run: &str, message: &Received) -> Result<ToAll, Error> {
         let (sent, body) = self.open(message)?;
-        let fresh = lock(&self.replays).in_run(run, sent, clock::now());
+        let fresh = lock(&self.replays).in_run(run, sent, clock::now_ns());
         fresh.map_err(|why| self.refuse(why))?;
         decode(body).map_err(|why| self.refuse(&why.to_string()))
     }
 
-    fn open<'m>(&self, message: &'m Received) -> Result<(Nanos, &'m [u8]), Trouble> {
+    fn open<'m>(&self, message: &'m Received) -> Result<(Nanos, &'m [u8]), Error> {
         open(self.key.as_ref(), &message.subject, &message.body)
             .ok_or_else(|| self.refuse("the controller has not signed it for this agent"))
     }
 
     /// Counts and logs a refusal. Returns the response.
-    pub(super) fn refuse(&self, why: &str) -> Trouble {
-        let (now, (count, logged)) = (clock::now(), &mut *lock(&self.refused));
+    pub(super) fn refuse(&self, why: &str) -> Error {
+        let (now, (count, logged)) = (clock::now_ns(), &mut *lock(&self.refused));
         *count += 1;
         if *count <= LOG_FIRST || now >= *logged + LOG_EVERY {
             *logged = now;

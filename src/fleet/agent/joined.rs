@@ -2,18 +2,16 @@
 
 use super::allowed::Allowed;
 use super::experiment::Experiment;
-use super::led;
 use super::uplink::{Inboxes, Uplink};
-use super::{answer, busy, invalid, left, part};
+use super::{answer, busy, invalid, led, left, part};
 use crate::fleet::messages::{Asked, Attach, trouble};
 use crate::fleet::{lock, valid};
-use crate::kernel::clock;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::host::Host;
 use crate::nemesis::signalled::Signalled;
 use crate::results::folder::PCAP;
 use crate::time::Nanos;
 use raftq_bus::{Bus, Reply};
+use raftq_common::{Error, clock};
 use raftq_harness::owner::{Scratch, clean_scratch};
 use std::fs::{self, Permissions};
 use std::io;
@@ -62,11 +60,7 @@ impl Joined {
     }
 
     /// Carries out a request without waiting: all but those about the clock get a thread.
-    pub(super) fn handle(
-        self: Arc<Self>,
-        asked: Asked,
-        reply: Option<Reply>,
-    ) -> Result<(), Trouble> {
+    pub(super) fn handle(self: Arc<Self>, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
         if matches!(asked, Asked::Time | Asked::Start(_)) {
             return self.carry_out(asked, reply);
         }
@@ -83,15 +77,15 @@ impl Joined {
         thread.map(drop).map_err(|e| trouble(format!("cannot start a thread ({e})")))
     }
 
-    fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Trouble> {
+    fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
         match asked {
             Asked::Find { .. } | Asked::Join { .. } | Asked::Leave => {
                 unreachable!("the main thread handles these")
             }
-            Asked::Time => answer(reply, &Ok(clock::now())),
+            Asked::Time => answer(reply, &Ok(clock::now_ns())),
             Asked::Start(at) => {
                 self.uplink.start(at);
-                answer(reply, &Ok(clock::now()));
+                answer(reply, &Ok(clock::now_ns()));
             }
             Asked::Repeat(number) => self.uplink.repeat(number),
             Asked::Attach(attach) => self.attach(&attach, reply)?,
@@ -120,7 +114,7 @@ impl Joined {
     }
 
     /// Attaches, and returns after detaching.
-    fn attach(&self, attach: &Attach, reply: Option<Reply>) -> Result<(), Trouble> {
+    fn attach(&self, attach: &Attach, reply: Option<Reply>) -> Result<(), Error> {
         let mut attachment = lock(&self.attachment);
         let inboxes = attachment.take().ok_or_else(left)?;
         let (host, pcap) = (Arc::clone(&self.processes), self.folder().join(PCAP));

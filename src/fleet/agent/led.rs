@@ -20,10 +20,8 @@ use crate::fleet::messages::{
 };
 use crate::fleet::signed::digest;
 use crate::fleet::wire::pack;
-use crate::kernel::clock;
 use crate::kernel::losses::Losses;
 use crate::kernel::sched::Urgency;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::Hosted;
 use crate::nemesis::reach::Reach;
 use crate::nemesis::signalled::Signalled;
@@ -31,6 +29,7 @@ use crate::packet::NodeId;
 use crate::rules::{Report as RuleReport, Table};
 use crate::time::Nanos;
 use raftq_bus::Reply;
+use raftq_common::{Error, clock};
 use std::cell::RefCell;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
@@ -75,7 +74,7 @@ pub(super) fn run(
     host: Arc<Signalled>,
     path: &Path,
     reply: Option<Reply>,
-) -> Result<(), Trouble> {
+) -> Result<(), Error> {
     let table = first_table(uplink, attach)?;
     uplink.begin(&table, &attach.local)?;
     let state = RefCell::new(State { reply, ..State::default() });
@@ -122,7 +121,7 @@ pub(super) fn run(
 
 /// Every client of the server can write to the bucket, so the signed request says what has to be
 /// there.
-fn first_table(uplink: &Uplink, attach: &Attach) -> Result<Table, Trouble> {
+fn first_table(uplink: &Uplink, attach: &Attach) -> Result<Table, Error> {
     let stored = uplink.bus.bucket().and_then(|bucket| bucket.get(TABLE)).map_err(trouble)?;
     let stored = stored.filter(|entry| digest(&entry.value) == attach.table).ok_or_else(|| {
         trouble("the rules on the NATS server are not those that the controller has signed")
@@ -145,7 +144,7 @@ impl Led<'_> {
     fn note(&self, news: News) {
         let state = &mut *self.state.borrow_mut();
         if matches!(news, News::Edge(_) | News::Warning(_)) {
-            let second = clock::now().0 / 1_000_000_000;
+            let second = clock::now_ns().0 / 1_000_000_000;
             state.second = (second, if second == state.second.0 { state.second.1 + 1 } else { 1 });
             if state.second.1 > EVENTS_MAX {
                 state.dropped += 1;
@@ -214,7 +213,7 @@ impl Controller for Led<'_> {
     }
 
     fn renew(&self, attached: &Attached) {
-        let now = clock::now();
+        let now = clock::now_ns();
         let mut state = self.state.borrow_mut();
         let (has_news, is_due) = (!state.news.is_empty(), now >= state.looked + COUNT);
         if !has_news && !is_due {
@@ -255,7 +254,7 @@ impl Controller for Led<'_> {
                 .iter()
                 .cloned()
                 .chain(run.stuck.clone().or(broken))
-                .chain(self.uplink.refusal.get().map(Trouble::to_string))
+                .chain(self.uplink.refusal.get().map(Error::to_string))
                 .collect(),
             lateness: ended.engine.lateness().recorded(),
         };

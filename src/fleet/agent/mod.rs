@@ -28,14 +28,14 @@ use crate::control::status;
 use crate::datapath::mailbox::{self, Post};
 use crate::kernel::poll::{self, Poller};
 use crate::kernel::signals::{Signals, Wish};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clean, clock, doctor, topology};
+use crate::kernel::{clean, doctor, topology};
 use crate::rules::table::Node;
 use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use gate::Gate;
 use joined::Joined;
 use raftq_bus::{Access, Bus, PublicKey, Received, Reply};
+use raftq_common::{Error, clock};
 use serde::Serialize;
 use std::fs::File;
 use std::io;
@@ -106,7 +106,7 @@ struct Agent<'a> {
 }
 
 /// Serves controllers until a signal comes.
-pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Result<(), Trouble> {
+pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Result<(), Error> {
     doctor::privileged()?;
     let unable = |e: io::Error| trouble(format!("cannot wait ({e})"));
     let signals = Signals::block().map_err(unable)?;
@@ -136,7 +136,8 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
             agent.leave("the agent exits");
             return Ok(());
         }
-        let silent = lock(&agent.current).as_ref().and_then(|run| run.uplink.overdue(clock::now()));
+        let silent =
+            lock(&agent.current).as_ref().and_then(|run| run.uplink.overdue(clock::now_ns()));
         if let Some(seconds) = silent.map(Nanos::as_secs_f64) {
             agent.leave(&format!("its controller was out of reach for {seconds:.1} s"));
         }
@@ -173,8 +174,8 @@ fn connect(access: &Access, name: &str, signals: &Signals) -> Option<Bus> {
             }
             Err(_) => {}
         }
-        let until = clock::now() + AGAIN;
-        while clock::now() < until {
+        let until = clock::now_ns() + AGAIN;
+        while clock::now_ns() < until {
             if signals.next() == Some(Wish::End) {
                 return None;
             }
@@ -197,7 +198,7 @@ impl Agent<'_> {
         })?;
         let (gate, current) = (Arc::clone(&self.gate), Arc::clone(&self.current));
         self.bus.listen("run.*", move |message| {
-            let came = clock::now();
+            let came = clock::now_ns();
             if let Some(run) = joined(&current, message.subject.trim_start_matches("run."))
                 // After this host was frozen, the messages that have waited are too old.
                 && run.uplink.overdue(came).is_none()
@@ -257,16 +258,16 @@ impl Agent<'_> {
     }
 }
 
-fn look_for(nodes: &[Node]) -> Result<Found, Trouble> {
-    Ok(topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.cause)).collect())
+fn look_for(nodes: &[Node]) -> Result<Found, Error> {
+    Ok(topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.message)).collect())
 }
 
 /// Reads a request that is signed, new, valid and allowed.
-fn admit(gate: &Gate, allowed: &Allowed, message: &Received) -> Result<Request, Trouble> {
+fn admit(gate: &Gate, allowed: &Allowed, message: &Received) -> Result<Request, Error> {
     let request = gate.request(message)?;
     let checked = valid::request(&request.asked).map_err(invalid);
     checked.and_then(|()| allowed.request(&request.asked)).inspect_err(|why| {
-        gate.refuse(&why.cause);
+        gate.refuse(&why.message);
     })?;
     Ok(request)
 }
@@ -277,7 +278,7 @@ fn route(
     reply: Option<Reply>,
     tasks: &Tasks,
     current: &Current,
-) -> Result<(), Trouble> {
+) -> Result<(), Error> {
     let task = match asked {
         Asked::Find { nodes, .. } => Task::Find(nodes),
         Asked::Join { patience, .. } => Task::Join(run, patience),
@@ -287,12 +288,12 @@ fn route(
     tasks.send((task, reply)).map_err(|_| busy())
 }
 
-fn busy() -> Trouble {
+fn busy() -> Error {
     trouble("its agent has too many requests")
 }
 
 /// The refusal of a value that `valid.rs` has named.
-fn invalid(what: impl std::fmt::Display) -> Trouble {
+fn invalid(what: impl std::fmt::Display) -> Error {
     trouble(format!("its agent finds that {what} is not valid"))
 }
 
@@ -300,18 +301,18 @@ fn joined(current: &Current, run: &str) -> Option<Arc<Joined>> {
     lock(current).clone().filter(|joined| joined.uplink.run == run)
 }
 
-fn left() -> Trouble {
-    Trouble::new("its agent has left this run", "see the log of `raftq agent` there")
+fn left() -> Error {
+    Error::with_hint("its agent has left this run", "see the log of `raftq agent` there")
 }
 
-fn answer<T: Serialize>(reply: Option<Reply>, result: &Result<T, Trouble>) {
+fn answer<T: Serialize>(reply: Option<Reply>, result: &Result<T, Error>) {
     if let Some(reply) = reply {
         reply.send(encode(result));
     }
 }
 
 /// Reads a part of a file.
-fn part(path: &Path, from: u64) -> Result<Part, Trouble> {
+fn part(path: &Path, from: u64) -> Result<Part, Error> {
     let read = || -> io::Result<Part> {
         let file = File::open(path)?;
         let mut bytes = vec![0; PART];

@@ -7,13 +7,12 @@ use crate::datapath::mailbox::{self, Inbox, Order, Post};
 use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, trouble};
 use crate::fleet::sent::Sent;
 use crate::fleet::{lock, valid};
-use crate::kernel::clock;
 use crate::kernel::signals::Wish;
-use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
 use raftq_bus::{Bus, Reply};
+use raftq_common::{Error, clock};
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -29,7 +28,7 @@ pub(super) struct Uplink {
     /// The number of nodes, and those of this host. Set when raftq attaches.
     nodes: OnceLock<(usize, Vec<NodeId>)>,
     /// Why an order was refused, which ends the run on this host.
-    pub(super) refusal: OnceLock<Trouble>,
+    pub(super) refusal: OnceLock<Error>,
     commands: Post<Command>,
     wishes: Post<Wish>,
     /// The thread of the NATS client needs this, so it is never held while a message is sent.
@@ -56,7 +55,7 @@ impl Uplink {
     ) -> io::Result<(Self, Inboxes)> {
         let (commands, commands_in) = mailbox::post(8_192)?;
         let (wishes, wishes_in) = mailbox::post(16)?;
-        let state = Mutex::new(State { heard: clock::now(), ..State::default() });
+        let state = Mutex::new(State { heard: clock::now_ns(), ..State::default() });
         let (bus, agent) = (Arc::clone(bus), agent.to_owned());
         let (nodes, refusal) = (OnceLock::new(), OnceLock::new());
         let uplink =
@@ -65,7 +64,7 @@ impl Uplink {
     }
 
     /// Checks the first table and the nodes of this host. Later orders are checked against them.
-    pub(super) fn begin(&self, table: &Table, local: &[NodeId]) -> Result<(), Trouble> {
+    pub(super) fn begin(&self, table: &Table, local: &[NodeId]) -> Result<(), Error> {
         let count = table.nodes.len();
         valid::table(table).map_err(invalid)?;
         valid::must(!local.is_empty(), "the list of its nodes").map_err(invalid)?;
@@ -76,7 +75,7 @@ impl Uplink {
     }
 
     /// Fails unless this is a node of this host.
-    pub(super) fn has_here(&self, node: usize) -> Result<(), Trouble> {
+    pub(super) fn has_here(&self, node: usize) -> Result<(), Error> {
         let (_, local) = self.nodes.get().ok_or_else(|| trouble("raftq is not attached"))?;
         valid::must(local.iter().any(|id| usize::from(id.0) == node), "the node").map_err(invalid)
     }
@@ -116,7 +115,7 @@ impl Uplink {
         let checked = valid::order(&order, *count).map_err(invalid);
         if let Err(why) = checked.and_then(|()| self.allowed.order(&order)) {
             self.refusal.get_or_init(|| {
-                say(&format!("refused an order, and detaches: {}", why.cause));
+                say(&format!("refused an order, and detaches: {}", why.message));
                 why
             });
             self.end();

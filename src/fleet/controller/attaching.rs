@@ -17,12 +17,12 @@ use crate::fleet::messages::{
 use crate::fleet::offset::Exchange;
 use crate::fleet::signed::digest;
 use crate::fleet::wire::Merged;
+use crate::kernel::poll;
 use crate::kernel::sched::Urgency;
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::fs::{File, OpenOptions};
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ const DETACH: Nanos = Nanos::from_secs(10);
 
 impl Fleet {
     /// Has all agents attach to their nodes. Called once.
-    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
+    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
         check(&table, &self.settings.access, Some(self.bus.is_clustered()))?;
         let mut hosts = self.hosts(&table)?;
         let capture = options.pcap.map(open).transpose()?;
@@ -59,7 +59,10 @@ impl Fleet {
             _ => None,
         };
         let followed = monitor::follow(&table, path).map_err(|e| {
-            Trouble::new(format!("cannot log Raft messages ({e})"), "name another file with --wire")
+            Error::with_hint(
+                format!("cannot log Raft messages ({e})"),
+                "name another file with --wire",
+            )
         })?;
         // Not earlier: memory for the channels above can take seconds in a virtual machine.
         let (start, warnings) = start_clocks(&mut hosts)?;
@@ -112,7 +115,7 @@ impl Fleet {
     }
 
     /// The hosts of the nodes. Those of an experiment have joined already, one for each node.
-    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Trouble> {
+    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Error> {
         let nodes = (0..table.nodes.len()).map(NodeId::at);
         let mut locals: Vec<_> = nodes.clone().map(|node| vec![node]).collect();
         if self.joined.borrow().is_empty() {
@@ -130,10 +133,10 @@ impl Fleet {
 }
 
 /// Opens the file for captured packets. What is in it stays until there are new ones.
-fn open(Pcap { path, max, .. }: Pcap<'_>) -> Result<(File, u64), Trouble> {
+fn open(Pcap { path, max, .. }: Pcap<'_>) -> Result<(File, u64), Error> {
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
     file.map(|file| (file, max)).map_err(|e| {
-        Trouble::new(
+        Error::with_hint(
             format!("cannot write {} ({e})", path.display()),
             "name another file with --pcap",
         )
@@ -144,7 +147,7 @@ fn attach_all(
     hosts: &mut [Host],
     options: &Options<'_>,
     table: [u8; 32],
-) -> Result<Vec<AttachedThere>, Trouble> {
+) -> Result<Vec<AttachedThere>, Error> {
     let capture = |Pcap { all, max, title, .. }| Capture { all, max, title: title.to_owned() };
     let attach = |host: &Host| Attach {
         table,
@@ -165,17 +168,17 @@ fn attach_all(
 }
 
 /// Returns at the start, with its time, and with warnings about hosts that were late.
-fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Trouble> {
+fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Error> {
     let mut slowest = Nanos::ZERO;
     for _ in 0..READINGS {
-        let asked = clock::now();
+        let asked = clock::now_ns();
         let answers = ask_each(hosts.iter().map(|host| (&host.link, Asked::Time)), ANSWER)?;
         for (host, (there, came)) in hosts.iter_mut().zip(answers) {
             host.offsets.add(&Exchange { here: (asked, came), there });
             slowest = slowest.max(came.saturating_sub(asked));
         }
     }
-    let now = clock::now();
+    let now = clock::now_ns();
     let start = now + AHEAD + slowest;
     for host in hosts.iter_mut() {
         let offset = host.offsets.at(now).expect("its clock was read");
@@ -189,6 +192,6 @@ fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Trouble> {
             let late = came.saturating_sub(host.started()).as_secs_f64() * 1e3;
             format!("{}: rules acted only from {late:.1} ms on, because it is slow", host.link.host)
         });
-    poll::pause(start.saturating_sub(clock::now()));
+    poll::pause(start.saturating_sub(clock::now_ns()));
     Ok((start, warnings.collect()))
 }

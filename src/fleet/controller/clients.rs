@@ -42,7 +42,7 @@ impl Session for RemoteSession {
         let call =
             Step::Call { session: self.number, node: self.node, request: request.clone(), limit };
         let called = self.link.ask::<Called>(Asked::Experiment(call), limit + WAY);
-        let (result, promise) = called.map_err(|e| Failure::Unknown(e.cause))?;
+        let (result, promise) = called.map_err(|e| Failure::Unknown(e.message))?;
         self.promise = promise;
         result
     }

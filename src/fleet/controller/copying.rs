@@ -1,8 +1,8 @@
 //! A progress bar for files that are copied from other hosts.
 
 use crate::control::status::Status;
-use crate::kernel::clock;
 use crate::kernel::tone::{Line, Tone, bar};
+use raftq_common::clock;
 
 /// Width of the bar, columns.
 const BAR: usize = 20;
@@ -17,12 +17,12 @@ impl Copying {
     pub(super) fn new(what: String) -> Self {
         let mut status = Status::new(false);
         // The first line is due a little later.
-        status.is_due(clock::now());
+        status.is_due(clock::now_ns());
         Self { status, what }
     }
 
     pub(super) fn at(&mut self, copied: u64, size: u64) {
-        if !self.status.is_due(clock::now()) {
+        if !self.status.is_due(clock::now_ns()) {
             return;
         }
         let share = if size > 0 { copied as f64 / size as f64 } else { 1.0 };

@@ -7,11 +7,10 @@ use crate::control::status;
 use crate::fleet::messages::{Asked, GREETING, HELLO, Present, decode, trouble};
 use crate::fleet::signed::is_id;
 use crate::fleet::valid::is_text;
-use crate::kernel::clock;
 use crate::kernel::topology::Nearness;
-use crate::kernel::trouble::Trouble;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::time::Duration;
 
 /// How long agents may take to answer.
@@ -25,7 +24,7 @@ const AGENTS_MAX: usize = 10_000;
 
 impl Fleet {
     /// All agents, in the order of their hosts' names. Waits a while for as many as are needed.
-    pub(super) fn greet(&self, needed: usize) -> Result<Vec<Present>, Trouble> {
+    pub(super) fn greet(&self, needed: usize) -> Result<Vec<Present>, Error> {
         let mut present: Vec<Present> = Vec::new();
         let take = |answer: &[u8]| {
             if present.len() >= AGENTS_MAX {
@@ -40,7 +39,7 @@ impl Fleet {
         };
         self.bus.ask_all(HELLO, GREETING.into(), FIND_MAX, MORE, take).map_err(trouble)?;
         if present.is_empty() {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 format!("no agent is connected to {}", self.settings.access),
                 "start `raftq agent` on each host, with the same --fleet and --fleet-prefix",
             ));
@@ -52,8 +51,8 @@ impl Fleet {
     }
 
     /// Asks all agents for the nodes of a table.
-    pub(super) fn find(&self, table: &Table) -> Result<Vec<Placed>, Trouble> {
-        let limit = clock::now() + Nanos::from(FIND_MAX);
+    pub(super) fn find(&self, table: &Table) -> Result<Vec<Placed>, Error> {
+        let limit = clock::now_ns() + Nanos::from(FIND_MAX);
         let mut present: Vec<Present> = Vec::new();
         loop {
             let mut new = self.greet(1)?;
@@ -65,12 +64,12 @@ impl Fleet {
             };
             let answers = ask_all(links.iter().zip(new.iter().map(find)), FIND_MAX);
             for (one, (answer, _)) in new.into_iter().zip(answers) {
-                let none = |why: Trouble| vec![Err(why.to_string()); table.nodes.len()];
+                let none = |why: Error| vec![Err(why.to_string()); table.nodes.len()];
                 present.push(Present { nodes: answer.unwrap_or_else(none), ..one });
             }
             let is_here =
                 |i: usize| present.iter().any(|p| p.nodes.get(i) == Some(&Ok(Nearness::Here)));
-            if (0..table.nodes.len()).all(is_here) || clock::now() >= limit {
+            if (0..table.nodes.len()).all(is_here) || clock::now_ns() >= limit {
                 return place::assign(table, &present);
             }
         }
@@ -95,13 +94,13 @@ impl Fleet {
 }
 
 /// An agent with another key would refuse every order.
-fn same_key(present: &[Present], own: Option<&str>) -> Result<(), Trouble> {
+fn same_key(present: &[Present], own: Option<&str>) -> Result<(), Error> {
     let keys = present.iter().filter_map(|one| Some((&one.host, one.controller.as_deref()?)));
     let Some((host, key)) = keys.into_iter().find(|(_, key)| Some(*key) != own) else {
         return Ok(());
     };
     let own = own.map_or("no key".into(), |own| format!("the key {own}"));
-    Err(Trouble::new(
+    Err(Error::with_hint(
         format!("{host} follows only the controller with the key {key}, and this raftq has {own}"),
         "name that controller's controller.key with --fleet-signing-key",
     ))

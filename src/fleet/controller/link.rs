@@ -2,10 +2,10 @@
 
 use crate::fleet::messages::{Asked, Part, Request, decode, encode, trouble};
 use crate::fleet::signed::Signer;
-use crate::kernel::trouble::Trouble;
 use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use raftq_bus::{Answered, Bus, Unanswered};
+use raftq_common::Error;
 use serde::de::DeserializeOwned;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -44,7 +44,7 @@ impl Link {
         &self,
         asked: Asked,
         limit: Duration,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, Error> {
         if self.is_lost() {
             return Err(trouble(format!("{} was lost", self.host)));
         }
@@ -64,8 +64,8 @@ impl Link {
         (to, sealed)
     }
 
-    fn named(&self, trouble: Trouble) -> Trouble {
-        Trouble::new(format!("{}: {}", self.host, trouble.cause), trouble.way_out)
+    fn named(&self, trouble: Error) -> Error {
+        Error::with_hint(format!("{}: {}", self.host, trouble.message), trouble.hint)
     }
 }
 
@@ -73,7 +73,7 @@ impl Link {
 pub(super) fn ask_each<'a, T: DeserializeOwned>(
     all: impl Iterator<Item = (&'a Link, Asked)>,
     limit: Duration,
-) -> Result<Vec<(T, Nanos)>, Trouble> {
+) -> Result<Vec<(T, Nanos)>, Error> {
     let (links, asked): (Vec<_>, Vec<_>) = all.unzip();
     let answers = links.iter().zip(ask_all(links.iter().copied().zip(asked), limit));
     answers.map(|(link, (answer, came))| Ok((answer.map_err(|e| link.named(e))?, came))).collect()
@@ -83,7 +83,7 @@ pub(super) fn ask_each<'a, T: DeserializeOwned>(
 pub(super) fn ask_all<'a, T: DeserializeOwned>(
     all: impl Iterator<Item = (&'a Link, Asked)>,
     limit: Duration,
-) -> Vec<(Result<T, Trouble>, Nanos)> {
+) -> Vec<(Result<T, Error>, Nanos)> {
     let (links, requests): (Vec<_>, Vec<_>) =
         all.map(|(link, asked)| (link, link.request(asked))).unzip();
     let Some(first) = links.first() else { return Vec::new() };
@@ -91,14 +91,14 @@ pub(super) fn ask_all<'a, T: DeserializeOwned>(
     answers.map(|(answer, came)| (read(answer), Nanos(came))).collect()
 }
 
-fn read<T: DeserializeOwned>(answer: Answered) -> Result<T, Trouble> {
+fn read<T: DeserializeOwned>(answer: Answered) -> Result<T, Error> {
     let unanswered =
-        |e: Unanswered| Trouble::new(e.to_string(), "see the log of `raftq agent` there");
+        |e: Unanswered| Error::with_hint(e.to_string(), "see the log of `raftq agent` there");
     decode(&answer.map_err(unanswered)?)?
 }
 
 impl Part {
-    pub(super) fn bytes(&self) -> Result<Vec<u8>, Trouble> {
+    pub(super) fn bytes(&self) -> Result<Vec<u8>, Error> {
         BASE64_STANDARD.decode(&self.base64).map_err(trouble)
     }
 }

@@ -35,8 +35,7 @@ use super::valid;
 use crate::attach::outcome::uncaptured;
 use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{self, Inbox};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
+use crate::kernel::poll;
 use crate::nemesis::found::Found;
 use crate::results::outcome::Outcome;
 use crate::time::Nanos;
@@ -45,6 +44,7 @@ use host::Host;
 use hosts::Incoming;
 use link::{ACT, ANSWER, Link, ask_each};
 use raftq_bus::{Access, Bucket, Bus};
+use raftq_common::{Error, clock};
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, Machine};
@@ -91,11 +91,11 @@ pub struct Fleet {
 
 impl Fleet {
     /// Connects to the fleet's server, and becomes the fleet's only controller.
-    pub fn connect(settings: Settings) -> Result<Self, Trouble> {
+    pub fn connect(settings: Settings) -> Result<Self, Error> {
         let run = new_id().map_err(trouble)?;
         let signer = Arc::new(Signer::new(settings.access.signer().map_err(trouble)?));
         let bus = Bus::connect(&settings.access, "raftq").map_err(|e| {
-            Trouble::new(e.to_string(), "check --fleet and the login, and that the server runs")
+            Error::new(e.to_string(), "check --fleet and the login, and that the server runs")
         })?;
         let bucket = bus.bucket().map_err(trouble)?;
         let incoming = listen(&bus, &run)?;
@@ -105,8 +105,9 @@ impl Fleet {
         let period = PING.min(Nanos(settings.patience.0 / 6)).into();
         let (own, to) = (Arc::clone(&signer), format!("run.{run}"));
         bus.send_every(period, &format!("run.{run}"), &format!("control.{run}"), move || {
-            let wants_trips = gauges.lock().watched.is_some_and(|at| clock::now() < at + WATCHED);
-            own.seal(&to, &encode(&ToAll::Ping { sent: clock::now(), wants_trips }))
+            let wants_trips =
+                gauges.lock().watched.is_some_and(|at| clock::now_ns() < at + WATCHED);
+            own.seal(&to, &encode(&ToAll::Ping { sent: clock::now_ns(), wants_trips }))
         });
         Ok(Self {
             settings,
@@ -135,15 +136,15 @@ impl Fleet {
         adapter: &Adapter,
         options: &cluster::Options,
     ) -> raftq_harness::Result<Cluster> {
-        let failed = |trouble: Trouble| raftq_harness::Error::new(trouble.to_string());
+        let failed = |trouble: Error| raftq_harness::Error::new(trouble.to_string());
         let present = self.greet(options.nodes).map_err(failed)?;
         let hosts = place::for_nodes(present, options.nodes).map_err(failed)?;
         let folders = self.join(hosts.iter().map(|(agent, _)| agent)).map_err(failed)?;
         for ((agent, _), folder) in hosts.iter().zip(&folders) {
             valid::directory(folder).map_err(|_| {
                 let (host, folder) = (&agent.host, folder.display());
-                let way_out = "give its agent a TMPDIR without spaces or special characters";
-                failed(Trouble::new(format!("{host}: {folder} cannot be used for a node"), way_out))
+                let hint = "give its agent a TMPDIR without spaces or special characters";
+                failed(Error::new(format!("{host}: {folder} cannot be used for a node"), hint))
             })?;
         }
         let homes = hosts.iter().zip(folders).map(|((_, ip), folder)| (*ip, folder.join("data")));
@@ -163,13 +164,13 @@ impl Fleet {
 
     /// Asks each agent whether it still takes part. Returns why the first one does not.
     pub fn lost(&self) -> Option<String> {
-        let limit = clock::now() + self.settings.patience;
+        let limit = clock::now_ns() + self.settings.patience;
         let joined = self.joined.borrow();
         for link in joined.iter() {
             while !link.is_lost()
                 && let Err(trouble) = link.ask::<Nanos>(Asked::Time, ANSWER)
             {
-                if clock::now() > limit {
+                if clock::now_ns() > limit {
                     let _ = link.lost.set(format!("a host was lost: {trouble}"));
                 }
                 poll::pause(Nanos::from_millis(100));
@@ -190,7 +191,7 @@ impl Fleet {
     }
 
     /// Has these agents join the run. Returns their folders.
-    fn join<'a>(&self, agents: impl Iterator<Item = &'a Present>) -> Result<Vec<PathBuf>, Trouble> {
+    fn join<'a>(&self, agents: impl Iterator<Item = &'a Present>) -> Result<Vec<PathBuf>, Error> {
         let agents: Vec<&Present> = agents.collect();
         self.warn_of_missing_keys(&agents);
         let mut joined = self.joined.borrow_mut();
@@ -228,11 +229,11 @@ impl Drop for Fleet {
 }
 
 /// Subscribes to what agents send. What finds no room is noticed by its number.
-fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Trouble> {
+fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Error> {
     let (post, incoming) = mailbox::post(16_384).map_err(trouble)?;
     let of_wire = post.clone();
     let control = bus.listen(&format!("control.{run}"), move |message| {
-        let came = clock::now();
+        let came = clock::now_ns();
         // Another raftq asks whether this one is still there.
         if let Some(reply) = message.reply() {
             return reply.send(Vec::new());

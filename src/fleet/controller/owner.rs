@@ -4,8 +4,8 @@ use super::link::ANSWER;
 use crate::fleet::host_name;
 use crate::fleet::messages::{CONTROLLER, decode, encode, trouble};
 use crate::fleet::signed::is_id;
-use crate::kernel::trouble::Trouble;
 use raftq_bus::{Bucket, Bus, Unanswered, Written};
+use raftq_common::Error;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ struct Owner {
 
 /// Becomes the controller, in place of one that is no longer connected. Returns the revision of the
 /// entry.
-pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Trouble> {
+pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Error> {
     let own = encode(&Owner { run: run.to_owned(), host: host_name(), pid: std::process::id() });
     let written = match bucket.get(CONTROLLER).map_err(trouble)? {
         None => bucket.create(CONTROLLER, own),
@@ -26,7 +26,7 @@ pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Troubl
                 && is_id(&run)
                 && bus.ask(&format!("control.{run}"), Vec::new(), ANSWER) != Err(Unanswered::Absent)
             {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("another raftq (pid {pid} on {host}) controls this fleet"),
                     "end it first, or use another --fleet-prefix for other hosts",
                 ));
@@ -37,7 +37,7 @@ pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Troubl
     match written.map_err(trouble)? {
         Written::At(revision) => Ok(revision),
         Written::Overtaken => {
-            Err(Trouble::new("another raftq has just taken this fleet", "end it first"))
+            Err(Error::with_hint("another raftq has just taken this fleet", "end it first"))
         }
     }
 }

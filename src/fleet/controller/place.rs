@@ -2,9 +2,9 @@
 
 use crate::fleet::messages::Present;
 use crate::kernel::topology::ips;
-use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::rules::Table;
+use raftq_common::Error;
 use std::net::IpAddr;
 
 /// A host with nodes.
@@ -18,16 +18,16 @@ pub(super) struct Placed {
 pub(super) fn for_nodes(
     present: Vec<Present>,
     needed: usize,
-) -> Result<Vec<(Present, IpAddr)>, Trouble> {
+) -> Result<Vec<(Present, IpAddr)>, Error> {
     if present.len() < needed {
-        return Err(Trouble::new(
+        return Err(Error::with_hint(
             format!("{needed} nodes need as many hosts, and agents run on {}", present.len()),
             "start more agents, or use fewer --nodes",
         ));
     }
     let with_address = |one: Present| match one.address {
         Some(address) if needed == 1 || !address.is_loopback() => Ok((one, address)),
-        _ => Err(Trouble::new(
+        _ => Err(Error::with_hint(
             format!("{}: it is not known how other hosts reach this one", one.host),
             "start its agent with --address",
         )),
@@ -35,11 +35,11 @@ pub(super) fn for_nodes(
     present.into_iter().take(needed).map(with_address).collect()
 }
 
-pub(super) fn same_version(present: &[Present]) -> Result<(), Trouble> {
+pub(super) fn same_version(present: &[Present]) -> Result<(), Error> {
     let version = env!("CARGO_PKG_VERSION");
     let other = present.iter().find(|one| one.version != version);
     other.map_or(Ok(()), |other| {
-        Err(Trouble::new(
+        Err(Error::with_hint(
             format!("{} has raftq {}, and this is {version}", other.host, other.version),
             "install the same version on all hosts",
         ))
@@ -47,7 +47,7 @@ pub(super) fn same_version(present: &[Present]) -> Result<(), Trouble> {
 }
 
 /// Gives each node to the host that has it.
-pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, Trouble> {
+pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, Error> {
     let place = |one: &Present| Placed { agent: one.clone(), local: Vec::new() };
     let mut placed: Vec<Placed> = present.iter().map(place).collect();
     for (i, node) in table.nodes.iter().enumerate() {
@@ -59,7 +59,7 @@ pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, 
             [only] => placed[*only].local.push(NodeId::at(i)),
             [] => return Err(missing(&node.name, i, present)),
             [a, b, ..] => {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!(
                         "node {}: {} and {} both have its address",
                         node.name, present[*a].host, present[*b].host
@@ -77,26 +77,26 @@ pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, 
     Ok(placed)
 }
 
-fn missing(name: &str, i: usize, present: &[Present]) -> Trouble {
+fn missing(name: &str, i: usize, present: &[Present]) -> Error {
     let why = |one: &Present| {
         let why = one.nodes.get(i).and_then(|found| found.as_ref().err());
         format!("{}: {}", one.host, why.map_or("no answer", String::as_str))
     };
     let all: Vec<String> = present.iter().map(why).collect();
-    Trouble::new(
+    Error::with_hint(
         format!("node {name} is on none of the {} hosts with an agent", present.len()),
         all.join("; "),
     )
 }
 
 /// Refuses addresses by which other hosts cannot reach a node, or cannot distinguish it.
-fn reachable(table: &Table, placed: &[Placed]) -> Result<(), Trouble> {
+fn reachable(table: &Table, placed: &[Placed]) -> Result<(), Error> {
     let node = |id: &NodeId| &table.nodes[usize::from(id.0)];
     for place in placed {
         for id in &place.local {
             let one = node(id);
             if ips(one).any(|ip| ip.is_loopback()) {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!(
                         "node {} has a loopback address, which other hosts cannot reach",
                         one.name
@@ -108,7 +108,7 @@ fn reachable(table: &Table, placed: &[Placed]) -> Result<(), Trouble> {
                 *other != id && ips(node(other)).any(|ip| ips(one).any(|o| o == ip))
             };
             if let Some(other) = place.local.iter().find(same) {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!(
                         "nodes {} and {} have the same address on {}: other hosts cannot see which \
                          of them has sent a packet",
@@ -181,7 +181,7 @@ mod tests {
         assert!(said.contains("loopback"), "{said}");
         let old = Present { version: "0.0.1".into(), ..present("h1", &[HERE, HERE]) };
         assert!(
-            same_version(&[old]).expect_err("it is older").cause.contains("h1 has raftq 0.0.1")
+            same_version(&[old]).expect_err("it is older").message.contains("h1 has raftq 0.0.1")
         );
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::control::status;
 use crate::fleet::messages::trouble;
-use crate::kernel::trouble::Trouble;
 use nix::unistd::geteuid;
 use raftq_bus::{Access, SigningKey};
+use raftq_common::Error;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
@@ -25,11 +25,11 @@ pub(super) const SERVER: &str = "nats.conf";
 pub(super) const URL: &str = "url";
 
 /// Writes new keys, and the settings of a server, into a directory. Replaces no file.
-pub fn create(directory: &Path) -> Result<(), Trouble> {
+pub fn create(directory: &Path) -> Result<(), Error> {
     let files = [LOGIN, SIGNING, PUBLIC, SERVER].map(|name| directory.join(name));
     if let Some(file) = files.iter().find(|file| file.symlink_metadata().is_ok()) {
-        let way_out = "name another directory; a fleet may be using these keys";
-        return Err(Trouble::new(format!("{} exists", file.display()), way_out));
+        let hint = "name another directory; a fleet may be using these keys";
+        return Err(Error::with_hint(format!("{} exists", file.display()), hint));
     }
     make_directory(directory)?;
     create_login(directory, &format!("port: {PORT}\njetstream: enabled\n"))?;
@@ -64,33 +64,33 @@ pub fn complete(access: &mut Access) {
 const STATE: &str = ".local/state";
 
 /// This user's directory for a fleet.
-pub(super) fn directory(prefix: &str) -> Result<PathBuf, Trouble> {
+pub(super) fn directory(prefix: &str) -> Result<PathBuf, Error> {
     let set = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(STATE)));
     Ok(below(&state.ok_or_else(|| trouble("neither HOME nor XDG_STATE_HOME is set"))?, prefix))
 }
 
-pub(super) fn make_directory(path: &Path) -> Result<(), Trouble> {
+pub(super) fn make_directory(path: &Path) -> Result<(), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
     made.map_err(|e| trouble(format!("cannot create {} ({e})", path.display())))
 }
 
 /// Writes a login, and settings for a server that accepts no other one.
-pub(super) fn create_login(directory: &Path, settings: &str) -> Result<(), Trouble> {
+pub(super) fn create_login(directory: &Path, settings: &str) -> Result<(), Error> {
     let (public, seed) = raftq_bus::new_key().map_err(trouble)?;
     write(&directory.join(LOGIN), &(seed + "\n"))?;
     let login = format!("authorization {{ users: [{{ nkey: {public} }}] }}\n");
     write(&directory.join(SERVER), &[settings, &login].concat())
 }
 
-pub(super) fn create_signing_key(directory: &Path) -> Result<(), Trouble> {
+pub(super) fn create_signing_key(directory: &Path) -> Result<(), Error> {
     let (public, seed) = SigningKey::create().map_err(trouble)?;
     write(&directory.join(SIGNING), &(seed + "\n"))?;
     write(&directory.join(PUBLIC), &(public + "\n"))
 }
 
 /// Writes a new file, which only its owner can read, in place of a former one.
-pub(super) fn write(path: &Path, text: &str) -> Result<(), Trouble> {
+pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     // A failure shows in the next step.
     let _ = fs::remove_file(path);
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);

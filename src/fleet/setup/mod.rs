@@ -11,9 +11,9 @@ pub use ssh::Ssh;
 use super::NO_LOGIN;
 use super::agent::{Allowed, READY};
 use super::messages::trouble;
-use crate::kernel::trouble::Trouble;
 use keys::{LOGIN, PORT, PUBLIC, SERVER, SIGNING, URL, write};
 use raftq_bus::{Access, Bus};
+use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
 use std::fs;
 use std::net::SocketAddr;
@@ -45,17 +45,12 @@ pub struct Agent<'a> {
 
 /// Starts an agent on each host, and a server on the first one if `access` has no URL. Returns how
 /// to reach the fleet. After an error everything is removed again.
-pub fn up(
-    hosts: &[Ssh],
-    access: Access,
-    agent: Agent<'_>,
-    say: Say<'_>,
-) -> Result<Access, Trouble> {
+pub fn up(hosts: &[Ssh], access: Access, agent: Agent<'_>, say: Say<'_>) -> Result<Access, Error> {
     let prefix = access.prefix.clone();
     let folder = keys::directory(&prefix)?;
     if folder.join(HOSTS).exists() {
-        let way_out = "`raftq fleet down` removes it; another one needs its own --fleet-prefix";
-        return Err(Trouble::new(format!("the fleet `{prefix}` is up already"), way_out));
+        let hint = "`raftq fleet down` removes it; another one needs its own --fleet-prefix";
+        return Err(Error::with_hint(format!("the fleet `{prefix}` is up already"), hint));
     }
     keys::make_directory(&folder)?;
     // Only hosts on which this call has created the folder are cleaned up by it.
@@ -73,12 +68,12 @@ pub fn up(
 }
 
 /// Removes everything that [`up`] has made on these hosts, or on all if none is given.
-pub fn down(hosts: &[Ssh], prefix: &str, say: Say<'_>) -> Result<(), Trouble> {
+pub fn down(hosts: &[Ssh], prefix: &str, say: Say<'_>) -> Result<(), Error> {
     let folder = keys::directory(prefix)?;
     let known = known(&folder);
     if hosts.is_empty() && known.is_empty() {
         let why = format!("this user has started no fleet `{prefix}`");
-        return Err(Trouble::new(why, "name its hosts with --ssh"));
+        return Err(Error::with_hint(why, "name its hosts with --ssh"));
     }
     remove(if hosts.is_empty() { &known } else { hosts }, &folder, say)
 }
@@ -96,7 +91,7 @@ fn start(
     agent: Agent<'_>,
     folder: &Path,
     say: Say<'_>,
-) -> Result<Access, Trouble> {
+) -> Result<Access, Error> {
     if access.urls.is_empty() {
         access.urls.push(start_server(&hosts[0], folder, say)?);
         access.nkey = Some(folder.join(LOGIN));
@@ -109,7 +104,7 @@ fn start(
         say(&format!("agents follow only orders signed with {}", folder.join(SIGNING).display()));
     }
     let unreached = |e: raftq_common::Error| {
-        Trouble::new(e.to_string(), "this machine and all hosts have to reach that port")
+        Error::with_hint(e.to_string(), "this machine and all hosts have to reach that port")
     };
     let bus = Bus::connect(&access, "raftq fleet up").map_err(unreached)?;
     bus.bucket().map_err(trouble)?;
@@ -133,14 +128,14 @@ fn start(
 }
 
 /// Returns the server's URL.
-fn start_server(host: &Ssh, folder: &Path, say: Say<'_>) -> Result<String, Trouble> {
-    let way_out = "start a server yourself, and name it with --fleet";
+fn start_server(host: &Ssh, folder: &Path, say: Say<'_>) -> Result<String, Error> {
+    let hint = "start a server yourself, and name it with --fleet";
     let program = Adapter::load("nats").and_then(|nats| nats.get(say));
-    let program = program.map_err(|e| Trouble::new(e.to_string(), way_out))?;
+    let program = program.map_err(|e| Error::with_hint(e.to_string(), hint))?;
     let at = SocketAddr::new(host.address()?, PORT);
     keys::create_login(folder, &format!("listen: \"{at}\"\njetstream {{ store_dir: store }}\n"))?;
     host.put(&program, "nats-server")?;
-    host.step(&["try", "nats-server"]).map_err(|e| Trouble::new(e.cause, way_out))?;
+    host.step(&["try", "nats-server"]).map_err(|e| Error::with_hint(e.message, hint))?;
     host.put(&folder.join(SERVER), SERVER)?;
     host.step(&["start", "nats-server", "Server is ready", "--config", SERVER])?;
     say(&format!(
@@ -156,10 +151,10 @@ fn start_agent(
     access: &Access,
     Agent { program, allowed }: Agent<'_>,
     public: &Path,
-) -> Result<(), Trouble> {
+) -> Result<(), Error> {
     host.put(program, "raftq")?;
-    let way_out = "name a static program for that host with --program; `make dist` builds them";
-    host.step(&["try", "raftq"]).map_err(|e| Trouble::new(e.cause, way_out))?;
+    let hint = "name a static program for that host with --program; `make dist` builds them";
+    host.step(&["try", "raftq"]).map_err(|e| Error::with_hint(e.message, hint))?;
     let driver = program.with_file_name("raftq-nats");
     if driver.is_file() {
         host.put(&driver, "raftq-nats")?;
@@ -188,7 +183,7 @@ fn start_agent(
 }
 
 /// Hosts that cannot be cleaned up stay in the list.
-fn remove(hosts: &[Ssh], folder: &Path, say: Say<'_>) -> Result<(), Trouble> {
+fn remove(hosts: &[Ssh], folder: &Path, say: Say<'_>) -> Result<(), Error> {
     let removed = on_each(hosts, |host| host.step(&["remove"]));
     let mut left = known(folder);
     for (host, _) in hosts.iter().zip(&removed).filter(|(_, removed)| removed.is_ok()) {
@@ -206,8 +201,8 @@ fn remove(hosts: &[Ssh], folder: &Path, say: Say<'_>) -> Result<(), Trouble> {
 
 fn on_each(
     hosts: &[Ssh],
-    work: impl Fn(&Ssh) -> Result<(), Trouble> + Sync,
-) -> Vec<Result<(), Trouble>> {
+    work: impl Fn(&Ssh) -> Result<(), Error> + Sync,
+) -> Vec<Result<(), Error>> {
     let mut results = Vec::new();
     for some in hosts.chunks(AT_ONCE) {
         std::thread::scope(|scope| {
@@ -222,6 +217,6 @@ fn known(folder: &Path) -> Vec<Ssh> {
     serde_json::from_slice(&fs::read(folder.join(HOSTS)).unwrap_or_default()).unwrap_or_default()
 }
 
-fn remember(folder: &Path, hosts: &[Ssh]) -> Result<(), Trouble> {
+fn remember(folder: &Path, hosts: &[Ssh]) -> Result<(), Error> {
     write(&folder.join(HOSTS), &serde_json::to_string(hosts).map_err(trouble)?)
 }

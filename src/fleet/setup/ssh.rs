@@ -1,6 +1,6 @@
 //! Runs the steps of `host.sh` on another host, by the user's own `ssh`.
 
-use crate::kernel::trouble::Trouble;
+use raftq_common::Error;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::net::IpAddr;
@@ -28,34 +28,34 @@ pub struct Ssh {
 
 impl Ssh {
     /// The address at which the host was reached.
-    pub(super) fn address(&self) -> Result<IpAddr, Trouble> {
+    pub(super) fn address(&self) -> Result<IpAddr, Error> {
         let said = self.run(&["printenv", "SSH_CONNECTION"], Stdio::null())?;
         // Login scripts may have printed something before.
         let address = said.split_whitespace().nth_back(1).and_then(|word| word.parse().ok());
         address.ok_or_else(|| {
-            Trouble::new(
+            Error::with_hint(
                 format!("{}: its address is not known", self.host),
                 "name a server with --fleet",
             )
         })
     }
 
-    pub(super) fn step(&self, words: &[&str]) -> Result<(), Trouble> {
+    pub(super) fn step(&self, words: &[&str]) -> Result<(), Error> {
         self.step_with(words, Stdio::null())
     }
 
     /// Copies a file into the fleet's folder there.
-    pub(super) fn put(&self, file: &Path, name: &str) -> Result<(), Trouble> {
-        let unread = |e| Trouble::new(format!("cannot read {} ({e})", file.display()), "");
+    pub(super) fn put(&self, file: &Path, name: &str) -> Result<(), Error> {
+        let unread = |e| Error::with_hint(format!("cannot read {} ({e})", file.display()), "");
         self.step_with(&["put", name], File::open(file).map_err(unread)?.into())
     }
 
-    fn step_with(&self, words: &[&str], input: Stdio) -> Result<(), Trouble> {
+    fn step_with(&self, words: &[&str], input: Stdio) -> Result<(), Error> {
         let script = ["sh", "-c", AS_ROOT, "sh", "sh", "-c", SCRIPT, "sh", &self.prefix];
         self.run(&[&script, words].concat(), input).map(drop)
     }
 
-    fn run(&self, words: &[&str], input: Stdio) -> Result<String, Trouble> {
+    fn run(&self, words: &[&str], input: Stdio) -> Result<String, Error> {
         let host = &self.host;
         let mut ssh = Command::new("ssh");
         if let Some(config) = &self.config {
@@ -64,18 +64,18 @@ impl Ssh {
         ssh.args(["-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "--", host]);
         ssh.args(words.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''"))));
         let output = ssh.stdin(input).output();
-        let output =
-            output.map_err(|e| Trouble::new(format!("cannot run ssh ({e})"), "install OpenSSH"))?;
+        let output = output
+            .map_err(|e| Error::with_hint(format!("cannot run ssh ({e})"), "install OpenSSH"))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
         let said = String::from_utf8_lossy(&output.stderr);
         let why = said.trim().lines().next_back().map_or(output.status.to_string(), str::to_owned);
-        let way_out = match output.status.code() {
+        let hint = match output.status.code() {
             Some(NO_LOGIN) => format!("`ssh {host} true` has to work without asking anything"),
             _ if why.contains("sudo") => "log in as root, or allow sudo without a password".into(),
             _ => String::new(),
         };
-        Err(Trouble::new(format!("{host}: {why}"), way_out))
+        Err(Error::with_hint(format!("{host}: {why}"), hint))
     }
 }

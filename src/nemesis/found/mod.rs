@@ -12,12 +12,12 @@
 mod claims;
 mod listed;
 
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::host::Host;
 use crate::rules::table::Node;
 use crate::rules::{Source, Table};
 use crate::wire::Protocol;
 use claims::{Claim, Claims};
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Member, Secrets, gives_up_tls, is_same_place, place_at};
 use raftq_harness::cluster::{Roles, View};
 use raftq_harness::text::shown;
@@ -55,13 +55,13 @@ impl Found {
 
     /// Asks one URL after the other until a member answers. The nodes of `table` are used if all
     /// members are among them.
-    pub fn ask(adapter: &Adapter, urls: &[String], table: Option<&Table>) -> Result<Self, Trouble> {
-        let failed = |why: String| Trouble::new(why, "");
+    pub fn ask(adapter: &Adapter, urls: &[String], table: Option<&Table>) -> Result<Self, Error> {
+        let failed = |why: String| Error::with_hint(why, "");
         let (reported, by) = match ask_members(adapter, urls) {
             Ok(found) => found,
             Err(trouble) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {
                 if !urls.is_empty() {
-                    log::warn!("{}; each node of the file is asked at its URL", trouble.cause);
+                    log::warn!("{}; each node of the file is asked at its URL", trouble.message);
                 }
                 (Vec::new(), "")
             }
@@ -99,7 +99,7 @@ impl Found {
             asked.push(Vec::new());
         }
         if by.is_empty() && asked.iter().flatten().count() < members.len() {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "raftq does not know where to ask each node who leads",
                 "give --attach http://HOST:PORT for each node, in the order of `cluster.nodes`",
             ));
@@ -207,10 +207,7 @@ impl Found {
 }
 
 /// The members that the first URL that answers reports, and this URL.
-fn ask_members<'u>(
-    adapter: &Adapter,
-    urls: &'u [String],
-) -> Result<(Vec<Member>, &'u str), Trouble> {
+fn ask_members<'u>(adapter: &Adapter, urls: &'u [String]) -> Result<(Vec<Member>, &'u str), Error> {
     let mut silent = Vec::new();
     for url in urls {
         match adapter.members(url, ANSWER_MAX) {
@@ -218,7 +215,7 @@ fn ask_members<'u>(
             Err(e) => silent.push(e.to_string()),
         }
     }
-    Err(Trouble::new(
+    Err(Error::with_hint(
         format!("cannot ask the cluster for its members: {}", silent.join("; ")),
         "give the client URL of a running node; if it is reachable only in a network namespace, \
          run raftq there: ip netns exec NAME raftq ...",

@@ -6,10 +6,10 @@
 mod child;
 
 use child::{Role, end};
-use raftq::kernel::clock;
 use raftq::kernel::owners::{NodeSet, Owner, Owners, State};
 use raftq::packet::{Endpoint, NodeId, Proto};
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -464,9 +464,9 @@ fn what_it_costs() {
         for _ in 0..12 {
             for (role, spans) in [&mut n2, &mut client].into_iter().zip(&mut spans) {
                 local = role.dial(P1).1;
-                let start = clock::now();
+                let start = clock::now_ns();
                 tcp(&mut owners, local, end(P1));
-                spans.push(clock::now() - start);
+                spans.push(clock::now_ns() - start);
             }
         }
         report("owner, new socket of a node", &mut spans[0]);
@@ -477,9 +477,9 @@ fn what_it_costs() {
 fn measure<T>(what: &str, mut question: impl FnMut() -> T) {
     let mut spans = Vec::new();
     for _ in 0..50 {
-        let start = clock::now();
+        let start = clock::now_ns();
         std::hint::black_box(question());
-        spans.push(clock::now() - start);
+        spans.push(clock::now_ns() - start);
     }
     report(what, &mut spans);
 }

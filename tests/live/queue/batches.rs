@@ -3,9 +3,9 @@
 
 use super::Tested;
 use super::queue_lab::{Lab, QUEUE, arrived, number, send, take_all, view};
-use raftq::kernel::clock;
 use raftq::kernel::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
+use raftq_common::clock;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -159,13 +159,13 @@ pub(crate) fn what_is_judged_was_fetched_before<Q: Tested>() {
                 while n - judged.load(Ordering::Acquire) >= 200 {
                     std::hint::spin_loop();
                 }
-                let now = clock::now().0.to_be_bytes();
+                let now = clock::now_ns().0.to_be_bytes();
                 from.send_to(&now, TO).expect("sent");
             }
         });
         while judged.load(Ordering::Acquire) < N {
             queue.fetch().expect("receiving works");
-            judge.here = clock::now().0;
+            judge.here = clock::now_ns().0;
             queue.process(&mut judge).expect("answering works");
             queue.flush().expect("sending works");
         }

@@ -1,12 +1,12 @@
 //! The second queue: GSO packets that are sent to it arrive as the segments of the wire.
 
 use super::queue_lab::{LIMIT, Lab, QUEUE, view};
-use raftq::kernel::clock;
 use raftq::kernel::losses::Losses;
 use raftq::kernel::nfqueue::NfQueue;
 use raftq::kernel::poll::Poller;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
@@ -39,9 +39,9 @@ fn transfer(lab: &Lab, queue: &mut NfQueue, mut round: impl FnMut(&mut NfQueue))
         });
         let mut poller = Poller::new().expect("polling works");
         poller.add(queue.fd()).expect("polling works");
-        let limit = clock::now() + LIMIT;
+        let limit = clock::now_ns() + LIMIT;
         while !server.is_finished() {
-            assert!(clock::now() < limit, "the transfer takes too long");
+            assert!(clock::now_ns() < limit, "the transfer takes too long");
             poller.wait(Nanos::from_millis(5)).expect("polling works");
             round(queue);
         }

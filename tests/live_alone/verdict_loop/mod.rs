@@ -11,14 +11,12 @@ use crate::queue_lab;
 
 use queue_lab::{LIMIT, Lab, QUEUE, Tested, until};
 use raftq::datapath::capture::Tracer;
-use raftq::datapath::mailbox;
-use raftq::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
+use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
 use raftq::datapath::monitor::Ear;
 use raftq::datapath::verdict_loop::{Lane, LoopResults, VerdictLoop};
 use raftq::datapath::wiring::Wiring;
 use raftq::engine::counters::Counters;
 use raftq::engine::{Engine, Limits, Prepared, Question};
-use raftq::kernel::clock;
 use raftq::kernel::heart::Heart;
 use raftq::kernel::inject::Injectors;
 use raftq::kernel::nfq_twin::NfqTwin;
@@ -27,6 +25,7 @@ use raftq::kernel::poll::Poller;
 use raftq::kernel::queue::QueueOptions;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;
@@ -170,7 +169,7 @@ impl Running {
     fn await_report(&self, wanted: impl Fn(&Report) -> bool) -> Report {
         let mut poller = Poller::new().expect("polling works");
         poller.add(self.reports.bell.as_fd()).expect("polling works");
-        let limit = clock::now() + LIMIT;
+        let limit = clock::now_ns() + LIMIT;
         loop {
             self.reports.open();
             while let Some(report) = self.reports.take() {
@@ -178,7 +177,7 @@ impl Running {
                     return report;
                 }
             }
-            assert!(clock::now() < limit && !self.thread.is_finished(), "the loop says nothing");
+            assert!(clock::now_ns() < limit && !self.thread.is_finished(), "the loop says nothing");
             poller.wait(Nanos::from_millis(50)).expect("polling works");
         }
     }

@@ -5,10 +5,10 @@ use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
 use raftq::datapath::mailbox::{KnownConnections, Order};
 use raftq::datapath::monitor;
 use raftq::engine::Turned;
-use raftq::kernel::clock;
 use raftq::kernel::losses::Losses;
 use raftq::observe::Turn;
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -148,8 +148,8 @@ pub(crate) fn stopping_does_not_wait_for_a_flood_to_end<Q: Tested>() {
         }
         until("the flood is on", || running.counters.totals.packets.get() > 1_000);
         running.give_order(Order::Stop);
-        let start = clock::now();
-        while !running.thread.is_finished() && clock::now() < start + Nanos::from_secs(10) {
+        let start = clock::now_ns();
+        while !running.thread.is_finished() && clock::now_ns() < start + Nanos::from_secs(10) {
             std::thread::yield_now();
         }
         stop.store(true, Ordering::Relaxed);
@@ -160,7 +160,7 @@ pub(crate) fn stopping_does_not_wait_for_a_flood_to_end<Q: Tested>() {
 pub(crate) fn mail_wakes_a_loop_without_packets<Q: Tested>() {
     let lab = Lab::new();
     let mut running = Ready::<Q>::new(&lab).run(Setup::new(&table(PASS)));
-    let start = clock::now();
+    let start = clock::now_ns();
     running.give_order(Order::Start(KnownConnections::default(), None));
     running.await_report(|report| matches!(report, Report::Started(_)));
     for _ in 0..40 {
@@ -168,7 +168,7 @@ pub(crate) fn mail_wakes_a_loop_without_packets<Q: Tested>() {
         running.await_adopted();
     }
     // Without orders it wakes every 100 ms.
-    let took = clock::now().saturating_sub(start);
+    let took = clock::now_ns().saturating_sub(start);
     assert!(took < Nanos::from_secs(2), "41 orders took {} s", took.as_secs_f64());
     running.stop();
 }

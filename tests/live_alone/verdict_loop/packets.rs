@@ -2,15 +2,14 @@
 
 use super::queue_lab::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Setup, Tested, compiled, peers, table};
-use raftq::datapath::capture;
-use raftq::datapath::capture::{CaptureOptions, Names, Opened};
+use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;
 use raftq::engine::SocketOwner;
 use raftq::engine::waiting::PATIENCE;
-use raftq::kernel::clock;
 use raftq::packet::NodeId;
 use raftq::rules::Table;
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::sync::Arc;
 
 pub(crate) fn a_flood_in_one_queue_leaves_the_other_its_turn<Q: Tested>() {
@@ -58,12 +57,12 @@ pub(crate) fn a_sender_that_cannot_be_found_is_given_up_after_a_while<Q: Tested>
         let setup = Setup { shared: true, questions: 1, ..Setup::new(&table) };
         let running = Ready::<Q>::new(&lab).start(setup);
         let b = lab.udp("127.0.0.1:7002");
-        let start = clock::now();
+        let start = clock::now_ns();
         for number in 0..3 {
             send(&lab.udp("127.0.0.1:0"), "127.0.0.1:7002", number..=number, 64);
         }
         until("they are given up", || running.counters.totals.unattributed.get() == 3);
-        assert!(clock::now().saturating_sub(start) >= PATIENCE, "that was early");
+        assert!(clock::now_ns().saturating_sub(start) >= PATIENCE, "that was early");
         running.settle();
         assert_eq!(arrived(&b), if passes { vec![0, 1, 2] } else { vec![] });
         assert_eq!(running.counters.totals.asked.get(), 3);
@@ -137,8 +136,8 @@ pub(crate) fn what_is_held_stays_until_it_is_due<Q: Tested>() {
     let (slow, fast) = (lab.udp("127.0.0.1:9001"), lab.udp("127.0.0.1:9002"));
     let b = lab.udp(N2);
     let (mut early, mut sent) = (Vec::new(), 0);
-    let start = clock::now();
-    while clock::now() < start + Nanos::from_millis(300) {
+    let start = clock::now_ns();
+    while clock::now_ns() < start + Nanos::from_millis(300) {
         send(&slow, N2, sent..=sent, 64);
         send(&fast, N2, 1_000_000 + sent..1_000_000 + sent + 70, 64);
         sent += 70;
@@ -146,7 +145,7 @@ pub(crate) fn what_is_held_stays_until_it_is_due<Q: Tested>() {
             early.extend(arrived(&b));
             early.iter().filter(|n| **n >= 1_000_000).count() == sent as usize
         });
-        let now = clock::now();
+        let now = clock::now_ns();
         let slow_ones = early.iter().filter(|n| **n < 1_000_000).count();
         assert!(slow_ones == 0 || now >= start + delay, "{slow_ones} of {sent} came early");
     }
@@ -155,7 +154,7 @@ pub(crate) fn what_is_held_stays_until_it_is_due<Q: Tested>() {
         rest.extend(arrived(&b));
         rest.len() == sent as usize / 70
     });
-    assert!(clock::now() >= start + delay);
+    assert!(clock::now_ns() >= start + delay);
     assert_eq!(rest, (0..sent).step_by(70).collect::<Vec<_>>());
     let ended = running.stop();
     assert_eq!((ended.faults.refused, ended.faults.garbled), (0, 0));

@@ -2,15 +2,14 @@
 
 use super::queue_lab::{LIMIT, Lab, QUEUE, until};
 use super::{N1, N2, Ready, Running, Setup, compiled, table};
-use raftq::datapath::capture;
-use raftq::datapath::capture::{CaptureOptions, Names, Opened};
+use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;
 use raftq::engine::SocketOwner;
-use raftq::kernel::clock;
 use raftq::kernel::losses::Losses;
 use raftq::kernel::nfqueue::NfQueue;
 use raftq::packet::NodeId;
 use raftq::rules::Table;
+use raftq_common::clock;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -114,8 +113,8 @@ fn switched(rules: [&str; 2]) -> u64 {
             transfer(&lab, "127.0.0.1:0", N2, BULK * 4);
             over.store(true, Ordering::Relaxed);
         });
-        let limit = clock::now() + LIMIT;
-        while !over.load(Ordering::Relaxed) && clock::now() < limit {
+        let limit = clock::now_ns() + LIMIT;
+        while !over.load(Ordering::Relaxed) && clock::now_ns() < limit {
             changes += 1;
             let before = running.counters.totals.packets.get();
             running.adopt(&tables[changes % 2]);

@@ -35,12 +35,6 @@ pub(super) use forms;
 forms!(Protocol, "Protocol", |_generator| json_schema!({
     "enum": protocols::ALL.iter().map(|it| it.name).collect::<Vec<_>>(),
 }));
-forms!(Nanos, "Duration", |_generator| json_schema!({
-    "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, `1.5s` \
-                    or `1m30s`. `20 ms`, `5S` and `5 minutes` work as well.",
-    "type": "string",
-    "pattern": format!("^{LENGTH}$"),
-}));
 forms!(Chance, "Chance", |_generator| json_schema!({
     "description": "A percentage above 0% and up to 100%, such as `10%` or `0.5 %`.",
     "type": "string",

@@ -22,8 +22,8 @@ pub(super) fn link(compiled: &mut [Compiled<'_>], spoken: Spoken, sink: &mut Sin
         let Some(At { value: until, span }) = &fields.until else {
             if is_endless(&compiled[i].rule) {
                 let wrong = Diagnostic::warning("this `hold` is released only when raftq exits");
-                let way_out = "give the rule a `for`, or write { hold: { until: 20s } }";
-                sink.push(wrong.at(step.span).rule(name.as_str()).field("do.hold").help(way_out));
+                let hint = "give the rule a `for`, or write { hold: { until: 20s } }";
+                sink.push(wrong.at(step.span).rule(name.as_str()).field("do.hold").help(hint));
             }
             continue;
         };

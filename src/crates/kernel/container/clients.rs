@@ -1,7 +1,7 @@
 //! Asks the command-line clients of container runtimes for the process of a container.
 
-use crate::clock;
 use crate::poll::pause;
+use raftq_common::clock;
 use raftq_core::time::Nanos;
 use std::collections::BTreeSet;
 use std::io::Read as _;
@@ -148,11 +148,11 @@ fn call(tool: &str, args: &[&str], limit: Nanos) -> Option<Result<String, Refusa
         let read = output.read_to_end(&mut text);
         let _ = send.send(read.map(|_| String::from_utf8_lossy(&text).into_owned()));
     });
-    let until = clock::now() + limit;
+    let until = clock::now_ns() + limit;
     let status = loop {
         match child.try_wait() {
             Ok(Some(status)) => break status,
-            Ok(None) if clock::now() < until => pause(Nanos::from_millis(5)),
+            Ok(None) if clock::now_ns() < until => pause(Nanos::from_millis(5)),
             _ => {
                 let _ = child.kill();
                 let _ = child.wait();
@@ -161,7 +161,7 @@ fn call(tool: &str, args: &[&str], limit: Nanos) -> Option<Result<String, Refusa
         }
     };
     // A process that the tool left behind may keep the pipe open.
-    let text = text.recv_timeout(until.saturating_sub(clock::now()).into());
+    let text = text.recv_timeout(until.saturating_sub(clock::now_ns()).into());
     Some(match text {
         Ok(Ok(text)) if status.success() => Ok(text),
         Ok(_) => Err(Refusal::Failed),

@@ -66,7 +66,7 @@ impl Proxy {
 
     /// Advice on what to write in the cluster instead.
     #[must_use]
-    pub fn way_out(&self) -> String {
+    pub fn hint(&self) -> String {
         match &self.container {
             Some(Target::Address(address)) => format!(
                 "give the node the address that it has in its container ({address}), and a \
@@ -121,16 +121,16 @@ mod tests {
     fn every_runtimes_helper_is_known() {
         let known = |name: &str, args: &str| {
             let args: Vec<&str> = args.split(' ').collect();
-            Proxy::known(name, &args).map(|proxy| (proxy.program.clone(), proxy.way_out()))
+            Proxy::known(name, &args).map(|proxy| (proxy.program.clone(), proxy.hint()))
         };
         let docker = "/usr/bin/docker-proxy -proto tcp -host-ip 0.0.0.0 -host-port 12381 \
                       -container-ip 172.17.0.2 -container-port 2380";
-        let (program, way_out) = known("docker-proxy", docker).expect("docker's");
+        let (program, hint) = known("docker-proxy", docker).expect("docker's");
         assert_eq!(program, "docker-proxy");
-        assert!(way_out.contains("172.17.0.2:2380"), "{way_out}");
+        assert!(hint.contains("172.17.0.2:2380"), "{hint}");
         let conmon = "/usr/bin/conmon --api-version 1 -c 95f7 -u 95f7 -r /usr/bin/runc -n raft1";
-        let (_, way_out) = known("conmon", conmon).expect("podman's");
-        assert!(way_out.contains("container: raft1"), "{way_out}");
+        let (_, hint) = known("conmon", conmon).expect("podman's");
+        assert!(hint.contains("container: raft1"), "{hint}");
         for (name, args) in [
             ("exe", "containers-rootlessport-child"),
             ("rootlessport", "rootlessport"),

@@ -1,13 +1,12 @@
 //! The capabilities that attaching needs, and what each is for.
 
 use super::Finding;
-use crate::capabilities::Capability;
 use crate::capabilities::Capability::{
-    DacOverride, DacReadSearch, Kill, NetAdmin, NetRaw, SysAdmin, SysNice, SysPtrace,
+    self, DacOverride, DacReadSearch, Kill, NetAdmin, NetRaw, SysAdmin, SysNice, SysPtrace,
 };
 use crate::restore::Flavour;
 use crate::rootless;
-use crate::trouble::Trouble;
+use raftq_common::Error;
 
 /// Attaching fails without these.
 const NEEDED: [(Capability, &str); 4] = [
@@ -23,7 +22,7 @@ fn is_held(capability: Capability) -> bool {
 }
 
 /// Returns an error if attaching would fail later because of a missing capability.
-pub fn privileged() -> Result<(), Trouble> {
+pub fn privileged() -> Result<(), Error> {
     let missing: Vec<Capability> =
         NEEDED.map(|(capability, _)| capability).into_iter().filter(|c| !is_held(*c)).collect();
     // Without the last two, root can still attach if the nodes run as root as well.
@@ -31,7 +30,7 @@ pub fn privileged() -> Result<(), Trouble> {
     if !missing.iter().any(|c| !is_root || matches!(c, NetAdmin | SysAdmin)) {
         return Ok(());
     }
-    let way_out = if missing.iter().all(|capability| capability.is_possible()) {
+    let hint = if missing.iter().all(|capability| capability.is_possible()) {
         "run: sudo raftq ...".to_owned()
     } else {
         // Even root cannot get a capability that is missing from the bounding set.
@@ -40,9 +39,9 @@ pub fn privileged() -> Result<(), Trouble> {
     };
     let all = NEEDED.map(|(capability, _)| capability.name());
     let [others @ .., last] = &all;
-    Err(Trouble::new(
+    Err(Error::with_hint(
         format!("raftq needs root, or the capabilities {} and {last}", others.join(", ")),
-        way_out,
+        hint,
     ))
 }
 

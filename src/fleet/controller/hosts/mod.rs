@@ -26,7 +26,6 @@ use crate::fleet::sent::Sent;
 use crate::fleet::signed::{ENVELOPE, Signer};
 use crate::fleet::valid;
 use crate::fleet::wire::Merged;
-use crate::kernel::clock;
 use crate::kernel::inject::Injected;
 use crate::kernel::losses::Losses;
 use crate::kernel::poll::Poller;
@@ -34,6 +33,7 @@ use crate::kernel::queue::Faults;
 use crate::results::gap::{Gap, Missing};
 use crate::time::Nanos;
 use raftq_bus::{Bucket, Bus};
+use raftq_common::clock;
 use silences::Silences;
 use std::io;
 use std::os::fd::AsFd;
@@ -113,7 +113,7 @@ impl Agents {
             is_drained: false,
             is_lifting: false,
         };
-        agents.look(clock::now());
+        agents.look(clock::now_ns());
         agents
     }
 
@@ -138,7 +138,7 @@ impl Agents {
                 let Some((agent, incoming)) = self.wiring.incoming.take() else { break };
                 self.receive(&agent, incoming);
             }
-            let now = clock::now();
+            let now = clock::now_ns();
             if now >= next_look {
                 next_look = now + LOOK;
                 self.look(now);
@@ -170,7 +170,7 @@ impl Agents {
 
     /// The time on the rules' clock.
     fn t(&self) -> Nanos {
-        clock::now().saturating_sub(self.wiring.start)
+        clock::now_ns().saturating_sub(self.wiring.start)
     }
 
     fn order(&mut self, order: Order) {
@@ -303,12 +303,12 @@ impl Agents {
         if self.is_lifting && self.hosts.iter().all(|host| host.observes || !host.is_attached()) {
             self.is_lifting = false;
             self.add_up();
-            self.report(Report::Drained(clock::now()));
+            self.report(Report::Drained(clock::now_ns()));
         }
         if self.is_detaching && !self.is_drained && !self.hosts.iter().any(Host::is_attached) {
             self.is_drained = true;
             self.add_up();
-            self.report(Report::Drained(clock::now()));
+            self.report(Report::Drained(clock::now_ns()));
         }
     }
 

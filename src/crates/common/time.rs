@@ -83,3 +83,18 @@ impl From<std::time::Duration> for Nanos {
         Self(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
     }
 }
+
+impl schemars::JsonSchema for Nanos {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Duration".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({
+            "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, `1.5s` \
+                            or `1m30s`. `20 ms`, `5S` and `5 minutes` work as well.",
+            "type": "string",
+            "pattern": format!("^{LENGTH}$"),
+        })
+    }
+}
