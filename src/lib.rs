@@ -33,10 +33,10 @@ pub mod control;
 pub mod datapath;
 pub mod experiment;
 pub mod fleet;
+pub mod hunt;
 pub mod nemesis;
 pub mod report;
 pub mod results;
-pub mod search;
 pub mod simulate;
 
 pub use raftq_core::{engine, observe, packet, rules, time, wire, yaml};

@@ -29,7 +29,6 @@ pub mod adapter;
 pub mod check;
 pub mod clients;
 pub mod cluster;
-pub mod family;
 pub mod firewall;
 pub mod helper;
 pub mod history;
@@ -37,6 +36,7 @@ pub mod netns;
 pub mod owner;
 pub mod probe;
 pub mod process;
+pub mod process_tree;
 pub mod starvation;
 pub mod system;
 pub mod workloads;
@@ -47,7 +47,7 @@ pub use raftq_common::{Error, Result, clock, error, input, number, schema, text}
 /// them, and folders. Returns a description of each removed object. Objects of living processes are
 /// kept.
 pub fn clean() -> Result<Vec<String>> {
-    let mut removed = family::clean_processes()?;
+    let mut removed = process_tree::clean_processes()?;
     removed.extend(netns::clean_host()?);
     removed.extend(owner::clean_scratch());
     Ok(removed)

@@ -2,7 +2,7 @@
 
 use crate::datapath::copies::Arrived;
 use crate::engine::counters::Counters;
-use crate::kernel::losses::Losses;
+use crate::kernel::queue::losses::Losses;
 
 /// A counter of packets or reports that raftq missed.
 #[derive(Clone, Copy, Debug)]

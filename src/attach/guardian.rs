@@ -9,12 +9,13 @@
 //! Which of the two removes the rules is decided by one compare-and-swap on the shared page: either
 //! raftq has left the attached phase, or the guardian has.
 
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::heart::hurry::Hurry;
-use crate::kernel::heart::{Heart, Phase};
-use crate::kernel::iptables::{self, Installed};
+use crate::kernel::control_socket::listener;
+use crate::kernel::firewall::iptables::{self, Installed};
 use crate::kernel::poll::Poller;
-use crate::kernel::{door, pidfd, record};
+use crate::kernel::process::capabilities::{self, limit_thread};
+use crate::kernel::process::heartbeat::priority::Hurry;
+use crate::kernel::process::heartbeat::{Heartbeat, Phase};
+use crate::kernel::recovery::{paused, record};
 use crate::time::Nanos;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -61,7 +62,7 @@ pub struct Guardian {
 
 impl Guardian {
     /// Starts the guardian, and sends it what to remove.
-    pub fn start(heart: &Heart, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
+    pub fn start(heart: &Heartbeat, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
         let page = heart.as_fd().try_clone_to_owned()?;
         let mut child = Command::new("/proc/self/exe")
             .arg("guardian")
@@ -115,7 +116,7 @@ pub fn main() -> ExitCode {
 }
 
 fn guard() -> io::Result<()> {
-    let heart = Heart::open(io::stdout().as_fd().try_clone_to_owned()?)
+    let heart = Heartbeat::open(io::stdout().as_fd().try_clone_to_owned()?)
         .map_err(|_| io::Error::other("raftq starts this by itself; it is not for use by hand"))?;
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
@@ -172,7 +173,7 @@ fn after_death(charge: &Charge) {
     // First, because the rest may take its time.
     resume(charge);
     // Nothing listens there any more, whether the rules can be removed or not.
-    if let Err(e) = door::forget(&door::path(&charge.run_id)) {
+    if let Err(e) = listener::forget(&listener::path(&charge.run_id)) {
         say(&format!("could not remove its control socket ({e})"));
     }
     let lock = record::lock();
@@ -189,7 +190,7 @@ fn after_death(charge: &Charge) {
 
 /// Resumes the processes that raftq has stopped. Returns whether that succeeded.
 fn resume(charge: &Charge) -> bool {
-    match pidfd::resume_all(&charge.run_id) {
+    match paused::resume_all(&charge.run_id) {
         Ok(0) => true,
         Ok(n) => {
             say(&format!("resumed {n} processes that raftq had stopped"));

@@ -2,41 +2,44 @@
 //! last. All of it is undone in the reverse order, however raftq ends (`attached/`).
 
 pub mod attached;
-pub mod elsewhere;
 pub mod gaps;
 pub mod guardian;
-pub mod homes;
-mod opening;
+pub mod node_locations;
 pub mod outcome;
+mod queues;
+pub mod remote_hosts;
 pub mod selecting;
 
 use crate::attach::attached::Attached;
-use crate::attach::attached::following::Following;
 use crate::datapath::capture::{self, Names, Pcap};
-use crate::datapath::monitor::{self, Ear, Watcher};
+use crate::datapath::monitor::{self, MessageReader, Watcher};
 use crate::datapath::verdict_loop::VerdictLoop;
 use crate::datapath::wiring::Wiring;
-use crate::datapath::{asker, copies, mailbox};
+use crate::datapath::{copies, mailbox, socket_lookup};
 use crate::engine::{Engine, Limits, Prepared};
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::chains::Spec;
-use crate::kernel::heart::Heart;
-use crate::kernel::inject::Injectors;
-use crate::kernel::losses::Losses;
-use crate::kernel::nfq_twin::NfqTwin;
-use crate::kernel::nfqueue::NfQueue;
-use crate::kernel::pidfd::Paused;
+use crate::kernel::doctor;
+use crate::kernel::firewall::bypass_check::Standing;
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::iptables;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::links;
+use crate::kernel::net::topology::{self, Plan};
+use crate::kernel::packets::inject::Injectors;
+use crate::kernel::process::capabilities::{self, limit_thread};
+use crate::kernel::process::heartbeat::Heartbeat;
+use crate::kernel::process::sched::Urgency;
 use crate::kernel::queue::PacketQueue;
-use crate::kernel::record::{self, Record};
-use crate::kernel::restore::Flavour;
-use crate::kernel::sched::Urgency;
-use crate::kernel::standing::Standing;
-use crate::kernel::topology::{self, Plan};
-use crate::kernel::{clean, doctor, iptables, links, orphans};
+use crate::kernel::queue::losses::Losses;
+use crate::kernel::queue::nfq_crate::NfqTwin;
+use crate::kernel::queue::nfqueue::NfQueue;
+use crate::kernel::recovery::paused::Paused;
+use crate::kernel::recovery::record::{self, Record};
+use crate::kernel::recovery::{clean, orphans};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
-use opening::{Opened, Opening, open_queues};
+use attached::address_changes::Following;
+use queues::{Opened, Opening, open_queues};
 use raftq_common::{Error, clock};
 use std::io;
 use std::path::Path;
@@ -138,7 +141,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
         }
     }
     record.intend(&mut prepared, &others);
-    let heart = Arc::new(Heart::new().map_err(|e| no_memory(&e))?);
+    let heart = Arc::new(Heartbeat::new().map_err(|e| no_memory(&e))?);
     let mut attached = start_loop(table, options, plan, flavour, opened, record, heart)?;
     attached.warnings.append(&mut warnings);
     attached.standing = standing;
@@ -162,11 +165,11 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     flavour: Flavour,
     opened: Opened<Q>,
     record: Record,
-    heart: Arc<Heart>,
+    heart: Arc<Heartbeat>,
 ) -> Result<Attached, Error> {
     let failed =
         |e: io::Error| Error::with_hint(format!("cannot start the verdict loop ({e})"), "");
-    let shared = asker::shared_nodes(&plan);
+    let shared = socket_lookup::shared_nodes(&plan);
     let prepared = Prepared::new(Arc::clone(&table), None, |node| shared.contains(&node));
     let counters = Arc::clone(prepared.counters());
     let engine = Engine::new(prepared, Limits::for_queues(opened.losses.len()));
@@ -181,7 +184,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let (mut ear, watcher) = open_watch(options.wire, &table)?.unzip();
     let (copies, queues_all) = match places {
         Ok(places) => {
-            let stacks = (shared.as_slice(), asker::open_stacks(&table, &plan)?);
+            let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan)?);
             let readers = (ear.take(), of_copies);
             let elsewhere = plan.elsewhere(table.nodes.len());
             let reports = reports_out.clone();
@@ -209,8 +212,11 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let asker = if shared.is_empty() {
         None
     } else {
-        let stacks = asker::open_stacks(&table, &plan)?;
-        Some(asker::start(stacks, questions_in, orders.clone(), options.urgent).map_err(failed)?)
+        let stacks = socket_lookup::open_stacks(&table, &plan)?;
+        Some(
+            socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent)
+                .map_err(failed)?,
+        )
     };
     let urgent = options.urgent;
     let (sender, receiver) = crossbeam_channel::bounded(1);
@@ -292,7 +298,7 @@ fn open_trace(
 fn open_watch(
     copy: Option<monitor::Copy<'_>>,
     table: &Table,
-) -> Result<Option<(Ear, Watcher)>, Error> {
+) -> Result<Option<(MessageReader, Watcher)>, Error> {
     monitor::open(table, copy).map_err(|e| {
         let shown = match copy {
             Some(monitor::Copy::File(path)) => path,

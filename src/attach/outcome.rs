@@ -5,7 +5,7 @@ use crate::attach::gaps::{Counter, Growth};
 use crate::datapath::copies::{Arrived, Traffic};
 use crate::engine::counters::{Count, Counters};
 use crate::engine::lateness::Lateness;
-use crate::kernel::topology::Topology;
+use crate::kernel::net::topology::Topology;
 use crate::packet::LinkId;
 use crate::results::capture::{Captured, Traced};
 use crate::results::gap::{Gap, Missing};

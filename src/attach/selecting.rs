@@ -9,15 +9,16 @@ use super::attached::Attached;
 use super::{Options, QueueKind};
 use crate::datapath::copies::{Arrived, Place, Traffic};
 use crate::datapath::mailbox::Order;
-use crate::datapath::monitor::Ear;
+use crate::datapath::monitor::MessageReader;
 use crate::engine::counters::Count;
-use crate::kernel::chains::Spec;
-use crate::kernel::iptables::{self, Prepared};
-use crate::kernel::topology::{Plan, Site, Topology, ips};
-use crate::kernel::{links, tap};
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::iptables::{self, Prepared};
+use crate::kernel::net::links;
+use crate::kernel::net::topology::{Plan, Site, Topology, ips};
+use crate::kernel::packets::tap;
 use crate::packet::{LinkId, NodeId};
 use crate::rules::Table;
-use crate::rules::affected::{Always, Links};
+use crate::rules::table::affected::{Always, Links};
 use crate::rules::table::{Node, Unattributed};
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -189,7 +190,7 @@ impl Attached {
     fn listen(&mut self, table: &Table) -> Result<(), Error> {
         let (Some(copies), Some(protocol)) = (&self.copies, table.protocol) else { return Ok(()) };
         let known = copies.hand_over();
-        self.order(Order::Listen(Box::new((Ear::alone(table, protocol), known))))?;
+        self.order(Order::Listen(Box::new((MessageReader::alone(table, protocol), known))))?;
         self.listens = true;
         Ok(())
     }

@@ -1,10 +1,10 @@
 //! `raftq --rules FILE`: attach to a running cluster.
 
-mod finding;
-mod own;
+mod background;
+mod discovery;
 
-pub(super) use finding::cluster_at;
-pub(super) use own::OwnArgs;
+pub(super) use background::OwnArgs;
+pub(super) use discovery::cluster_at;
 
 use super::fleet::FleetArgs;
 use super::listen::ListenArgs;
@@ -16,13 +16,13 @@ use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
 use crate::datapath::monitor;
 use crate::fleet;
 use crate::fleet::controller::Fleet;
-use crate::kernel::restore::Flavour;
+use crate::kernel::firewall::restore::Flavour;
 use crate::nemesis::Hosted;
-use crate::nemesis::found::Found;
+use crate::nemesis::allowed_faults::Reach;
+use crate::nemesis::discovered::Found;
+use crate::nemesis::foreign_processes::Signalled;
 use crate::nemesis::host::{Host, Unasked};
-use crate::nemesis::reach::Reach;
-use crate::nemesis::signalled::Signalled;
-use crate::results::folder::is_free;
+use crate::results::directory::is_free;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, VIOLATED};
 use crate::results::summary;
 use crate::rules::{Inputs, SetArg, Table};
@@ -160,9 +160,9 @@ fn perform(
     go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Error>,
 ) -> Result<Came, ExitCode> {
     let color = status::color();
-    let asked = finding::find(args)?;
+    let asked = discovery::find(args)?;
     let found = asked.as_ref().map(|asked| Arc::clone(&asked.found));
-    let read = || finding::read(args, asked.as_ref());
+    let read = || discovery::read(args, asked.as_ref());
     let given = read().and_then(|inputs| Ok((inputs.clone().compile()?, inputs)));
     let (table, inputs) = match given {
         Ok((compiled, inputs)) => {

@@ -7,9 +7,9 @@ use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::WIRE;
 use crate::experiment::judge::{NotJudged, judge};
-use crate::kernel::signals::{Signals, Wish};
+use crate::kernel::process::signals::{SignalRequest, Signals};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
 use raftq_harness::history;
 use raftq_harness::system::Isolation;
@@ -119,7 +119,7 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     let signals = Signals::block().map_err(unable)?;
     let interrupted = || {
         while let Some(wish) = signals.next() {
-            let goes_on = wish == Wish::Stop && signals.stop_here().is_ok();
+            let goes_on = wish == SignalRequest::Stop && signals.stop_here().is_ok();
             ended.set(ended.get() || !goes_on);
         }
         ended.get()

@@ -2,7 +2,7 @@
 
 use super::lint::put;
 use crate::control::status;
-use crate::kernel::clean::clean_all;
+use crate::kernel::recovery::clean::clean_all;
 use crate::results::outcome::ENVIRONMENT;
 use std::process::ExitCode;
 

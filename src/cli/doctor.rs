@@ -2,14 +2,14 @@
 
 use super::lint::put;
 use crate::control::status;
-use crate::kernel::chains::Spec;
-use crate::kernel::container::Proxy;
 use crate::kernel::doctor::{self, Finding, State};
-use crate::kernel::foreign;
-use crate::kernel::iptables::Flavour;
-use crate::kernel::owners::Owners;
-use crate::kernel::sched;
-use crate::kernel::topology::{self, Site};
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::foreign_rules;
+use crate::kernel::firewall::iptables::Flavour;
+use crate::kernel::net::container::Proxy;
+use crate::kernel::net::owners::Owners;
+use crate::kernel::net::topology::{self, Site};
+use crate::kernel::process::sched;
 use crate::packet::NodeId;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::rules::table::Node;
@@ -75,7 +75,7 @@ fn cluster(nodes: &[Node]) -> Vec<Finding> {
     };
     for site in &plan.sites {
         let spec = Spec { site, nodes, chain: "RAFTQ", queue: 0 };
-        match foreign::warnings(&spec, flavour) {
+        match foreign_rules::warnings(&spec, flavour) {
             Ok(sentences) => all.extend(sentences.into_iter().map(|sentence| {
                 Finding::missing("other programs' rules", sentence, "").optional()
             })),

@@ -4,7 +4,7 @@
 use crate::control::status;
 use crate::experiment::{repeat, verdict};
 use crate::fleet;
-use crate::nemesis::reach::Reach;
+use crate::nemesis::allowed_faults::Reach;
 use crate::results::outcome::BAD_INPUT;
 use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
 use crate::scenario::{self, Replacements, Scenario};

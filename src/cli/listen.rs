@@ -1,6 +1,6 @@
 //! `--listen` and `--listen-token`: the API at a loopback address.
 
-use crate::kernel::door::{Listen, Token};
+use crate::kernel::control_socket::listener::{Listen, Token};
 use raftq_harness::{input, text};
 use std::fs;
 use std::net::SocketAddr;

@@ -6,6 +6,7 @@ mod clean;
 mod doctor;
 mod fleet;
 mod get;
+mod hunt;
 mod lint;
 mod listen;
 mod new;
@@ -15,7 +16,6 @@ mod replay;
 mod report;
 mod rules;
 mod run;
-mod search;
 mod simulate;
 mod watch;
 mod welcome;
@@ -55,9 +55,9 @@ enum Command {
     /// Run an experiment that comes with raftq; takes 15 seconds
     Demo(run::RunOptions),
     /// Search for faults under which a system breaks its promises
-    Hunt(search::HuntArgs),
+    Hunt(hunt::HuntArgs),
     /// Reduce a run with a violation to a short scenario
-    Shrink(search::ShrinkArgs),
+    Shrink(hunt::ShrinkArgs),
     /// Download the system of an adapter, such as etcd; needs no root
     Get(get::GetArgs),
     /// List or switch the rules of a running raftq
@@ -113,8 +113,8 @@ pub fn main() -> ExitCode {
         Ok(Cli { command: Some(Command::Simulate(args)), .. }) => simulate::run(&args),
         Ok(Cli { command: Some(Command::Run(args)), .. }) => experiment(&args.options, args.job()),
         Ok(Cli { command: Some(Command::Demo(args)), .. }) => experiment(&args, args.demo()),
-        Ok(Cli { command: Some(Command::Hunt(args)), .. }) => search::hunt(args),
-        Ok(Cli { command: Some(Command::Shrink(args)), .. }) => search::shrink(args),
+        Ok(Cli { command: Some(Command::Hunt(args)), .. }) => hunt::hunt(args),
+        Ok(Cli { command: Some(Command::Shrink(args)), .. }) => hunt::shrink(args),
         Ok(Cli { command: Some(Command::Get(args)), .. }) => get::run(&args),
         Ok(Cli { command: Some(Command::Rules(args)), .. }) => rules::run(&args),
         Ok(Cli { command: Some(Command::New(args)), .. }) => new::run(&args),

@@ -5,8 +5,8 @@ use super::run::{self, Job, NoSummary};
 use crate::control::status;
 use crate::experiment::Experiment;
 use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
-use crate::kernel::tone;
-use crate::results::folder::{RunFolder, is_free};
+use crate::kernel::terminal::color;
+use crate::results::directory::{RunFolder, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use raftq_common::clock;
 use raftq_harness::clock::interrupted;
@@ -44,7 +44,7 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
         repeat.json()
     } else {
         let folder = plan.folder.display().to_string();
-        repeat::text(&repeat, &folder, tone::color(&io::stdout()))
+        repeat::text(&repeat, &folder, color::color(&io::stdout()))
     };
     status::print_result(json, &text);
     ExitCode::from(repeat.exit_code)

@@ -8,7 +8,7 @@ use crate::control::status;
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
 use crate::experiment::replay::{Comparison, Recipe};
 use crate::experiment::verdict_text;
-use crate::kernel::tone;
+use crate::kernel::terminal::color;
 use serde_json::json;
 use std::io;
 use std::path::PathBuf;
@@ -76,7 +76,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         let both = json!({ "run": &summary, "compared": &compared });
         serde_json::to_string_pretty(&both).unwrap_or_default() + "\n"
     } else {
-        format!("{}{report}{compared}", verdict_text::text(&summary, tone::color(&io::stdout())))
+        format!("{}{report}{compared}", verdict_text::text(&summary, color::color(&io::stdout())))
     };
     status::print_result(args.json, &text);
     ExitCode::from(summary.exit_code)

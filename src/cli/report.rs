@@ -3,14 +3,13 @@
 use super::bad_input;
 use crate::control::status;
 use crate::experiment::repeat::Repeat;
-use crate::kernel::tone;
+use crate::kernel::terminal::color;
 use crate::report;
 use crate::report::compare::Comparison;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::{fs, io};
 
 /// Arguments of `raftq report`.
 #[derive(Clone, Debug, clap::Args)]
@@ -75,7 +74,7 @@ fn several(args: &ReportArgs) -> ExitCode {
     let text = if args.json {
         comparison.json()
     } else {
-        comparison.text(status::width(), tone::color(&io::stdout()))
+        comparison.text(status::width(), color::color(&io::stdout()))
     };
     status::print_result(args.json, &text);
     for why in &comparison.unread {

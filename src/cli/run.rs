@@ -11,9 +11,10 @@ use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::Summary;
 use crate::experiment::{Experiment, Failure, verdict_text};
 use crate::fleet::controller::Settings;
-use crate::kernel::door::Listen;
-use crate::kernel::{rootless, tone};
-use crate::results::folder::is_free;
+use crate::kernel::control_socket::listener::Listen;
+use crate::kernel::process::rootless;
+use crate::kernel::terminal::color;
+use crate::results::directory::is_free;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
@@ -162,7 +163,7 @@ pub(super) fn run(job: &Job, json: bool) -> ExitCode {
     match perform(job) {
         Ok((summary, folder)) => {
             let report = report::line(&folder);
-            let color = tone::color(&io::stdout());
+            let color = color::color(&io::stdout());
             let text =
                 if json { summary.json() } else { verdict_text::text(&summary, color) + &report };
             status::print_result(json, &text);

@@ -4,7 +4,7 @@ use crate::control::status;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, NEVER_MATCHED};
 use crate::rules::{Inputs, SetArg};
 use crate::simulate::capture::Capture;
-use crate::simulate::say::{Form, Writer};
+use crate::simulate::output::{Form, Writer};
 use crate::simulate::{Failure, Simulation};
 use std::io::{self, BufWriter, ErrorKind};
 use std::path::PathBuf;

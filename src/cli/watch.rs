@@ -3,15 +3,14 @@
 
 use super::attach::OwnArgs;
 use crate::control::status;
-use crate::kernel::door;
+use crate::kernel::control_socket::listener;
 use crate::kernel::poll::Poller;
-use crate::kernel::signals::{Signals, Wish};
+use crate::kernel::process::signals::{SignalRequest, Signals};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::time::Nanos;
 use crate::watch::feed::{self, COMMAND, Feed};
 use crate::watch::screen::{self, Options};
-use raftq_api::client;
-use raftq_api::client::Failed;
+use raftq_api::client::{self, Failed};
 use raftq_harness::text::json_on_terminal;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -74,7 +73,7 @@ fn watch(args: &WatchArgs) -> Result<ExitCode, Failed> {
             .map_err(|e| failed(&format!("cannot draw on the terminal ({e})")))
     };
     if args.own.is_meant() {
-        let shown = |id: &str| view(&door::path(id), true).map_err(|failed| said(&failed));
+        let shown = |id: &str| view(&listener::path(id), true).map_err(|failed| said(&failed));
         return Ok(args.own.attached(&signals, shown));
     }
     let socket = client::find(COMMAND, args.run.as_deref()).map_err(|mut failed| {
@@ -107,8 +106,8 @@ fn lines(socket: &Path, signals: &Signals) -> Result<(), Failed> {
         }
         poller.wait(LINES).map_err(unable)?;
         match signals.next() {
-            Some(Wish::End | Wish::Reload) => return Ok(()),
-            Some(Wish::Stop) => signals.stop_here().map_err(unable)?,
+            Some(SignalRequest::End | SignalRequest::Reload) => return Ok(()),
+            Some(SignalRequest::Stop) => signals.stop_here().map_err(unable)?,
             None => {}
         }
     }

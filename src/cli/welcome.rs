@@ -1,6 +1,6 @@
 //! What `raftq` alone prints on a terminal: where to begin.
 
-use crate::kernel::listeners;
+use crate::kernel::net::listeners;
 use std::fmt::Write as _;
 
 const WELCOME: &str = "\

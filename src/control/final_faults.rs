@@ -1,7 +1,7 @@
 //! When a run ends by itself, if its faults are done to processes that raftq did not start.
 
 use super::{Control, Run, end_of};
-use crate::nemesis::reach::Reach;
+use crate::nemesis::allowed_faults::Reach;
 use crate::rules::Table;
 use crate::rules::table::ProcessAction::{Crash, Kill, Stop};
 use crate::rules::table::{Fault, Rule};

@@ -2,7 +2,7 @@
 //! undecided from then on.
 
 use super::{Control, RULES_LOOK};
-use crate::kernel::standing::Gap;
+use crate::kernel::firewall::bypass_check::Gap;
 use crate::results::gap::{self, Missing};
 
 /// The most gaps that the main thread records. One is enough for the verdict.

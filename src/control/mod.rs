@@ -2,26 +2,26 @@
 //! check that the rules are still in place. No packet waits for any of it.
 
 pub(crate) mod activations;
+pub mod after_rules;
 pub mod api;
-pub(crate) mod awaited;
-pub mod ended;
+pub(crate) mod event_rules;
 mod final_faults;
-mod following;
 mod gaps;
 pub mod healing;
-mod listing;
-mod looking;
-mod measuring;
+mod live_snapshot;
+mod metric_values;
 mod no_messages;
-mod pausing;
+mod node_restarts;
 pub(crate) mod phases;
 pub mod remote;
 mod reports;
+mod rule_states;
 mod selecting;
 pub mod session;
+pub mod signal_requests;
 pub mod status;
+mod suspend;
 mod switching;
-pub mod wishes;
 
 use crate::attach::attached::Attached;
 use crate::attach::gaps::Growth;
@@ -29,18 +29,15 @@ use crate::attach::outcome::Circumstances;
 use crate::attach::{self, Options};
 use crate::control::activations::Activations;
 use crate::control::api::serve::Server;
-use crate::control::awaited::Awaited;
-use crate::control::ended::RulesEnded;
 use crate::control::healing::Healing;
 use crate::control::remote::{Command, Controller};
 use crate::control::status::Status;
-use crate::control::wishes::{Behind, Wishes};
 use crate::datapath::mailbox::Order;
-use crate::kernel::door::{Door, Listen};
-use crate::kernel::heart::hurry::Hurry;
+use crate::kernel::control_socket::listener::{Door, Listen};
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::signals::Wish;
-use crate::kernel::tone::Line;
+use crate::kernel::process::heartbeat::priority::Hurry;
+use crate::kernel::process::signals::SignalRequest;
+use crate::kernel::terminal::color::Line;
 use crate::nemesis::binding::parked;
 use crate::nemesis::{Disturb, Happened, Hosted};
 use crate::observe::Invariant;
@@ -50,9 +47,12 @@ use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
 use crate::rules::{Compiled, Report as RuleReport, Source, Table};
 use crate::time::Nanos;
-use looking::Recent;
+use after_rules::RulesEnded;
+use event_rules::Awaited;
+use live_snapshot::Recent;
 use raftq_common::{Error, clock};
 use selecting::{Selecting, how_queued};
+use signal_requests::{Behind, Wishes};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -173,7 +173,7 @@ pub fn apply<T>(
         None => (switching::serve(&mut attached, loopback, &mut status)?, Vec::new()),
     };
     // Threads that were started before have given up their privileges themselves.
-    following::limit_privileges(run);
+    node_restarts::limit_privileges(run);
     if let Some(behind) = &run.behind {
         (behind.ready)(attached.run_id());
     }
@@ -259,7 +259,7 @@ struct Look {
     next: Nanos,
     growth: Growth,
     nodes_moved: bool,
-    absences: following::Absences,
+    absences: node_restarts::Absences,
     /// How many terminals there were at the start.
     terminals: usize,
 }
@@ -294,16 +294,16 @@ impl Control<'_> {
             poller.wait(wait).map_err(unable)?;
             while let Some(wish) = self.wishes.next() {
                 match wish {
-                    Wish::End => {
+                    SignalRequest::End => {
                         self.end.interrupted = true;
                         return Ok(());
                     }
-                    Wish::Reload if self.has_lost_its_terminal() => {
+                    SignalRequest::Reload if self.has_lost_its_terminal() => {
                         self.end.interrupted = true;
                         return Ok(());
                     }
-                    Wish::Reload => self.reload(),
-                    Wish::Stop => self.stop()?,
+                    SignalRequest::Reload => self.reload(),
+                    SignalRequest::Stop => self.stop()?,
                 }
             }
             let awaited = self.awaited.events(&self.attached.table, self.t());
@@ -409,7 +409,7 @@ impl Control<'_> {
             if let Some(controller) = self.run.controller {
                 controller.warn(warning);
             }
-            self.reported.recent.note(&looking::of_raftq(t, &format!("warning: {warning}")));
+            self.reported.recent.note(&live_snapshot::of_raftq(t, &format!("warning: {warning}")));
         }
         self.reported.warnings = self.attached.warnings.len();
     }

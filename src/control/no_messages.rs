@@ -2,7 +2,7 @@
 //! those for clients, or the traffic is encrypted.
 
 use super::Control;
-use crate::datapath::monitor::tally::Tally;
+use crate::datapath::monitor::counts::Tally;
 use crate::time::Nanos;
 
 /// After this long a message was read from any cluster that is up: heartbeats come every second at

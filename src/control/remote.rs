@@ -2,13 +2,13 @@
 //! sends reports back. It has no schedule of its own, and ends when it is asked to.
 
 use super::Control;
+use super::signal_requests::Wishes;
 use super::switching::Why;
-use super::wishes::Wishes;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
 use crate::kernel::poll::Poller;
-use crate::kernel::signals::Wish;
+use crate::kernel::process::signals::SignalRequest;
 use crate::rules::Table;
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -63,7 +63,7 @@ pub(super) fn start_with(
     let (mut origin, mut lead, mut early) = (None, (!observes).then_some(Nanos::ZERO), Vec::new());
     loop {
         while let Some(wish) = wishes.next() {
-            if wish == Wish::End {
+            if wish == SignalRequest::End {
                 return Ok(None);
             }
         }

@@ -1,7 +1,7 @@
 //! What the verdict loop reports, and what the checks of messages have found.
 
 use super::Control;
-use crate::attach::attached::following::RESTART;
+use crate::attach::attached::address_changes::RESTART;
 use crate::datapath::mailbox::Report;
 use crate::engine::{Silenced, Turned};
 use crate::nemesis::{Happened, ON_WIRE};

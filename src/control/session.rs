@@ -2,14 +2,14 @@
 //!
 //! It is like the folder of a run, but without clients' histories and nodes' logs.
 
-use crate::nemesis::found::Found;
-use crate::results::folder::{PCAP, RunFolder, WIRE};
+use crate::nemesis::discovered::Found;
+use crate::results::directory::{PCAP, RunFolder, WIRE};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{LOGS, Sampler, Watched};
 use crate::results::timeline::Timeline;
 use crate::results::verdict_stored::{Finding, SUMMARY};
-use crate::results::words::RunVerdict;
+use crate::results::verdicts::RunVerdict;
 use crate::rules::{Inputs, Table};
 use raftq_common::clock;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 
 use crate::attach::attached::Attached;
 use crate::engine::{Edge, Prepared};
-use crate::kernel::tone::{Line, Tone, paint};
+use crate::kernel::terminal::color::{Line, Tone, paint};
 use crate::rules::Table;
 use crate::rules::table::Rule;
 use crate::time::Nanos;

@@ -2,20 +2,20 @@
 //! the state of the run. Each gets its response once it is in force, with the time from which
 //! packets are judged by it. If that takes too long, `serve.rs` responds instead.
 
-use super::{Control, looking};
+use super::{Control, live_snapshot};
 use crate::attach::attached::{Attached, Pending};
 use crate::control::api::serve::{Call, Server};
 use crate::control::api::{Command, Switch, To};
 use crate::control::status::Status;
 use crate::engine::{Prepared, Silenced};
-use crate::kernel::door::{Door, Visitor};
-use crate::kernel::http::Response;
+use crate::kernel::control_socket::http::Response;
+use crate::kernel::control_socket::listener::{Door, Visitor};
 use crate::nemesis::binding::parked;
 use crate::nemesis::switches::{Switched, Switches, Unable, bind};
 use crate::nemesis::{Disturb, Happened, Ordered as Done};
 use crate::results::gap::{Gap, Missing};
-use crate::rules::binding::Bound;
 use crate::rules::table::Rule;
+use crate::rules::table::binding::Bound;
 use crate::rules::{Source, Table, nearest};
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -364,7 +364,7 @@ impl<'a> Control<'a> {
             Some(Why::Reread) => {
                 let what = format!("loaded {rules} rules");
                 self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
-                self.reported.recent.note(&looking::of_raftq(t, &what));
+                self.reported.recent.note(&live_snapshot::of_raftq(t, &what));
             }
         }
     }

@@ -6,17 +6,17 @@
 //! watcher. Packets that are also queued have copies, too. If the kernel has no room for a copy,
 //! that is counted, and the observation is incomplete.
 
-use super::asker::Stacks;
 use super::capture::Tracer;
 use super::mailbox::{Post, Report};
-use super::monitor::Ear;
+use super::monitor::MessageReader;
 use super::senders::{Between, Entered, Senders};
+use super::socket_lookup::Stacks;
 use super::wall_clock::WallClock;
 use crate::engine::counters::Count;
 use crate::engine::{Content, Turned};
-use crate::kernel::capabilities::{self, limit_thread};
+use crate::kernel::packets::tap::{LATEST, SHORT_MAX, Tap};
 use crate::kernel::poll;
-use crate::kernel::tap::{LATEST, SHORT_MAX, Tap};
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
@@ -165,7 +165,7 @@ pub fn start(
     table: &Table,
     elsewhere: Vec<NodeId>,
     (shared, stacks): (&[NodeId], Stacks),
-    (ear, tracer): (Option<Ear>, Option<Tracer>),
+    (ear, tracer): (Option<MessageReader>, Option<Tracer>),
     reports: Post<Report>,
 ) -> io::Result<Copies> {
     let arrived = Arc::new(Arrived::new(table.links()));
@@ -259,7 +259,7 @@ struct Reader {
     leaders: Arc<Mutex<Leaders>>,
     arrived: Arc<Arrived>,
     orders: Arc<Orders>,
-    ear: Option<Ear>,
+    ear: Option<MessageReader>,
     /// Captures all packets.
     tracer: Option<Tracer>,
     /// The sender and the receiver of connections of which only the first bytes are copied.
@@ -366,7 +366,7 @@ impl Reader {
                     && elsewhere.contains(&link.ends(senders.nodes()).1)
                 {
                     if let Some(ear) = ear {
-                        ear.overhear(at, &view, bytes);
+                        ear.read_outgoing(at, &view, bytes);
                     }
                     tap.advance();
                     continue;
@@ -415,7 +415,7 @@ impl Reader {
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
             if let Some(ear) = &mut self.ear {
-                ear.stood_aside(now);
+                ear.mark_gap(now);
             }
         }
     }

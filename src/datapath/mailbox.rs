@@ -5,7 +5,7 @@
 //! The sender that raises it also writes to an eventfd, which wakes the receiver: 20,000 letters in
 //! a row cost one system call.
 
-use super::monitor::Ear;
+use super::monitor::MessageReader;
 use crate::engine::{Edge, Prepared, Question, Silenced, SocketOwner, Turned};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, NodeId};
@@ -46,7 +46,7 @@ pub enum Order {
     /// The answer to a question about which node holds a socket.
     Answered(Question, SocketOwner),
     /// Read Raft messages from now on. This is what is known about leaders.
-    Listen(Box<(Ear, Leaders)>),
+    Listen(Box<(MessageReader, Leaders)>),
     /// For other hosts: queue all links until this time of the rules' clock, because a rule is
     /// about to be bound to some.
     QueueAll(Nanos),

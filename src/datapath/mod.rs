@@ -17,18 +17,18 @@
 //! monitor/      reads Raft messages on a thread of its own
 //! ```
 
-pub mod asker;
 pub mod capture;
 pub mod copies;
-pub mod elsewhere;
 pub(crate) mod lanes;
 pub mod mailbox;
 pub mod monitor;
 pub(crate) mod packet_path;
-pub mod parcels;
 pub(crate) mod priority;
+pub mod remote_reports;
 mod senders;
+pub mod socket_lookup;
 pub mod spin;
+pub mod stored_packets;
 pub mod verdict_loop;
 pub mod wall_clock;
 pub mod wiring;

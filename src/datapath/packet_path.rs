@@ -7,7 +7,7 @@
 //! that keeps them from being queued.
 
 use super::lanes::{Info, Lanes};
-use super::parcels::Parcels;
+use super::stored_packets::Parcels;
 use super::wiring::Wiring;
 use crate::datapath::capture::{Fate, Own, Tracer, Went};
 use crate::engine::held::COPIES;
@@ -16,8 +16,8 @@ use crate::engine::{
     Changes, Content, Copies, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Question, Release,
     Rst, Token, Verdict,
 };
-use crate::kernel::heart::Heart;
-use crate::kernel::inject::Injectors;
+use crate::kernel::packets::inject::Injectors;
+use crate::kernel::process::heartbeat::Heartbeat;
 use crate::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketQueue, PacketVerdict};
 use crate::packet::{LinkId, PacketView};
 use crate::rules::table::Mark;
@@ -331,7 +331,7 @@ pub(crate) struct Leaving<'a, Q> {
     pub(crate) left: &'a mut Vec<(LinkId, Nanos)>,
     pub(crate) now: Nanos,
     /// Gets a heartbeat while many packets leave at once.
-    pub(crate) heart: &'a Heart,
+    pub(crate) heart: &'a Heartbeat,
     /// Packets that have left so far.
     pub(crate) count: u32,
     pub(crate) result: io::Result<()>,

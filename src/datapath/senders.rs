@@ -4,7 +4,7 @@
 //! (`asker.rs`). But a copy is read some 40 ms after its packet arrived. If the socket is closed by
 //! then, the sender stays unknown, and the packet counts for no link.
 
-use super::asker::{self, Stacks};
+use super::socket_lookup::{self, Stacks};
 use crate::engine::Question;
 use crate::engine::flows::{Dialler, FLOWS_MAX, FlowKey, Flows};
 use crate::engine::identity::{Ends, Identity};
@@ -124,7 +124,7 @@ impl Senders {
         let (local, remote) = if sends { (view.src, view.dst) } else { (view.dst, view.src) };
         let (generation, proto) = (known.generation, view.proto);
         let question = Question { flow, generation, proto, local, remote, queue };
-        let found = asker::answer(&mut self.stacks, &question).dialler(at);
+        let found = socket_lookup::answer(&mut self.stacks, &question).dialler(at);
         self.flows.get_mut(flow).dialler = found;
         found
     }

@@ -18,19 +18,19 @@ pub use super::lanes::Lane;
 use super::lanes::Lanes;
 use super::mailbox::{KnownConnections, Order, Post, Report};
 use super::packet_path::{Leaving, PacketPath, send_rst};
-use super::parcels::Parcels;
 use super::priority::{Change, Priority};
+use super::remote_reports::Elsewhere;
 use super::spin::{STRETCH, SpinBudget};
+use super::stored_packets::Parcels;
 use super::wiring::Wiring;
 use crate::datapath::capture::Tracer;
-use crate::datapath::elsewhere::Elsewhere;
 use crate::engine::flows::FlowKey;
 use crate::engine::held::HELD_MAX;
 use crate::engine::{Engine, Question, Token};
-use crate::kernel::inject::Injected;
+use crate::kernel::packets::inject::Injected;
 use crate::kernel::poll::{self, Poller, Pulse};
+use crate::kernel::process::sched::{self, Urgency};
 use crate::kernel::queue::{Faults, Packet, PacketQueue, PacketVerdict};
-use crate::kernel::sched::{self, Urgency};
 use crate::packet::{LinkId, Proto};
 use crate::time::Nanos;
 use raftq_common::clock;
@@ -138,7 +138,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// with the scheduling that the loop got.
     pub fn run(mut self, urgent: bool, granted: impl FnOnce(Urgency)) -> io::Result<LoopResults> {
         // The decoder of a new connection is allocated on this thread.
-        crate::kernel::heap::reserve_for_this_thread();
+        crate::kernel::process::heap::reserve_for_this_thread();
         self.wiring.heart.belongs_here();
         let urgency = if urgent {
             sched::become_urgent()
@@ -235,7 +235,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         let mut more = false;
         for i in 0..self.lanes.len() {
             if self.poller.is_ready(QUEUES + i) {
-                more |= self.process_queue(i)? == crate::kernel::nfqueue::BATCH;
+                more |= self.process_queue(i)? == crate::kernel::queue::nfqueue::BATCH;
             }
         }
         if self.engine.has_diverted() {
@@ -373,7 +373,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if let Some(ear) = &mut self.wiring.ear {
                         ear.start(start);
                         if has_run {
-                            ear.stood_aside(now);
+                            ear.mark_gap(now);
                         }
                     }
                     self.reading = true;

@@ -1,7 +1,7 @@
 //! Converts the times of copies to the monotonic clock. The kernel stamps them with the wall clock,
 //! which may be stepped while they wait in the ring. Pure.
 
-use crate::kernel::tap::LATEST;
+use crate::kernel::packets::tap::LATEST;
 use crate::time::Nanos;
 
 /// How long copies from before a step are expected after it was noticed.

@@ -2,10 +2,10 @@
 
 use super::capture::Tracer;
 use super::mailbox::{Inbox, Order, Post, Report};
-use super::monitor::Ear;
+use super::monitor::MessageReader;
 use crate::engine::Question;
-use crate::kernel::heart::Heart;
-use crate::kernel::inject::Injectors;
+use crate::kernel::packets::inject::Injectors;
+use crate::kernel::process::heartbeat::Heartbeat;
 use std::sync::Arc;
 
 /// The loop's connections to other threads and to the network.
@@ -20,9 +20,9 @@ pub struct Wiring {
     /// Records packets, if requested.
     pub tracer: Option<Tracer>,
     /// Reads the messages between nodes, if the cluster names a protocol.
-    pub ear: Option<Ear>,
+    pub ear: Option<MessageReader>,
     /// Sends raftq's own packets.
     pub injectors: Injectors,
     /// The heartbeat, which the guardian watches.
-    pub heart: Arc<Heart>,
+    pub heart: Arc<Heartbeat>,
 }

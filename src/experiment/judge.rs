@@ -1,7 +1,7 @@
 //! Judges a history on a separate thread, so that progress is shown and Ctrl-C ends it at once.
 
 use crate::control::status::Status;
-use crate::kernel::tone::{Line, Tone};
+use crate::kernel::terminal::color::{Line, Tone};
 use crate::time::Nanos;
 use raftq_common::clock;
 use raftq_harness::check::{Judgement, Progress, Watch};

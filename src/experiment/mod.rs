@@ -4,16 +4,13 @@
 //! from before the first until the last. Each phase has its guards, so that nothing is left running
 //! after an error or Ctrl-C. What happened until then is in the run's folder.
 
-mod aside;
 mod attaching;
-mod disturbing;
+mod data_loss;
 mod fast_clocks;
-mod gone;
+mod fault_phase;
+mod interrupt;
 pub mod judge;
-mod lateness;
-pub(crate) mod listening;
 pub(crate) mod loads;
-pub(crate) mod machines;
 pub mod partitions;
 pub(crate) mod progress;
 mod recording;
@@ -22,30 +19,33 @@ mod rejoins;
 pub mod repeat;
 pub mod replay;
 mod replicas;
+pub(crate) mod result_files;
+pub(crate) mod signal_watch;
+mod starved_host;
 pub mod verdict;
 pub mod verdict_text;
 
 use crate::control::status::Status;
 use crate::datapath::capture::{CaptureWord, Pcap};
 use crate::experiment::judge::judge;
-use crate::experiment::listening::Listening;
 use crate::experiment::loads::{LoadResults, Loads};
 use crate::experiment::progress::Standing;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{Findings, Judged, Summary};
 use crate::fleet::controller::{Fleet, Settings};
-use crate::kernel::door::{Door, Listen};
-use crate::kernel::restore::Flavour;
-use crate::kernel::signals::Signals;
-use crate::kernel::{poll, sched};
+use crate::kernel::control_socket::listener::{Door, Listen};
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::poll;
+use crate::kernel::process::sched;
+use crate::kernel::process::signals::Signals;
 use crate::nemesis::cluster_host::{ClusterHost, check_offered};
-use crate::results::folder::{NODES, RunFolder};
+use crate::results::directory::{NODES, RunFolder};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
 use crate::scenario::{Scenario, TopologyWord};
 use crate::time::Nanos;
-use aside::Hurry;
-use disturbing::Disturbed;
+use fault_phase::Disturbed;
+use interrupt::Hurry;
 use raftq_common::check::CheckName;
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::Adapter;
@@ -54,6 +54,7 @@ use raftq_harness::clients::{Probe, Sessions};
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{self, Cluster, Death, Topology};
 use raftq_harness::workloads::judge_watched;
+use signal_watch::Listening;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -80,8 +81,8 @@ const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 /// The phase in which the folder is made and the nodes are started.
 const STARTING: &str = "starting";
 
-pub use crate::results::folder::{PCAP, WIRE};
-pub use disturbing::HAPPENED_MAX;
+pub use crate::results::directory::{PCAP, WIRE};
+pub use fault_phase::HAPPENED_MAX;
 
 /// An experiment, and its options.
 #[derive(Debug)]
@@ -261,7 +262,7 @@ impl Course<'_> {
         let host = Arc::new(ClusterHost::new(&cluster, &recorder)?);
         let mut sampler = recording::sample(&run.folder, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
-        let marker = gone::Marker::write(&cluster, &sessions)?;
+        let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
         let loads = Loads::start(
             run,
@@ -333,7 +334,7 @@ impl Course<'_> {
         cluster: &Cluster,
         sessions: &Sessions,
         loads: Loads,
-        marker: Option<gone::Marker>,
+        marker: Option<data_loss::Marker>,
         findings: &mut Findings,
     ) -> Result<Vec<LoadResults>, Failure> {
         self.enter("reading everything back");
@@ -344,7 +345,7 @@ impl Course<'_> {
         };
         let marker = marker.filter(|_| !findings.is_dead && findings.recovery.is_some());
         if marker.is_some() && !findings.has_recovered() {
-            gone::prepare_again(cluster)?;
+            data_loss::prepare_again(cluster)?;
         }
         let from = since(self.epoch);
         let ended = loads.end(cluster, sessions, self.epoch, limit)?;

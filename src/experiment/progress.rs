@@ -1,7 +1,7 @@
 //! The state of an experiment in one line: its phase, the leader, the call rate, and what is being
 //! done to the cluster.
 
-use crate::kernel::tone::{Line, Tone, bar};
+use crate::kernel::terminal::color::{Line, Tone, bar};
 use crate::time::Nanos;
 
 /// Width of the progress bar, columns.

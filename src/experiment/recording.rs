@@ -3,15 +3,14 @@
 use super::{Experiment, Failure};
 use crate::experiment::replay::RECIPE;
 use crate::experiment::verdict::Summary;
-use crate::results::folder::{NODES, RunFolder};
+use crate::results::directory::{NODES, RunFolder};
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{Sampler, Watched};
 use raftq_harness::cluster::Cluster;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 impl Experiment {
     /// Whether no node was started yet. Then the folder for their logs is removed.

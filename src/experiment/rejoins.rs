@@ -1,11 +1,11 @@
 //! The check `rejoins`: at the end each member runs, follows the leader, and has caught up.
 
-use super::lateness::weigh;
 use super::recovery::STEP;
+use super::starved_host::weigh;
 use super::{Course, Failure, replicas, since};
 use crate::kernel::poll;
 use crate::results::run_record::Checked;
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_common::clock;

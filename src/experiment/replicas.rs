@@ -3,7 +3,7 @@
 use super::Experiment;
 use super::loads::LoadResults;
 use crate::results::run_record::Checked;
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::shortened;

@@ -3,9 +3,9 @@
 
 use super::verdict::Summary;
 use crate::experiment::WIRE;
-use crate::kernel::tone::{Tone, paint};
+use crate::kernel::terminal::color::{Tone, paint};
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use raftq_common::keyword::Keyword;
 use raftq_harness::clients::{Counts, Window};
 use raftq_harness::starvation::Starved;

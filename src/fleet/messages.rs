@@ -10,12 +10,12 @@
 //!
 //! What goes to `agent` and `run` is signed (`signed.rs`).
 
-use super::counted::Counted;
+use super::counters::Counted;
 use crate::engine::{Edge, Silenced, Turned};
-use crate::kernel::losses::Losses;
-use crate::kernel::restore::Flavour;
-use crate::kernel::round_trips::RoundTrip;
-use crate::kernel::topology::Nearness;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::round_trips::RoundTrip;
+use crate::kernel::net::topology::Nearness;
+use crate::kernel::queue::losses::Losses;
 use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::results::gap::Gap;

@@ -24,19 +24,19 @@
 //! ```
 
 pub mod agent;
-mod apart;
+mod clock_offset;
 pub mod controller;
-mod counted;
+mod counters;
 mod messages;
-mod offset;
-mod sent;
+mod retransmit;
+mod self_check;
 pub mod setup;
 mod signed;
-mod valid;
+mod validate;
 mod wire;
 
-pub use apart::check;
-pub use valid::PATIENCE_MIN;
+pub use self_check::check;
+pub use validate::PATIENCE_MIN;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -2,8 +2,8 @@
 
 use crate::packet::LinkId;
 use crate::rules::Table;
-use crate::rules::binding::Bound;
 use crate::rules::table::Window;
+use crate::rules::table::binding::Bound;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The table with every rule that depends on roles parked: it is never active.

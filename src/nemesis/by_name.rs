@@ -3,14 +3,14 @@
 //! A fault that is switched on is done now, and one that is switched off is undone now. Start times
 //! that pass meanwhile are skipped and not made up for.
 
+use super::allowed_faults::Reach;
 use super::{Disturb, Leads, Scheduled};
 use crate::nemesis::binding;
-use crate::nemesis::reach::Reach;
 use crate::nemesis::switches::Unable;
 use crate::packet::NodeId;
 use crate::results::facts::Fact;
 use crate::rules::Table;
-use crate::rules::binding::Bound;
+use crate::rules::table::binding::Bound;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
 use raftq_api::To;

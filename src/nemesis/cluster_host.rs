@@ -5,7 +5,7 @@ use super::calls::Calls;
 use super::host::{Done, Host};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
-use crate::kernel::capabilities::Capability;
+use crate::kernel::process::capabilities::Capability;
 use crate::kernel::terminal;
 use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeIs};

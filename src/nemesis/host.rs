@@ -5,8 +5,8 @@
 
 use super::calls::Calls;
 use crate::attach::attached::Attached;
-use crate::kernel::capabilities::{self, Capability, limit_thread};
-use crate::kernel::record;
+use crate::kernel::process::capabilities::{self, Capability, limit_thread};
+use crate::kernel::recovery::record;
 use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::ProcessAction;
 use crossbeam_channel::{Receiver, Sender, unbounded};

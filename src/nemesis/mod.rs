@@ -11,36 +11,36 @@
 //! paused one has stopped, or a crashed one was started again. Packets that came meanwhile were
 //! dropped. Packets that were held before are still delivered, except after a crash.
 
+pub mod allowed_faults;
 pub mod binding;
 mod by_name;
 pub mod calls;
 pub(crate) mod cluster_host;
-pub mod found;
+pub mod discovered;
+pub mod foreign_processes;
 pub mod host;
 mod jobs;
-pub mod reach;
+mod reload;
 pub mod schedule;
-pub mod signalled;
-mod successor;
 pub mod switches;
 
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
 use crate::nemesis::host::{Host, Worker};
-use crate::nemesis::reach::Reach;
 use crate::nemesis::schedule::{Due, Schedule, Scheduled};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::Table;
-use crate::rules::binding::Draws;
+use crate::rules::table::binding::Draws;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
+use allowed_faults::Reach;
 use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
 
-pub use crate::results::happened::{Happened, ON_WIRE};
+pub use crate::results::event::{Happened, ON_WIRE};
 pub use by_name::{Ordered, State};
 
 /// How often a rule or fault that waits for a leader is tried again.

@@ -6,7 +6,7 @@
 
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::binding::{Bound, links};
+use crate::rules::table::binding::{Bound, links};
 use crate::rules::table::{Meant, Rule, Window};
 use crate::time::Nanos;
 use std::collections::BTreeMap;

@@ -4,18 +4,18 @@
 //! Everything before that is still shown.
 
 use super::clocks::{Clocks, micros, of_run, signed};
+use super::directory::{self, Unreadable, histories, is_run, shell};
 use super::events::{Events, Near};
-use super::folder::{Unreadable, histories, is_run, shell};
 use super::history::{self, Histories};
-use super::known::{self, Contradiction, Known};
 use super::logs::Logs;
 use super::story::{
     AlarmInfo, ElectionInfo, FindingInfo, Micros, NodeLane, Phase, RuleSum, RunInfo, Span, Story,
     VERSION, VerdictInfo,
 };
+use super::summary::{self, Contradiction, Known};
 use super::trace::{self, Places, TRACE, Trace};
 use super::wire::Wire;
-use super::{bands, folder, lanes, moments};
+use super::{bands, lanes, time_points};
 use crate::experiment::WIRE;
 use crate::experiment::replay::RECIPE;
 use crate::results::facts::Fact;
@@ -99,7 +99,7 @@ impl<'a> Builder<'a> {
         self.read_histories(&near);
         let network = self.known.as_ref().map(Known::network);
         self.rules = match network {
-            Some(network) => known::rules(network, self.clocks),
+            Some(network) => summary::rules(network, self.clocks),
             None => self.rules_by_events(),
         };
         self.read_trace(&near);
@@ -240,7 +240,7 @@ impl<'a> Builder<'a> {
     fn length(&self) -> Micros {
         let length = self.known.as_ref().map_or(0, |known| of_run(known.timeline().length_ns));
         let on_wire = self.wire.as_ref().and_then(|wire| wire.span).map_or(0, |(_, last)| last);
-        length.max(self.last).max(on_wire).max(moments::last(&self.events.all)).max(1)
+        length.max(self.last).max(on_wire).max(time_points::last(&self.events.all)).max(1)
     }
 
     fn story(mut self) -> Story {
@@ -249,12 +249,12 @@ impl<'a> Builder<'a> {
         let (bands, lost) = bands::of(&self.events.all, &self.nodes, length);
         self.leave_out(lost, "activations of rules");
         let on_wire = self.wire.as_ref().and_then(|wire| wire.span);
-        let (moments, lost) = moments::of(&self.events.all, &self.nodes, on_wire);
+        let (moments, lost) = time_points::of(&self.events.all, &self.nodes, on_wire);
         self.leave_out(lost, "moments");
         let elections = self.elections();
         let alarms = self.alarms();
         let nodes = self.lanes(&phases, length);
-        let wanted = moments::wanted_logs(&self.events.all, &self.nodes, &elections, &alarms);
+        let wanted = time_points::wanted_logs(&self.events.all, &self.nodes, &elections, &alarms);
         let logs = Logs::read(self.folder);
         if let Some(until) = logs.until {
             let seconds = until as f64 / 1e6;
@@ -274,9 +274,9 @@ impl<'a> Builder<'a> {
             recovery: self.known.as_ref().and_then(Known::recovery),
             messages: trace::columns(messages, self.clocks, self.trace.as_ref()),
             kinds: Kind::ALL.iter().map(|kind| kind.word().to_owned()).collect(),
-            links: network.map(|all| known::links(all, &self.nodes)).unwrap_or_default(),
-            totals: network.map(known::totals).unwrap_or_default(),
-            files: folder::files(self.folder, &self.nodes),
+            links: network.map(|all| summary::links(all, &self.nodes)).unwrap_or_default(),
+            totals: network.map(summary::totals).unwrap_or_default(),
+            files: directory::files(self.folder, &self.nodes),
             phases,
             nodes,
             bands,
@@ -518,7 +518,7 @@ impl<'a> Builder<'a> {
         let info = |one: &Contradiction<'_>| {
             let place = one.0;
             let found = |process, begin| self.calls.found.get(&(place, process, begin)).copied();
-            known::evidence(one, found)
+            summary::evidence(one, found)
         };
         let all: Vec<_> = contradictions.iter().map(info).collect();
         for line in all.iter().flat_map(|one| &one.lines).filter(|line| line.blamed) {

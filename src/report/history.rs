@@ -1,9 +1,9 @@
 //! Reads clients' histories: the calls for the page, and a summary of each history.
 
 use super::clocks::{of_run, signed};
+use super::downsample::Thin;
 use super::events::Near;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
-use super::thin::Thin;
 use hdrhistogram::Histogram;
 use raftq_harness::history::{Call, Event, Function, Header, Kind};
 use raftq_harness::input::{self, Input};

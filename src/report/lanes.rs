@@ -1,7 +1,7 @@
 //! The states of nodes over time: whether their processes ran, and their roles. Pure.
 
+use super::claimed_roles::Role;
 use super::events::Event;
-use super::said::Role;
 use super::story::{Micros, NodeLane, RoleSpan, StateSpan};
 use crate::results::facts::{Fact, NodeIs, RoleIs};
 use crate::results::recorder::PROCESSES;

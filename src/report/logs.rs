@@ -2,7 +2,7 @@
 //! (`logs.jsonl`), so that no timestamps of the tested system have to be parsed.
 
 use super::story::{Excerpt, Micros};
-use crate::results::folder::is_plain;
+use crate::results::directory::is_plain;
 use crate::results::sampler::{Grown, LOGS};
 use raftq_harness::input;
 use std::collections::BTreeMap;

@@ -20,32 +20,32 @@
 
 mod bands;
 mod builder;
+mod claimed_roles;
 mod clocks;
 pub mod compare;
+mod directory;
+mod downsample;
 mod events;
-mod folder;
 mod history;
 mod html;
-mod known;
 mod lanes;
 mod logs;
-mod moments;
 pub mod page;
-mod said;
 pub mod story;
-mod thin;
+mod summary;
+mod time_points;
 mod trace;
 mod wire;
 
 pub use builder::read_story;
-pub use folder::Unreadable;
+pub use directory::Unreadable;
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use story::Story;
 
-pub use crate::results::folder::REPORT;
+pub use crate::results::directory::REPORT;
 
 /// Writes the page of a run to `out`, or into the run's folder. Returns its path.
 pub fn write(story: &Story, folder: &Path, out: Option<&Path>) -> Result<PathBuf, Unreadable> {

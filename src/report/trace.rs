@@ -5,9 +5,9 @@
 //! packets of a link, a message gets a fate only if all of them have the same one.
 
 use super::clocks::{Clocks, signed};
+use super::downsample::Thin;
 use super::events::Near;
 use super::story::{Messages, Micros, Packets};
-use super::thin::Thin;
 use super::wire::Message;
 use raftq_harness::input;
 use rustc_hash::FxHashMap;

@@ -1,11 +1,11 @@
 //! Reads `wire.jsonl`: the messages for the page, and the roles, elections and violated invariants
 //! that they show.
 
+use super::claimed_roles::{Role, Said};
 use super::clocks::{Clocks, signed};
+use super::downsample::Thin;
 use super::events::Near;
-use super::said::{Role, Said};
 use super::story::Micros;
-use super::thin::Thin;
 use crate::datapath::monitor;
 use crate::observe::file::Reader;
 use crate::observe::{Event, Observer, Seen};

@@ -5,10 +5,10 @@
 //! Two cases are always present: `rules` (each rule matched something) and `run` (nothing prevented
 //! a result). So the suite passes exactly if the exit code is 0.
 
+use super::verdicts::CheckVerdict;
 use crate::results::outcome::{HOLDS, NEVER_MATCHED};
 use crate::results::run_record::RUN;
 use crate::results::verdict_stored::{Finding, Summary};
-use crate::results::words::CheckVerdict;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use raftq_harness::input;
 use std::collections::HashMap;

@@ -15,10 +15,10 @@
 //! ```
 
 pub mod capture;
+pub mod directory;
+pub(crate) mod event;
 pub mod facts;
-pub mod folder;
 pub mod gap;
-pub(crate) mod happened;
 pub mod hosts;
 pub mod junit;
 pub mod outcome;
@@ -31,8 +31,8 @@ pub mod statistics;
 pub mod summary;
 pub mod timeline;
 pub(crate) mod verdict_stored;
+pub mod verdicts;
 pub mod wire_outcome;
-pub mod words;
 
 /// For counts that a file leaves out while they are 0.
 fn is_zero<T: Default + PartialEq>(count: &T) -> bool {

@@ -4,7 +4,7 @@
 //! named, not copied: it describes the system, not the run.
 
 use super::capture::CaptureWord;
-use crate::results::folder::is_plain;
+use super::directory::is_plain;
 use crate::rules::SetArg;
 use crate::scenario::{Replacements, Scenario, TopologyWord};
 use clap::ValueEnum;

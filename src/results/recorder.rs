@@ -4,8 +4,8 @@
 //! in `wire.jsonl` (0 before it). `run_ns` counts from the start of the run, as in the histories.
 //! `rule`, `what` and `nodes` are for people, `fact` has the same for programs.
 
+use super::event::Happened;
 use super::facts::Fact;
-use super::happened::Happened;
 use super::timeline::{PhaseTime, Timeline};
 use crate::time::Nanos;
 use raftq_common::clock;

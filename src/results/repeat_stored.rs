@@ -1,7 +1,7 @@
 //! `repeat.json`: the combined results of the runs of one scenario.
 
+use super::verdicts::RunVerdict;
 use crate::results::statistics::Rate;
-use crate::results::words::RunVerdict;
 use raftq_harness::{input, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! check was made, no check is violated or undecided, and no gap prevents it.
 
 use super::gap::{Gap, Missing};
-use super::words::{CheckVerdict, RunVerdict};
+use super::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

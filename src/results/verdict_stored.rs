@@ -3,11 +3,11 @@
 //! Its schema is `docs/summary.schema.json`, generated from the types. Readers should ignore fields
 //! that they do not know: fields are added without a new version.
 
+use super::event::Happened;
 use super::gap::Gap;
-use super::happened::Happened;
 use super::outcome::Outcome;
 use super::timeline::Timeline;
-use super::words::RunVerdict;
+use super::verdicts::RunVerdict;
 use raftq_common::check::CheckName;
 use raftq_common::keyword::Keyword;
 use raftq_harness::adapter::{Program, Unmatched};

@@ -1,7 +1,7 @@
 //! What was read on the wire, as part of the results: for programs, and as text.
 
 use super::run_record::Checked;
-use super::words::CheckVerdict;
+use super::verdicts::CheckVerdict;
 use crate::observe::{Alarm, Coverage, Invariant, InvariantState, Watched, member_text};
 use crate::rules::table::CLIENTS;
 use crate::wire::Member;

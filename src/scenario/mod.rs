@@ -13,9 +13,10 @@ mod parse;
 mod tree;
 
 use crate::packet::Endpoint;
-use crate::rules::fields::Reader;
 use crate::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
-use crate::rules::{Clients, Compiled, Inputs, Report, SetArg, Source, Table, scalar};
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar;
+use crate::rules::{Clients, Compiled, Inputs, Report, SetArg, Source, Table};
 use crate::time::Nanos;
 use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};

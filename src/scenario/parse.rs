@@ -6,8 +6,8 @@ use super::file::{
 };
 use super::{CLIENTS_MAX, Load, NODES_MAX};
 use crate::rules::At;
-use crate::rules::fields::{Object, Reader, is_word};
-use crate::rules::scalar::{self, Refused};
+use crate::rules::values::fields::{Object, Reader, is_word};
+use crate::rules::values::scalar::{self, Refused};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};

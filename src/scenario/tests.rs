@@ -184,7 +184,7 @@ fn the_checked_in_schema_is_this_one() {
 #[test]
 fn only_their_name_means_the_clients() {
     use crate::packet::NodeId;
-    use crate::rules::binding::Draws;
+    use crate::rules::table::binding::Draws;
     let table = |rule: &str| {
         let scenario = read(&LEAST.replace("[]", &format!("[{rule}]"))).expect("a scenario");
         scenario.rehearse(Some(crate::wire::protocols::etcd::PROTOCOL)).expect("its rules").table

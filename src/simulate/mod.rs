@@ -11,16 +11,15 @@
 //! happened to a packet. `say.rs` writes the output.
 
 pub mod capture;
+pub mod outcome_text;
+pub mod output;
 mod roles;
-pub mod say;
-pub mod words;
 
-use crate::datapath::parcels::Parcels;
+use crate::datapath::stored_packets::Parcels;
 use crate::engine::held::COPIES;
-use crate::engine::mangle;
 use crate::engine::{
     Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SocketOwner, Token,
-    Turned, Verdict,
+    Turned, Verdict, mangle,
 };
 use crate::nemesis::binding;
 use crate::nemesis::schedule::Schedule;
@@ -31,13 +30,13 @@ use crate::rules::table::Node;
 use crate::simulate::capture::{Capture, IpPacket, Recorded, Unread};
 use crate::time::Nanos;
 use crate::wire::Listener;
+use outcome_text::Fate;
+use output::{Happened, Say};
 use raftq_harness::number::{to_u16, to_u32};
-use say::{Happened, Say};
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use words::Fate;
 
 /// The engine's time of the first packet. It is not 0, since the engine's clock has no times before
 /// that.
@@ -235,7 +234,7 @@ impl Simulation {
         let (number, link) = (recorded.number, link.map(|link| self.ends(link)));
         let at = self.now.saturating_sub(ZERO);
         let now = self.now;
-        say.packet(&say::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })?;
+        say.packet(&output::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })?;
         let mut turns = Vec::new();
         self.engine.report_turns(|turned| {
             turns.push(turned);
@@ -338,7 +337,7 @@ impl Simulation {
         let number = of.unwrap_or(u64::from(release.token.id));
         let at = self.now.saturating_sub(ZERO);
         let (dropped, trimmed) = (release.drop, release.trimmed);
-        say.left(&say::Left { number, at, link, dropped, trimmed, copy })
+        say.left(&output::Left { number, at, link, dropped, trimmed, copy })
     }
 
     fn turned(&mut self, turned: &Turned, say: &mut dyn Say) -> Result<(), Failure> {

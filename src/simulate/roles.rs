@@ -10,7 +10,7 @@ use crate::nemesis::binding;
 use crate::nemesis::schedule::{Due, Scheduled};
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::binding::Draws;
+use crate::rules::table::binding::Draws;
 use crate::rules::table::{NodeBits, OpenSet, OpenSides, ProcessAction};
 use crate::time::Nanos;
 use raftq_harness::number::to_u16;

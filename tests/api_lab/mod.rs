@@ -7,7 +7,7 @@
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 use raftq::control::api::{JSON, OPENAPI, YAML};
-use raftq::kernel::caller::{Question, ask};
+use raftq::kernel::control_socket::client::{Question, ask};
 use raftq::time::Nanos;
 use serde_json::{Map, Value};
 use std::path::Path;

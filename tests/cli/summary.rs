@@ -5,9 +5,8 @@ use crate::summary_lab;
 
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite, XmlString};
 use raftq::experiment::verdict::{SUMMARY, Summary};
-use raftq::results::junit;
-use raftq::results::junit::{JUNIT, Made};
-use raftq::results::words::{CheckVerdict, RunVerdict};
+use raftq::results::junit::{self, JUNIT, Made};
+use raftq::results::verdicts::{CheckVerdict, RunVerdict};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};

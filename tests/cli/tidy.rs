@@ -46,7 +46,7 @@ const LAYERS: [&str; 28] = [
     "main",
     "bin",
     "cli",
-    "search",
+    "hunt",
     "report",
     "watch",
     "simulate",

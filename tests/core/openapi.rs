@@ -4,8 +4,8 @@ use crate::api_lab;
 
 use api_lab::{check, description, operations};
 use raftq::control::api::{JSON, PATHS, Routed, YAML, route};
-use raftq::kernel::door::Visitor;
-use raftq::kernel::http::Request;
+use raftq::kernel::control_socket::http::Request;
+use raftq::kernel::control_socket::listener::Visitor;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

@@ -3,12 +3,12 @@
 use raftq::attach::attached::Detached;
 use raftq::attach::gaps::Growth;
 use raftq::attach::outcome::Circumstances;
-use raftq::datapath::elsewhere::Elsewhere;
+use raftq::datapath::remote_reports::Elsewhere;
 use raftq::datapath::verdict_loop::LoopResults;
 use raftq::engine::{Engine, Limits, Prepared};
-use raftq::kernel::inject::Injected;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::packets::inject::Injected;
 use raftq::kernel::queue::Faults;
+use raftq::kernel::queue::losses::Losses;
 use raftq::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED};
 use raftq::rules::{Table, compile};
 use std::sync::Arc;

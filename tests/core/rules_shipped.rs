@@ -1,9 +1,10 @@
 //! Every shipped rule file compiles without a warning, and does what its name describes.
 
 use raftq::packet::{LinkId, NodeId};
-use raftq::rules::binding::Draws;
+use raftq::rules::output::matrix;
+use raftq::rules::table::binding::Draws;
 use raftq::rules::table::{Action, Bounds, Dropped, Event, Meant, OpenSides};
-use raftq::rules::{self, Inputs, SetArg, Source, Table, matrix};
+use raftq::rules::{self, Inputs, SetArg, Source, Table};
 use raftq::time::Nanos;
 use raftq::wire::{Kind, protocols};
 use std::fs;

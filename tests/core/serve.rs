@@ -3,8 +3,8 @@
 
 use raftq::control::api::Command;
 use raftq::control::api::serve::{PLACES, Server};
-use raftq::kernel::door::{Door, Listen};
-use raftq::kernel::http::Response;
+use raftq::kernel::control_socket::http::Response;
+use raftq::kernel::control_socket::listener::{Door, Listen};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,7 +1,7 @@
 //! The times of copies when the wall clock is stepped. The clocks are numbers here.
 
 use raftq::datapath::wall_clock::WallClock;
-use raftq::kernel::tap::LATEST;
+use raftq::kernel::packets::tap::LATEST;
 use raftq::time::Nanos;
 
 const OFFSET: Nanos = Nanos::from_secs(1_700_000_000);

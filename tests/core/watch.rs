@@ -5,7 +5,7 @@ use crate::{engine_support, wire_support};
 use raftq::wire::protocols;
 
 use engine_support::packet::{Build, at, end, flags};
-use raftq::datapath::monitor::{self, Ear, Restarted, Watcher, WatcherResults};
+use raftq::datapath::monitor::{self, MessageReader, Restarted, Watcher, WatcherResults};
 use raftq::observe::file::{self, Header};
 use raftq::observe::{Event, Invariant, InvariantState, Observer, Seen};
 use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
@@ -45,10 +45,10 @@ fn link(peers: &[Endpoint], src: Endpoint, dst: Endpoint) -> Option<LinkId> {
     Some(LinkId::new(from, to, peers.len()))
 }
 
-/// The loop's `Ear` with its watcher, and an observer with its own reader, with the same input.
+/// The loop's `MessageReader` with its watcher, and an observer with its own reader, with the same input.
 struct Both {
     peers: Vec<Endpoint>,
-    ear: Ear,
+    ear: MessageReader,
     watcher: Watcher,
     reader: Reader,
     events: Vec<Event>,

@@ -10,7 +10,7 @@ pub mod load;
 
 use crate::etcd_lab::Etcd;
 use nix::sys::signal::Signal;
-use raftq::kernel::restore;
+use raftq::kernel::firewall::restore;
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::Topology;
 use raftq_harness::firewall::Rules;

@@ -9,8 +9,8 @@ use raftq::engine::{
     Changes, Content, Engine, Limits, Prepared, Release, Rst, Token, Verdict, mangle,
 };
 use raftq::packet::{NodeId, PacketView, Proto};
-use raftq::rules::binding::Draws;
 use raftq::rules::table::Reject;
+use raftq::rules::table::binding::Draws;
 use raftq::rules::{Diagnostic, Inputs, Source, Table};
 use raftq::time::Nanos;
 use std::net::SocketAddr;

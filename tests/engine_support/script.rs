@@ -25,7 +25,7 @@
 
 use super::packet::{Build, flags};
 use super::words::{TableLines, number, show, time};
-use raftq::datapath::parcels::Parcels;
+use raftq::datapath::stored_packets::Parcels;
 use raftq::engine::flows::FlowKey;
 use raftq::engine::held::COPIES;
 use raftq::engine::{

@@ -7,12 +7,12 @@
 use crate::live_lab;
 
 use live_lab::{Family, LIMIT, Net, STEP, Shape};
-use raftq::kernel::chains::Spec;
-use raftq::kernel::inject::{Injected, Injectors};
-use raftq::kernel::iptables::{self, Flavour};
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::iptables::{self, Flavour};
+use raftq::kernel::net::topology::{self, Plan};
+use raftq::kernel::packets::inject::{Injected, Injectors};
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
-use raftq::kernel::topology::{self, Plan};
 use raftq::packet::{PacketView, Proto, tcp_flags};
 use raftq::rules;
 use raftq_harness::clock::wait_for;

@@ -5,9 +5,8 @@ use crate::run_lab;
 use crate::summary_lab;
 
 use nix::sys::signal::Signal;
-use raftq::experiment::repeat;
-use raftq::experiment::repeat::Repeat;
-use raftq::results::words::RunVerdict;
+use raftq::experiment::repeat::{self, Repeat};
+use raftq::results::verdicts::RunVerdict;
 use run_lab::{RAFTQ, Ran, SHORT, run_text, start_text};
 use serde_json::Value;
 use std::fs;

@@ -6,7 +6,7 @@ use crate::live_lab;
 use crate::switch_lab;
 
 use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape};
-use raftq::kernel::caller::{Question, ask};
+use raftq::kernel::control_socket::client::{Question, ask};
 use raftq_harness::clock::{now_ns, pause, wait_for};
 use serde_json::Value;
 use std::net::{SocketAddr, UdpSocket};
@@ -169,7 +169,7 @@ fn no_packet_overtakes_one_that_is_still_queued() {
     let net = Net::new(Shape::Namespaces, 2);
     let Stream { from, at, to } = Stream::new(&sockets(&net, 2, Family::V4), 0, 1);
     // Late packets must not be lost in a full buffer.
-    raftq::kernel::netlink::enlarge_receive_buffer(&to, 64 << 20).expect("root may");
+    raftq::kernel::net::netlink::enlarge_receive_buffer(&to, 64 << 20).expect("root may");
     let mut raftq = Raftq::attach(&net, rules, &["--json", "--no-realtime", "--for", "60s"]);
     let is_over = AtomicBool::new(false);
     let (arrived, overtaken) = std::thread::scope(|scope| {

@@ -4,9 +4,9 @@
 use crate::live_site_lab;
 
 use live_site_lab::{FLAVOURS, Lab, node, tables};
-use raftq::kernel::chains::Spec;
-use raftq::kernel::iptables::{self, Flavour, Installed, Removal};
-use raftq::kernel::topology::{self, Family};
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::iptables::{self, Flavour, Installed, Removal};
+use raftq::kernel::net::topology::{self, Family};
 use raftq::rules::table::{Node, Place};
 
 /// Installs rules for both families in a namespace with two nodes.

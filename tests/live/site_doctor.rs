@@ -4,11 +4,10 @@
 use crate::live_site_lab;
 
 use live_site_lab::{FLAVOURS, Lab, need_root, node};
-use raftq::kernel::chains::Spec;
 use raftq::kernel::doctor::{self, Finding, State};
-use raftq::kernel::foreign;
-use raftq::kernel::iptables;
-use raftq::kernel::topology;
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::{foreign_rules, iptables};
+use raftq::kernel::net::topology;
 use raftq::rules::table::Place;
 use std::process::{Command, Stdio};
 
@@ -68,7 +67,7 @@ fn foreign_rules_are_reported_before_and_after_ours_are_installed() {
             .map(|e| node(e, &[e], Place::Netns(lab.name.clone())));
         let plan = topology::plan(&nodes).expect("a plan");
         let spec = Spec { site: &plan.sites[0], nodes: &nodes, chain: "RAFTQ-f", queue: 4242 };
-        let warnings = || foreign::warnings(&spec, flavour).expect("asked");
+        let warnings = || foreign_rules::warnings(&spec, flavour).expect("asked");
         let tables = format!("iptables-{flavour} -t mangle");
         assert_eq!(warnings(), [""; 0]);
 

@@ -4,9 +4,9 @@
 use crate::live_site_lab;
 
 use live_site_lab::{Lab, Star, at, need_root, node, run, until};
-use raftq::kernel::links;
-use raftq::kernel::netns::{NetNs, free_queue};
-use raftq::kernel::topology::{self, Family, Hook, Plan, Topology};
+use raftq::kernel::net::links;
+use raftq::kernel::net::netns::{NetNs, free_queue};
+use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use raftq_common::Error;
 use std::os::unix::fs::PermissionsExt as _;

@@ -5,9 +5,9 @@
 use crate::live_site_lab;
 
 use live_site_lab::{FLAVOURS, Lab, Star, at, node, send, send_to};
-use raftq::kernel::chains::Spec;
-use raftq::kernel::iptables::{self, Flavour, Installed};
-use raftq::kernel::topology::{self, Family, Hook, Plan, Topology};
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::iptables::{self, Flavour, Installed};
+use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

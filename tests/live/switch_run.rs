@@ -5,7 +5,7 @@ use crate::api_lab;
 use crate::run_lab;
 
 use api_lab::call;
-use raftq::kernel::door;
+use raftq::kernel::control_socket::listener;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use run_lab::{LIMIT, Run, STEP};
@@ -29,7 +29,7 @@ rules:
 /// The control socket of this run.
 fn socket(run: &Run, pid: u32) -> PathBuf {
     let found = wait_for("its control socket", LIMIT, STEP, || {
-        door::sockets().ok()?.into_iter().map(|(_, path)| path).find(|path| {
+        listener::sockets().ok()?.into_iter().map(|(_, path)| path).find(|path| {
             let record = path.with_extension("json");
             let record: Option<Value> =
                 fs::read(record).ok().and_then(|text| serde_json::from_slice(&text).ok());

@@ -7,9 +7,9 @@
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use raftq::kernel::iptables::Flavour;
-use raftq::kernel::netns::NetNs;
-use raftq::kernel::topology::Family;
+use raftq::kernel::firewall::iptables::Flavour;
+use raftq::kernel::net::netns::NetNs;
+use raftq::kernel::net::topology::Family;
 use raftq::packet::Endpoint;
 use raftq::rules::table::{Node, Place};
 use raftq::time::Nanos;

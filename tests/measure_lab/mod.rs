@@ -9,7 +9,7 @@
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 use crate::live_lab::{Family, LIMIT, Net, Raftq, STEP};
-use raftq::kernel::caller::{Question, ask};
+use raftq::kernel::control_socket::client::{Question, ask};
 use raftq::time::Nanos;
 use raftq_harness::clock::{now, pause, wait_for};
 use raftq_harness::netns::Namespace;

@@ -2,7 +2,7 @@
 //! handled.
 
 use crate::engine_support::words::TableLines;
-use raftq::datapath::parcels::Parcels;
+use raftq::datapath::stored_packets::Parcels;
 use raftq::engine::held::COPIES;
 use raftq::engine::{
     Changes, Content, Engine, Extras, Keep, Limits, Prepared, Question, Release, SocketOwner,

@@ -10,10 +10,10 @@
 
 use nix::sys::socket::{setsockopt, sockopt};
 use raftq::engine::mangle::HEADERS_MAX;
-use raftq::kernel::losses::{LossReader, Losses};
-use raftq::kernel::nfq_twin::NfqTwin;
-use raftq::kernel::nfqueue::NfQueue;
 use raftq::kernel::poll::{self, Poller};
+use raftq::kernel::queue::losses::{LossReader, Losses};
+use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::packet::PacketView;
 use raftq::time::Nanos;

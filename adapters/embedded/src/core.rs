@@ -4,7 +4,7 @@
 //! disk before it is sent. The node ends if a write to disk fails.
 
 mod admin;
-mod kept;
+mod stored;
 
 use crate::bugs::{Bug, Bugs, FLUSH_EVERY};
 use crate::clock;

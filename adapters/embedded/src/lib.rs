@@ -46,4 +46,4 @@ mod storage;
 mod wal;
 
 pub use config::NodeArgs;
-pub use server::{BAD_INPUT, ENVIRONMENT, Trouble, run};
+pub use server::{BAD_INPUT, ENVIRONMENT, StartError, run};

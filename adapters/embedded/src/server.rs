@@ -28,28 +28,28 @@ const WAITING_MAX: usize = 8192;
 
 /// Why a node did not start, or why it ended.
 #[derive(Debug)]
-pub struct Trouble {
+pub struct StartError {
     /// What went wrong, and how to fix it.
     pub what: String,
     /// The exit code of the process.
     pub exit_code: u8,
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)
     }
 }
 
-fn environment(what: String) -> Trouble {
-    Trouble { what, exit_code: ENVIRONMENT }
+fn environment(what: String) -> StartError {
+    StartError { what, exit_code: ENVIRONMENT }
 }
 
 /// Runs a node until a write to its disk fails.
-pub fn run(args: &NodeArgs) -> Result<(), Trouble> {
+pub fn run(args: &NodeArgs) -> Result<(), StartError> {
     let Some((first_id, address)) = args.peers.find(&args.name) else {
         let what = format!("{} is not in --peers; use the name that it has there", args.name);
-        return Err(Trouble { what, exit_code: BAD_INPUT });
+        return Err(StartError { what, exit_code: BAD_INPUT });
     };
     let (inbox, inputs) = bounded(WAITING_MAX);
     // Bind the ports before opening the folder: a second process with the same ports must not touch

@@ -8,7 +8,7 @@ use crate::Fault;
 use clap::Args;
 use raftq::attach::{Options as Attach, QueueKind};
 use raftq::control::{self, Run};
-use raftq::kernel::signals::Signals;
+use raftq::kernel::process::signals::Signals;
 use raftq::rules::Inputs;
 use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};

@@ -6,7 +6,7 @@
 //! unknown. Answered changes become unknown. A change is removed only if it is unknown and no read
 //! can have observed it, since removing one that was observed would create a false contradiction.
 
-use super::meter::{Budget, Meter, Spent};
+use super::budget::{Budget, Meter, Spent};
 use super::operation::{Object, Operation};
 use super::search::{decide, without_unseen};
 use super::state::{Action, State};

@@ -13,9 +13,9 @@
 //! the other has no additional pending listings, and each of its paths has at least the same
 //! possibilities.
 
-use super::meter::{Meter, Spent};
+use super::budget::{Meter, Spent};
 use super::operation::Operation;
-use super::possible::{Effect, Path, Possible};
+use super::path_states::{Effect, Path, Possible};
 use super::state::{Action, Listing};
 use crate::number::to_u32;
 use std::collections::{BTreeMap, HashMap};

@@ -23,19 +23,19 @@
 //! unjudged   histories that contain too little to check
 //! ```
 
+mod budget;
 mod chain;
 mod counter;
 pub(crate) mod direct;
 pub(crate) mod durable;
 mod evidence;
 mod files;
-mod meter;
 pub(crate) mod objects;
 pub(crate) mod operation;
-mod possible;
+mod path_states;
 mod search;
 pub(crate) mod state;
-mod unjudged;
+mod too_little;
 mod zones;
 
 use crate::history::{self, Calls};
@@ -45,9 +45,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::fmt;
 
+pub use budget::{Budget, Progress, Watch};
 pub(crate) use evidence::{Describe, key_text, value_text};
 pub use evidence::{Evidence, Line, shortened, text as call_text};
-pub use meter::{Budget, Progress, Watch};
 
 /// The outcome of one check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

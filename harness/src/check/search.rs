@@ -17,7 +17,7 @@
 //! - An unknown operation is never followed directly by one that overwrites the whole value. No
 //!   read observed the unknown one, so it can be left out.
 
-use super::meter::{Meter, Spent};
+use super::budget::{Meter, Spent};
 use super::operation::Operation;
 use super::state::{Action, State, Val, name, step};
 use super::{chain, counter, files, zones};

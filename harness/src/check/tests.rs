@@ -1,9 +1,8 @@
 //! Compares the optimized searches with brute force, and checks small histories with known
 //! verdicts.
 
-use super::meter::{Meter, Spent};
-use super::operation::Object;
-use super::operation::Operation;
+use super::budget::{Meter, Spent};
+use super::operation::{Object, Operation};
 use super::search::{decide, search};
 use super::state::{Action, Listing, State, step};
 use super::*;

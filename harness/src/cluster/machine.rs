@@ -3,10 +3,10 @@
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program};
 use crate::error::Context;
-use crate::family::Family;
 use crate::helper::Helper;
 use crate::netns::Namespace;
 use crate::process::Launch;
+use crate::process_tree::Family;
 use nix::sys::signal::Signal;
 use raftq_common::process::Stat;
 use raftq_core::rules::host_faults::{Activation, Request};

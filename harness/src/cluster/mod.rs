@@ -15,15 +15,15 @@
 //! members   adds, removes and replaces members; leadership and snapshots
 //! ```
 
-mod deaths;
-mod excuses;
+mod exit_monitor;
+mod exits;
+mod expected_exits;
 mod machine;
 mod members;
 mod node;
 mod place;
 mod roles;
 mod start_errors;
-mod watchman;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
@@ -31,7 +31,8 @@ use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
 use crate::{Error, Result};
-use deaths::Deaths;
+use exit_monitor::Watchman;
+use exits::Deaths;
 use node::Node;
 use place::Net;
 use raftq_core::rules::host_faults::Activation;
@@ -42,10 +43,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use watchman::Watchman;
 
-pub use deaths::{Change, ChangedTo, Death, Start};
-pub use excuses::Excuse;
+pub use exits::{Change, ChangedTo, Death, Start};
+pub use expected_exits::Excuse;
 pub use machine::{Here, Machine};
 pub use node::NodeState;
 pub use place::Topology;

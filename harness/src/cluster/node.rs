@@ -1,7 +1,7 @@
 //! One node: its processes, data, log and state.
 
-use super::deaths::{Change, ChangedTo, Death, Deaths, Start};
-use super::excuses::Excuses;
+use super::exits::{Change, ChangedTo, Death, Deaths, Start};
+use super::expected_exits::Excuses;
 use super::machine::Machine;
 use crate::adapter::{CleanLog, Joining, Program, Secrets};
 use crate::clock::now;

@@ -16,15 +16,15 @@
 //! ([`sources`]) are recorded as well, but decisions do not use them, since some kernels do not
 //! have them.
 
-mod course;
+mod samples;
 mod sources;
 
-pub use course::{Course, Starved};
+pub use samples::{Course, Starved};
 
 use crate::Result;
 use crate::clock::{now, pause};
 use crate::error::Context;
-use course::WATCHERS;
+use samples::WATCHERS;
 use sources::Sources;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

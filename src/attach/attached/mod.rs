@@ -4,41 +4,42 @@
 //! (`attached/undoing.rs`). Whether this process or the guardian removes the rules is decided once,
 //! by the phase on the shared page.
 
+mod detach;
 mod observing;
-mod undoing;
 
-pub(crate) mod following;
+pub(crate) mod address_changes;
 
 use super::guardian::Guardian;
 use crate::attach::QueueKind;
-use crate::datapath::asker;
 use crate::datapath::capture::{Names, TraceWriter};
 use crate::datapath::copies::{Arrived, Copies};
-use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
-use crate::datapath::monitor::tally::Tally;
+use crate::datapath::monitor::counts::Tally;
 use crate::datapath::monitor::{Births, Watcher};
+use crate::datapath::remote_reports::Live;
+use crate::datapath::socket_lookup;
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::Prepared;
 use crate::engine::counters::Counters;
-use crate::kernel::chains::Spec;
-use crate::kernel::container::Proxy;
-use crate::kernel::heart::{Heart, Phase};
-use crate::kernel::iptables;
-use crate::kernel::losses::{LossReader, Losses};
-use crate::kernel::pidfd::Paused;
+use crate::kernel::firewall::bypass_check::{Gap, Standing};
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::iptables;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::container::Proxy;
+use crate::kernel::net::topology::{self, Plan, Site};
 use crate::kernel::poll::Poller;
-use crate::kernel::record::{self, Lock, Record};
-use crate::kernel::restore::Flavour;
-use crate::kernel::sched::Urgency;
-use crate::kernel::standing::{Gap, Standing};
-use crate::kernel::topology::{self, Plan, Site};
+use crate::kernel::process::heartbeat::{Heartbeat, Phase};
+use crate::kernel::process::sched::Urgency;
+use crate::kernel::queue::losses::{LossReader, Losses};
+use crate::kernel::recovery::paused::Paused;
+use crate::kernel::recovery::record::{self, Lock, Record};
 use crate::observe::Invariant;
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::affected::Links;
+use crate::rules::table::affected::Links;
 use crate::time::Nanos;
-use following::Following;
+use address_changes::Following;
+pub use detach::Detached;
 use raftq_common::{Error, clock};
 use std::collections::BTreeSet;
 use std::io;
@@ -46,7 +47,6 @@ use std::ops::Add;
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-pub use undoing::Detached;
 
 /// The longest that the verdict loop of this host may take to respond to an order.
 pub(crate) const ANSWER: Nanos = Nanos::from_secs(2);
@@ -78,7 +78,7 @@ pub struct Attached {
     /// Why raftq cannot send packets of its own, if it cannot.
     pub(crate) no_injection: Option<Error>,
     pub(crate) orders: Post<Order>,
-    pub(crate) heart: Arc<Heart>,
+    pub(crate) heart: Arc<Heartbeat>,
     pub(crate) record: Record,
     pub(crate) guardian: Option<Guardian>,
     /// Detects what other programs do to raftq's rules.
@@ -183,9 +183,9 @@ impl Attached {
     pub(crate) fn known_connections(&self) -> Result<KnownConnections, Error> {
         let mut known = KnownConnections { at: clock::now_ns(), all: Vec::new() };
         for site in self.plan.sites.iter().filter(|site| site.shared) {
-            let found = asker::open_owners(&self.table, site)
-                .and_then(|mut owners| asker::known_connections(&mut owners));
-            known.all.extend(found.map_err(|e| asker::unasked(site, &e))?);
+            let found = socket_lookup::open_owners(&self.table, site)
+                .and_then(|mut owners| socket_lookup::known_connections(&mut owners));
+            known.all.extend(found.map_err(|e| socket_lookup::unasked(site, &e))?);
         }
         Ok(known)
     }
@@ -193,10 +193,10 @@ impl Attached {
     /// Warns about nodes on a shared network stack whose packets cannot be recognized.
     fn warn_of_unclear_nodes(&mut self) -> Result<(), Error> {
         for site in self.plan.sites.iter().filter(|site| site.shared) {
-            let found = asker::open_owners(&self.table, site)
+            let found = socket_lookup::open_owners(&self.table, site)
                 .and_then(|mut owners| owners.refresh())
-                .map_err(|e| asker::unasked(site, &e))?;
-            let names = |set: crate::kernel::owners::NodeSet| {
+                .map_err(|e| socket_lookup::unasked(site, &e))?;
+            let names = |set: crate::kernel::net::owners::NodeSet| {
                 let name = |id: NodeId| self.table.nodes[usize::from(id.0)].name.clone();
                 set.iter().map(name).collect::<Vec<_>>().join(", ")
             };
@@ -254,7 +254,7 @@ impl Attached {
         if let Some(trouble) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
             return Err(trouble.clone());
         }
-        let shared = asker::shared_nodes(&self.plan);
+        let shared = socket_lookup::shared_nodes(&self.plan);
         let prepared = Prepared::new(Arc::clone(&table), Some(former), |n| shared.contains(&n));
         let counters = Arc::clone(prepared.counters());
         if let Some(names) = &self.names {

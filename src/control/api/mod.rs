@@ -8,8 +8,8 @@ pub mod metrics;
 pub mod round_trips;
 pub mod serve;
 use crate::control::api::metrics::Format;
-use crate::kernel::door::{Token, Visitor};
-use crate::kernel::http::{Request, Response};
+use crate::kernel::control_socket::http::{Request, Response};
+use crate::kernel::control_socket::listener::{Token, Visitor};
 use crate::rules;
 use crate::time::Nanos;
 use percent_encoding::percent_decode_str;
@@ -252,5 +252,4 @@ fn load(request: &Request, query: &str) -> Result<Command, Refused> {
 }
 
 #[cfg(test)]
-#[path = "api_tests.rs"]
 mod tests;

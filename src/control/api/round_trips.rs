@@ -1,9 +1,9 @@
 //! The thread that reads round-trip times from the kernel, about once a second. It starts with the
 //! first request for them, and ends when there was none for a while.
 
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::round_trips::{RoundTrip, Stacks};
-use crate::kernel::topology::Plan;
+use crate::kernel::net::round_trips::{RoundTrip, Stacks};
+use crate::kernel::net::topology::Plan;
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::rules::table::Node;
 use crate::time::Nanos;
 use raftq_common::clock;

@@ -7,10 +7,10 @@
 
 use crate::control::api::{self, Command, Routed};
 use crate::datapath::mailbox::{Inbox, Post, post};
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::door::{Door, Stream, Visitor};
-use crate::kernel::http::{self, Parsed, Response};
-use crate::kernel::record;
+use crate::kernel::control_socket::http::{self, Parsed, Response};
+use crate::kernel::control_socket::listener::{Door, Stream, Visitor};
+use crate::kernel::process::capabilities::{self, limit_thread};
+use crate::kernel::recovery::record;
 use crate::time::Nanos;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use raftq_common::{Error, clock};

@@ -6,8 +6,9 @@
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_common::exit_codes::{BAD_INPUT, ENVIRONMENT};
 use raftq_core::time::Nanos;
-use raftq_kernel::caller::{self, Question};
-use raftq_kernel::{door, record};
+use raftq_kernel::control_socket::client::{self, Question};
+use raftq_kernel::control_socket::listener;
+use raftq_kernel::recovery::record;
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::io;
@@ -57,7 +58,7 @@ pub fn find(command: &str, run: Option<&str>) -> Result<PathBuf, Failed> {
                 .into(),
         )
     };
-    let all = door::sockets().map_err(|e| match e.kind() {
+    let all = listener::sockets().map_err(|e| match e.kind() {
         io::ErrorKind::NotFound => not_found(),
         io::ErrorKind::PermissionDenied => failed(format!(
             "{} belongs to another user; run as that user: sudo {command} ...",
@@ -68,7 +69,7 @@ pub fn find(command: &str, run: Option<&str>) -> Result<PathBuf, Failed> {
     let mut living = Vec::new();
     for (id, path) in all.into_iter().filter(|(id, _)| run.is_none_or(|run| run == id)) {
         let question = Question { method: "GET", target: "/v1/status", body: None };
-        match caller::ask(&path, &question, SOON) {
+        match client::ask(&path, &question, SOON) {
             Ok((_, body)) => {
                 let status: Value = serde_json::from_slice(&body).unwrap_or_default();
                 living.push((id, path, who(&status)));
@@ -112,7 +113,7 @@ pub fn call(
 ) -> Result<Value, Failed> {
     let failed = |code: u8, why: &str| Failed::new(code, format!("{command}: {why}"));
     let (code, body) =
-        caller::ask(socket, &Question { method, target, body }, LIMIT).map_err(|e| {
+        client::ask(socket, &Question { method, target, body }, LIMIT).map_err(|e| {
             let mut is_gone = false;
             let why = match e.kind() {
                 io::ErrorKind::TimedOut => {

@@ -28,7 +28,7 @@ mod undo;
 use nix::sys::signal::{SigSet, Signal};
 use raftq_common::error::{Context, Error, Result};
 use raftq_core::rules::host_faults::Response;
-use raftq_kernel::undo::{Change, Content, Recorded};
+use raftq_kernel::recovery::undo::{Change, Content, Recorded};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -76,8 +76,10 @@ fn serve(net: &std::path::Path) -> Result<()> {
 
 fn clean() -> Result<()> {
     block_signals()?;
-    let failed: Vec<_> =
-        raftq_kernel::undo::all().into_iter().filter_map(std::result::Result::err).collect();
+    let failed: Vec<_> = raftq_kernel::recovery::undo::all()
+        .into_iter()
+        .filter_map(std::result::Result::err)
+        .collect();
     if failed.is_empty() { Ok(()) } else { Err(Error::new(failed.join("; "))) }
 }
 

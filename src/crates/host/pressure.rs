@@ -5,7 +5,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::WHOLE;
 use raftq_core::rules::host_faults::Limit;
-use raftq_kernel::undo::{Change, Known, Recorded};
+use raftq_kernel::recovery::undo::{Change, Known, Recorded};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::collections::BTreeMap;
 use std::fs;

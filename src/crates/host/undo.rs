@@ -2,7 +2,7 @@
 
 use crate::{cgroup, clock, command, pressure};
 use raftq_common::error::{Context, Result};
-use raftq_kernel::undo::{Change, put_back};
+use raftq_kernel::recovery::undo::{Change, put_back};
 
 /// Returns what was done, if anything was left to do.
 pub(crate) fn undo(change: Change) -> Result<Option<String>> {

@@ -10,13 +10,13 @@ mod privileges;
 
 pub use privileges::privileged;
 
-use super::capabilities::Capability;
 use super::distribution::{Distribution, Package};
-use super::iptables::Flavour;
-use super::netns::NetNs;
-use super::record;
-use super::restore::which;
-use super::topology::Family;
+use super::firewall::iptables::Flavour;
+use super::firewall::restore::which;
+use super::net::netns::NetNs;
+use super::net::topology::Family;
+use super::process::capabilities::Capability;
+use super::recovery::record;
 use serde::Serialize;
 use std::fs;
 

@@ -12,7 +12,7 @@ use super::theme::Theme;
 use super::view::{Deed, Source, Tone, View};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use raftq_kernel::signals::{Signals, Wish};
+use raftq_kernel::process::signals::{SignalRequest, Signals};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyEvent, KeyEventKind};
 use ratatui::layout::Size;
@@ -101,9 +101,9 @@ impl Show<'_> {
                 return Ok(());
             }
             let wish = self.signals.next();
-            let mut stops = wish == Some(Wish::Stop) && !self.view.own;
+            let mut stops = wish == Some(SignalRequest::Stop) && !self.view.own;
             // The view has no rules to reload. SIGHUP also means that the terminal was closed.
-            if matches!(wish, Some(Wish::End | Wish::Reload)) {
+            if matches!(wish, Some(SignalRequest::End | SignalRequest::Reload)) {
                 return Ok(());
             }
             while turn == Turn::Keys && event::poll(MORE)? {

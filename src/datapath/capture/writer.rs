@@ -3,7 +3,7 @@
 use super::merge::Merge;
 use super::pcap::Pcapng;
 use super::{BYTES, CaptureOptions, Kind, Pcap, RING, Record, Shared, Tracer, lines};
-use crate::kernel::capabilities::{self, limit_thread};
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::results::capture::{Captured, Traced};
 use crate::rules::Table;
 use crate::time::Nanos;

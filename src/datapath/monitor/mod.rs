@@ -1,17 +1,16 @@
 //! Messages on the wire: read by the verdict loop, checked on a thread of ordinary priority.
 //!
-//! The loop's end ([`Ear`]) reads each packet once and keeps the messages that it completes for the
+//! The loop's end ([`MessageReader`]) reads each packet once and keeps the messages that it completes for the
 //! engine. Then it puts fixed-size notes into a bounded ring. The other end ([`Watcher`]) passes
 //! them to the [`Observer`] and, if requested, writes them to a file, one JSON line each, so that
 //! they can be checked again. If it cannot keep up, messages are only counted. That reduces the
 //! coverage, but makes nothing else wrong, because each message is evidence by itself.
 
-mod origin;
+pub mod counts;
 mod sink;
-pub mod tally;
+mod time_origin;
 pub mod wire_check;
-use crate::datapath::monitor::tally::{Tally, TallyWriter};
-use crate::kernel::capabilities::{self, limit_thread};
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::file::Header;
 use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
 use crate::packet::{LinkId, NodeId, PacketView};
@@ -19,8 +18,8 @@ use crate::results::wire_outcome::WireOutcome;
 use crate::rules::Table;
 use crate::time::Nanos;
 use crate::wire::{Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
+use counts::{Tally, TallyWriter};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
-pub use origin::TimeOrigin;
 use raftq_common::clock;
 use raftq_harness::number::to_u32;
 use sink::Sink;
@@ -30,6 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
+pub use time_origin::TimeOrigin;
 
 /// Largest number of notes in the ring.
 const RING: usize = 65_536;
@@ -88,7 +88,7 @@ impl Births {
 
 /// The verdict loop's end.
 #[derive(Debug)]
-pub struct Ear {
+pub struct MessageReader {
     listener: Listener,
     ring: Sender<Note>,
     missed: u64,
@@ -96,7 +96,7 @@ pub struct Ear {
     origin: Arc<TimeOrigin>,
 }
 
-impl Ear {
+impl MessageReader {
     /// An end that only returns messages. Another one reads them for the watcher.
     #[must_use]
     pub fn alone(table: &Table, protocol: Protocol) -> Self {
@@ -110,8 +110,8 @@ impl Ear {
     }
 
     /// Records that packets have passed unread, so that missing data will not come.
-    pub fn stood_aside(&mut self, now: Nanos) {
-        self.listener.reader().stood_aside(now);
+    pub fn mark_gap(&mut self, now: Nanos) {
+        self.listener.reader().mark_gap(now);
     }
 
     /// Reads a packet. Returns the messages that it completes, and their entries.
@@ -126,7 +126,7 @@ impl Ear {
     }
 
     /// Reads a packet whose messages another host reports. They explain what comes back.
-    pub fn overhear(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
+    pub fn read_outgoing(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
         self.listener.listen(now, view, bytes);
         self.listener.take_missed();
         self.listener.forget();
@@ -245,11 +245,11 @@ impl std::fmt::Debug for Copy<'_> {
 }
 
 /// A watcher of messages that were read on other hosts. `None` if the table names no protocol.
-/// The [`Ear`] only takes the start of the rules' clock.
+/// The [`MessageReader`] only takes the start of the rules' clock.
 pub fn follow(
     table: &Table,
     file: Option<&Path>,
-) -> io::Result<Option<(Ear, Sender<Event>, Watcher)>> {
+) -> io::Result<Option<(MessageReader, Sender<Event>, Watcher)>> {
     let copy = file.map(Copy::File);
     let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
     let (sender, heard) = bounded(RING);
@@ -257,12 +257,15 @@ pub fn follow(
 }
 
 /// Opens both ends for a table that names a protocol. `None` if it does not.
-pub fn open(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Watcher)>> {
+pub fn open(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(MessageReader, Watcher)>> {
     let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
     Ok(Some((ear, watcher.start(move || watch.run())?)))
 }
 
-fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Watch, Watcher)>> {
+fn prepare(
+    table: &Table,
+    copy: Option<Copy<'_>>,
+) -> io::Result<Option<(MessageReader, Watch, Watcher)>> {
     let Some(protocol) = table.protocol else { return Ok(None) };
     let (ring, notes) = bounded(RING);
     let (births, born) = unbounded();
@@ -293,7 +296,7 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
         writer: TallyWriter::new(table),
     };
     let tally = watch.writer.tally();
-    let ear = Ear {
+    let ear = MessageReader {
         listener: listener(table, protocol),
         ring,
         missed: 0,

@@ -11,12 +11,11 @@
 mod text;
 
 use super::verdict::Summary;
-use crate::results::junit;
-use crate::results::junit::JUNIT;
+use crate::results::junit::{self, JUNIT};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::run_record::RUN;
 use crate::results::statistics::Rate;
-use crate::results::words::{CheckVerdict, RunVerdict};
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};

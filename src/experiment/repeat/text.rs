@@ -1,9 +1,9 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
-use crate::kernel::tone::{Tone, paint};
+use crate::kernel::terminal::color::{Tone, paint};
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::repeat_stored::{One, Repeat};
-use crate::results::words::RunVerdict;
+use crate::results::verdicts::RunVerdict;
 use raftq_harness::number::to_u32;
 use std::fmt::Write;
 

@@ -6,8 +6,8 @@
 use super::Findings;
 use crate::results::facts::RoleIs;
 use crate::results::sampler::Reported;
+use crate::results::verdicts::CheckVerdict;
 use crate::results::wire_outcome::WireOutcome;
-use crate::results::words::CheckVerdict;
 use crate::scenario::{CountedFrom, ElectionLimits};
 use crate::time::Nanos;
 use std::collections::BTreeMap;

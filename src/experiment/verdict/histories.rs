@@ -2,7 +2,7 @@
 
 use super::{Judged, Recording};
 use crate::results::run_record::Checked;
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::check::{Check, Evidence, Verdict};

@@ -21,7 +21,7 @@ use crate::results::outcome::{Outcome, VIOLATED};
 use crate::results::run_record::{Checked, RUN, RunRecord};
 use crate::results::sampler::Reported;
 use crate::results::timeline::Timeline;
-use crate::results::words::{CheckVerdict, RunVerdict};
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Program;

@@ -2,7 +2,7 @@
 
 use super::{answer, invalid, left, part};
 use crate::fleet::messages::{Called, Step, trouble};
-use crate::fleet::{lock, valid};
+use crate::fleet::{lock, validate};
 use raftq_bus::Reply;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
@@ -41,7 +41,7 @@ impl Experiment {
             Step::Call { node, .. } => std::slice::from_ref(node),
             _ => &[],
         };
-        valid::must(nodes.iter().all(|i| *i < self.places.len()), "a node").map_err(invalid)?;
+        validate::must(nodes.iter().all(|i| *i < self.places.len()), "a node").map_err(invalid)?;
         match step {
             Step::Path(joining) => answer(reply, &self.node(|node| node.path(&joining))),
             Step::Program => answer(reply, &self.node(|node| node.program())),

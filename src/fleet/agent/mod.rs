@@ -12,28 +12,30 @@
 //! experiment.rs   the node and the clients of `raftq run`
 //! ```
 
-mod allowed;
+mod admission;
+mod current_run;
 mod experiment;
-mod gate;
-mod joined;
-mod led;
+mod limits;
+mod remote_session;
 mod replays;
 mod uplink;
 
-pub use allowed::Allowed;
+pub use limits::Allowed;
 
 use super::messages::{Asked, Found, HELLO, Part, Present, Request, encode, trouble};
-use super::{NO_LOGIN, host_name, lock, no_key, signed, valid};
+use super::{NO_LOGIN, host_name, lock, no_key, signed, validate};
 use crate::control::status;
 use crate::datapath::mailbox::{self, Post};
+use crate::kernel::doctor;
+use crate::kernel::net::topology;
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::signals::{Signals, Wish};
-use crate::kernel::{clean, doctor, topology};
+use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::recovery::clean;
 use crate::rules::table::Node;
 use crate::time::Nanos;
+use admission::Gate;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use gate::Gate;
-use joined::Joined;
+use current_run::Joined;
 use raftq_bus::{Access, Bus, PublicKey, Received, Reply};
 use raftq_common::{Error, clock};
 use serde::Serialize;
@@ -132,7 +134,7 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
     poller.add(inbox.bell.as_fd()).map_err(unable)?;
     loop {
         poller.wait(LOOK).map_err(unable)?;
-        if std::iter::from_fn(|| signals.next()).any(|wish| wish == Wish::End) {
+        if std::iter::from_fn(|| signals.next()).any(|wish| wish == SignalRequest::End) {
             agent.leave("the agent exits");
             return Ok(());
         }
@@ -176,7 +178,7 @@ fn connect(access: &Access, name: &str, signals: &Signals) -> Option<Bus> {
         }
         let until = clock::now_ns() + AGAIN;
         while clock::now_ns() < until {
-            if signals.next() == Some(Wish::End) {
+            if signals.next() == Some(SignalRequest::End) {
                 return None;
             }
             poll::pause(LOOK);
@@ -265,7 +267,7 @@ fn look_for(nodes: &[Node]) -> Result<Found, Error> {
 /// Reads a request that is signed, new, valid and allowed.
 fn admit(gate: &Gate, allowed: &Allowed, message: &Received) -> Result<Request, Error> {
     let request = gate.request(message)?;
-    let checked = valid::request(&request.asked).map_err(invalid);
+    let checked = validate::request(&request.asked).map_err(invalid);
     checked.and_then(|()| allowed.request(&request.asked)).inspect_err(|why| {
         gate.refuse(&why.message);
     })?;

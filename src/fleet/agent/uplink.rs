@@ -1,13 +1,13 @@
 //! An agent's connection to the controller of a run: answers pings, takes orders, sends news.
 
-use super::allowed::Allowed;
+use super::limits::Allowed;
 use super::{invalid, say};
 use crate::control::remote::Command;
 use crate::datapath::mailbox::{self, Inbox, Order, Post};
 use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, trouble};
-use crate::fleet::sent::Sent;
-use crate::fleet::{lock, valid};
-use crate::kernel::signals::Wish;
+use crate::fleet::retransmit::Sent;
+use crate::fleet::{lock, validate};
+use crate::kernel::process::signals::SignalRequest;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
@@ -17,7 +17,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// Where the attached raftq gets commands, and the wish to end.
-pub(super) type Inboxes = (Inbox<Command>, Inbox<Wish>);
+pub(super) type Inboxes = (Inbox<Command>, Inbox<SignalRequest>);
 
 pub(super) struct Uplink {
     pub(super) bus: Arc<Bus>,
@@ -30,7 +30,7 @@ pub(super) struct Uplink {
     /// Why an order was refused, which ends the run on this host.
     pub(super) refusal: OnceLock<Error>,
     commands: Post<Command>,
-    wishes: Post<Wish>,
+    wishes: Post<SignalRequest>,
     /// The thread of the NATS client needs this, so it is never held while a message is sent.
     state: Mutex<State>,
 }
@@ -66,9 +66,9 @@ impl Uplink {
     /// Checks the first table and the nodes of this host. Later orders are checked against them.
     pub(super) fn begin(&self, table: &Table, local: &[NodeId]) -> Result<(), Error> {
         let count = table.nodes.len();
-        valid::table(table).map_err(invalid)?;
-        valid::must(!local.is_empty(), "the list of its nodes").map_err(invalid)?;
-        local.iter().try_for_each(|id| valid::node(*id, count)).map_err(invalid)?;
+        validate::table(table).map_err(invalid)?;
+        validate::must(!local.is_empty(), "the list of its nodes").map_err(invalid)?;
+        local.iter().try_for_each(|id| validate::node(*id, count)).map_err(invalid)?;
         self.allowed.table(table)?;
         self.nodes.get_or_init(|| (count, local.to_vec()));
         Ok(())
@@ -77,7 +77,8 @@ impl Uplink {
     /// Fails unless this is a node of this host.
     pub(super) fn has_here(&self, node: usize) -> Result<(), Error> {
         let (_, local) = self.nodes.get().ok_or_else(|| trouble("raftq is not attached"))?;
-        valid::must(local.iter().any(|id| usize::from(id.0) == node), "the node").map_err(invalid)
+        validate::must(local.iter().any(|id| usize::from(id.0) == node), "the node")
+            .map_err(invalid)
     }
 
     /// How long the controller has been silent, if that is too long.
@@ -112,7 +113,7 @@ impl Uplink {
     /// Returns false if it is too early for the order, or there is no room. Then it comes again.
     fn pass_on(&self, order: Ordered) -> bool {
         let Some((count, _)) = self.nodes.get() else { return false };
-        let checked = valid::order(&order, *count).map_err(invalid);
+        let checked = validate::order(&order, *count).map_err(invalid);
         if let Err(why) = checked.and_then(|()| self.allowed.order(&order)) {
             self.refusal.get_or_init(|| {
                 say(&format!("refused an order, and detaches: {}", why.message));
@@ -159,7 +160,7 @@ impl Uplink {
 
     /// Makes the attached raftq detach.
     pub(super) fn end(&self) {
-        let _ = self.wishes.send(Wish::End);
+        let _ = self.wishes.send(SignalRequest::End);
     }
 
     /// Sends news. `said` gets their number. Only one thread calls this.

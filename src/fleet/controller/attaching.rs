@@ -5,20 +5,20 @@ use super::host::Host;
 use super::hosts::{Agents, Wiring};
 use super::link::{ACT, ANSWER, ask_each};
 use crate::attach::attached::Attached;
-use crate::attach::{Options, elsewhere};
+use crate::attach::{Options, remote_hosts};
 use crate::datapath::capture::Pcap;
 use crate::datapath::copies::Arrived;
 use crate::datapath::{mailbox, monitor};
 use crate::engine::Prepared;
-use crate::fleet::apart::check;
+use crate::fleet::clock_offset::Exchange;
 use crate::fleet::messages::{
     Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, trouble,
 };
-use crate::fleet::offset::Exchange;
+use crate::fleet::self_check::check;
 use crate::fleet::signed::digest;
 use crate::fleet::wire::Merged;
 use crate::kernel::poll;
-use crate::kernel::sched::Urgency;
+use crate::kernel::process::sched::Urgency;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
@@ -91,7 +91,7 @@ impl Fleet {
         let thread = std::thread::Builder::new().name("raftq-fleet".into());
         let thread = thread.spawn(move || agents.run()).map_err(trouble)?;
         let all_urgent = there.iter().all(|there| there.is_urgent);
-        let mut attached = Attached::to_others(elsewhere::Remote {
+        let mut attached = Attached::to_others(remote_hosts::Remote {
             table,
             counters,
             arrived,

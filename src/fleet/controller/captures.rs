@@ -3,9 +3,9 @@
 //! The files are those of `datapath/capture/pcap.rs`: little-endian, with nanoseconds, and with the
 //! same interfaces. They are fetched in parts, and only as far as the merged file has room.
 
-use super::copying::Copying;
 use super::host::Host;
 use super::link::{ACT, Link};
+use super::progress_bar::Copying;
 use crate::fleet::messages::{Asked, Part};
 use crate::results::capture::Captured;
 use crate::time::Nanos;

@@ -1,11 +1,11 @@
 //! What the controller knows of one host.
 
 use super::link::Link;
-use crate::fleet::counted::Counted;
+use crate::fleet::clock_offset::Offsets;
+use crate::fleet::counters::Counted;
 use crate::fleet::messages::EndedThere;
-use crate::fleet::offset::Offsets;
-use crate::kernel::losses::Losses;
-use crate::kernel::round_trips::RoundTrip;
+use crate::kernel::net::round_trips::RoundTrip;
+use crate::kernel::queue::losses::Losses;
 use crate::packet::NodeId;
 use crate::results::hosts::HostOutcome;
 use crate::rules::Table;

@@ -1,7 +1,7 @@
 //! A node of an experiment on another host. Its log is copied to this one while it runs.
 
-use super::copying::Copying;
 use super::link::{ACT, ANSWER, Link};
+use super::progress_bar::Copying;
 use crate::fleet::lock;
 use crate::fleet::messages::{Asked, Part, Step};
 use crate::rules::host_faults::Activation;

@@ -15,34 +15,34 @@
 //! captures.rs   captured packets of all hosts (copying.rs: a progress bar)
 //! ```
 
-mod acting;
 mod attaching;
 mod captures;
 mod clients;
-mod copying;
-mod greeting;
+mod discovery;
 mod host;
 mod hosts;
 mod link;
 mod machine;
-mod merged;
+mod merged_rules;
 mod owner;
-mod place;
+mod placement;
+mod process_faults;
+mod progress_bar;
 
 use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, trouble};
 use super::signed::{Signer, new_id};
-use super::valid;
+use super::validate;
 use crate::attach::outcome::uncaptured;
-use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{self, Inbox};
+use crate::datapath::remote_reports::Live;
 use crate::kernel::poll;
-use crate::nemesis::found::Found;
+use crate::nemesis::discovered::Found;
 use crate::results::outcome::Outcome;
 use crate::time::Nanos;
-use acting::Acting;
 use host::Host;
 use hosts::Incoming;
 use link::{ACT, ANSWER, Link, ask_each};
+use process_faults::Acting;
 use raftq_bus::{Access, Bucket, Bus};
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::{Adapter, NodePlace};
@@ -138,10 +138,10 @@ impl Fleet {
     ) -> raftq_harness::Result<Cluster> {
         let failed = |trouble: Error| raftq_harness::Error::new(trouble.to_string());
         let present = self.greet(options.nodes).map_err(failed)?;
-        let hosts = place::for_nodes(present, options.nodes).map_err(failed)?;
+        let hosts = placement::for_nodes(present, options.nodes).map_err(failed)?;
         let folders = self.join(hosts.iter().map(|(agent, _)| agent)).map_err(failed)?;
         for ((agent, _), folder) in hosts.iter().zip(&folders) {
-            valid::directory(folder).map_err(|_| {
+            validate::directory(folder).map_err(|_| {
                 let (host, folder) = (&agent.host, folder.display());
                 let hint = "give its agent a TMPDIR without spaces or special characters";
                 failed(Error::new(format!("{host}: {folder} cannot be used for a node"), hint))

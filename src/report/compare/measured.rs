@@ -8,7 +8,7 @@ use crate::experiment::HAPPENED_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{CUT_SHORT, Summary};
 use crate::results::statistics::percentile;
-use crate::results::words::{CheckVerdict, RunVerdict};
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_harness::history::Kind;
 use raftq_harness::{input, workloads};
 use serde::Serialize;

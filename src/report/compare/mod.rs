@@ -21,7 +21,7 @@ mod measured;
 mod text;
 
 use crate::experiment::repeat::Repeat;
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use judge::{Conclusion, Judged};
 use measure::{MEASURES, Reading, Side, Unit};
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use super::judge::Mark;
 use super::measure::Reading;
 use super::*;
-use crate::results::words::RunVerdict;
+use crate::results::verdicts::RunVerdict;
 
 /// A run with these measures, of the scenario `demo` on `embedded`.
 pub(crate) fn run(folder: &str, measures: &[(&'static str, f64)]) -> Measured {

@@ -4,7 +4,7 @@
 use super::judge::{Judged, Mark};
 use super::measure::{self, Unit};
 use super::{Comparison, Group, Measured, Spread, Verdicts};
-use crate::kernel::tone::{Tone, paint};
+use crate::kernel::terminal::color::{Tone, paint};
 use crate::results::summary::{right, table};
 use comfy_table::Cell;
 use raftq_harness::text::on_terminal;

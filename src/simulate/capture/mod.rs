@@ -6,14 +6,14 @@
 //! cannot be read is an error with the number of the packet. Nothing is guessed, neither a packet's
 //! time nor the bytes that a short snap length has cut off.
 
+mod deduplicate;
 mod frames;
 mod ng;
-mod once;
 
+use deduplicate::{Once, Place};
 use flate2::read::MultiGzDecoder;
 use frames::LinkType;
 use ng::Broken;
-use once::{Once, Place};
 use pcap_file::pcap::PcapReader;
 use pcap_file::{PcapError, TsResolution};
 use raftq_harness::input::{self, Input};

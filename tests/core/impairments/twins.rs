@@ -4,7 +4,7 @@
 use crate::engine_support::lab::{End, Fate, Lab, udp};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use raftq::engine::dice::{Draw, rule_key};
+use raftq::engine::random::{Draw, rule_key};
 use raftq::packet::{LinkId, NodeId};
 use raftq::time::Nanos;
 use std::fmt::Write;

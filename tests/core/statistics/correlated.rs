@@ -2,7 +2,7 @@
 //! does neither.
 
 use super::{SEED, SIGMAS, autocorrelation, critical, deviation, distance, draws, share};
-use raftq::engine::dice::{correlated, delay, happens};
+use raftq::engine::random::{correlated, delay, happens};
 use raftq::rules::table::{ALWAYS, Delay, Distribution, Order};
 use raftq::time::Nanos;
 

@@ -3,7 +3,7 @@
 
 use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below, uniform_below};
 use super::{SEED, critical, distance, draws};
-use raftq::engine::dice::delay;
+use raftq::engine::random::delay;
 use raftq::rules::table::{Delay, DistTable, Distribution, Order};
 use raftq::time::Nanos;
 

@@ -2,7 +2,7 @@
 //! another.
 
 use super::{SEED, SIGMAS, draws, share};
-use raftq::engine::dice::{Draw, correlated, lost, rule_key};
+use raftq::engine::random::{Draw, correlated, lost, rule_key};
 use raftq::packet::LinkId;
 use raftq::rules::table::Loss;
 

@@ -2,7 +2,7 @@
 
 use super::chain::Chain;
 use super::{SEED, SIGMAS, draws, share};
-use raftq::engine::dice::lost;
+use raftq::engine::random::lost;
 use raftq::rules::table::Loss;
 
 const N: u32 = 1_000_000;

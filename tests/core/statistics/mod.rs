@@ -27,7 +27,7 @@ pub(crate) mod shapes;
 mod twins;
 
 use measure::{SIGMAS, autocorrelation, critical, deviation, distance};
-use raftq::engine::dice::{Draw, rule_key};
+use raftq::engine::random::{Draw, rule_key};
 use raftq::packet::LinkId;
 
 /// The seed of all tests.

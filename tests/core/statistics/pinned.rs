@@ -2,7 +2,7 @@
 //! differently there. The delays are long enough for every bit of a calculation to matter.
 
 use super::{SEED, draws, share};
-use raftq::engine::dice::{correlated, delay, lost};
+use raftq::engine::random::{correlated, delay, lost};
 use raftq::rules::table::{Delay, DistTable, Distribution, Loss, Order};
 use raftq::time::Nanos;
 

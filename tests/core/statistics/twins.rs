@@ -4,7 +4,7 @@
 //! compared with them in the kernel's order.
 
 use proptest::prelude::*;
-use raftq::engine::dice::{Draw, lost};
+use raftq::engine::random::{Draw, lost};
 use raftq::packet::LinkId;
 use raftq::rules::table::{ALWAYS, Loss};
 

@@ -9,7 +9,7 @@ mod silence;
 mod times;
 
 use cut::{is_bare_rst, is_resettable};
-use raftq::engine::dice::{self, Draw, rule_key};
+use raftq::engine::random::{self, Draw, rule_key};
 use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
 use raftq::rules::table::{Action, Dropped, Filter, FlowAge, Order, Rule, Table};
 use raftq::time::Nanos;
@@ -377,7 +377,7 @@ impl Naive {
                     Action::Delay(delay) => {
                         let bits = Draw { part: part * 8, ..draw }.bits(self.table.seed);
                         walk.delay =
-                            walk.delay + dice::delay(delay, &self.table.distributions, bits);
+                            walk.delay + random::delay(delay, &self.table.distributions, bits);
                         walk.free |= delay.order == Order::Free;
                         None
                     }

@@ -9,7 +9,8 @@ pub use files::{adapter, capture, history, scenario};
 pub use tcp::tcp;
 pub use wire::{embedded, etcd, hashicorp, nats, piece};
 
-use raftq::kernel::{netlink, nfqueue};
+use raftq::kernel::net::netlink;
+use raftq::kernel::queue::nfqueue;
 use raftq::packet::PacketView;
 use raftq::rules;
 use raftq_harness::number::to_u32;

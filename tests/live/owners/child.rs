@@ -9,7 +9,7 @@ use nix::sys::socket::{
     listen, setsockopt, socket, sockopt,
 };
 use nix::unistd::Pid;
-use raftq::kernel::owners::Owners;
+use raftq::kernel::net::owners::Owners;
 use raftq::packet::{Endpoint, NodeId, Proto};
 use std::io::{BufRead, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener};

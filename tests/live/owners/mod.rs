@@ -6,7 +6,7 @@
 mod child;
 
 use child::{Role, end};
-use raftq::kernel::owners::{NodeSet, Owner, Owners, State};
+use raftq::kernel::net::owners::{NodeSet, Owner, Owners, State};
 use raftq::packet::{Endpoint, NodeId, Proto};
 use raftq::time::Nanos;
 use raftq_common::clock;

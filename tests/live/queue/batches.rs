@@ -3,7 +3,7 @@
 
 use super::Tested;
 use super::queue_lab::{Lab, QUEUE, arrived, number, send, take_all, view};
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use raftq_common::clock;
 use std::collections::VecDeque;

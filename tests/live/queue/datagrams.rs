@@ -4,7 +4,7 @@ use super::Tested;
 use super::queue_lab::{Lab, NONE, QUEUE, arrived, next, number, send, take_all};
 use nix::sys::socket::{setsockopt, sockopt};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, PacketVerdict, QueueOptions};
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;

@@ -12,9 +12,9 @@ mod segments;
 use crate::queue_lab;
 
 use queue_lab::{QUEUE, Tested};
-use raftq::kernel::nfq_twin::NfqTwin;
-use raftq::kernel::nfqueue::NfQueue;
 use raftq::kernel::queue::QueueOptions;
+use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfqueue::NfQueue;
 
 impl queue_lab::Lab {
     fn open<Q: Tested>(&self, gso: bool) -> Q {

@@ -1,9 +1,9 @@
 //! The second queue: GSO packets that are sent to it arrive as the segments of the wire.
 
 use super::queue_lab::{LIMIT, Lab, QUEUE, view};
-use raftq::kernel::losses::Losses;
-use raftq::kernel::nfqueue::NfQueue;
 use raftq::kernel::poll::Poller;
+use raftq::kernel::queue::losses::Losses;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::time::Nanos;
 use raftq_common::clock;

@@ -5,7 +5,7 @@ use super::Tested;
 use super::queue_lab::{Lab, QUEUE, pump, rewritten, view};
 use pnet_packet::tcp::{MutableTcpPacket, ipv4_checksum};
 use raftq::engine::mangle;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketVerdict};
 use raftq::packet::{PacketView, tcp_flags};
 use std::cell::{Cell, RefCell};

@@ -2,9 +2,8 @@
 
 use super::queue_lab::{Lab, arrived, send, until};
 use super::{N1, N2, Ready, Setup, peers, table};
-use raftq::datapath::capture;
-use raftq::datapath::capture::{CaptureOptions, Names, Pcap, Written};
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::datapath::capture::{self, CaptureOptions, Names, Pcap, Written};
+use raftq::kernel::queue::nfqueue::NfQueue;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::path::PathBuf;

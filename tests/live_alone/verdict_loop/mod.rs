@@ -12,17 +12,17 @@ use crate::queue_lab;
 use queue_lab::{LIMIT, Lab, QUEUE, Tested, until};
 use raftq::datapath::capture::Tracer;
 use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
-use raftq::datapath::monitor::Ear;
+use raftq::datapath::monitor::MessageReader;
 use raftq::datapath::verdict_loop::{Lane, LoopResults, VerdictLoop};
 use raftq::datapath::wiring::Wiring;
 use raftq::engine::counters::Counters;
 use raftq::engine::{Engine, Limits, Prepared, Question};
-use raftq::kernel::heart::Heart;
-use raftq::kernel::inject::Injectors;
-use raftq::kernel::nfq_twin::NfqTwin;
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::packets::inject::Injectors;
 use raftq::kernel::poll::Poller;
+use raftq::kernel::process::heartbeat::Heartbeat;
 use raftq::kernel::queue::QueueOptions;
+use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
 use raftq_common::clock;
@@ -56,7 +56,7 @@ struct Setup {
     reports: usize,
     questions: usize,
     tracer: Option<Tracer>,
-    ear: Option<Ear>,
+    ear: Option<MessageReader>,
 }
 
 impl Setup {
@@ -77,7 +77,7 @@ struct Running {
     reports: Inbox<Report>,
     questions: Inbox<Question>,
     counters: Arc<Counters>,
-    heart: Arc<Heart>,
+    heart: Arc<Heartbeat>,
     table: Arc<Table>,
     shared: bool,
     calls: memory::Calls,
@@ -119,7 +119,7 @@ impl<Q: Tested> Ready<Q> {
         let (orders, orders_in) = mailbox::post(1_024).expect("descriptors are left");
         let (reports_out, reports) = mailbox::post(setup.reports).expect("descriptors are left");
         let (ask, questions) = mailbox::post(setup.questions).expect("descriptors are left");
-        let heart = Arc::new(Heart::new().expect("memory is left"));
+        let heart = Arc::new(Heartbeat::new().expect("memory is left"));
         let wiring = Wiring {
             orders: orders_in,
             reports: reports_out,

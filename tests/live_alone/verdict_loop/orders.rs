@@ -5,7 +5,7 @@ use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
 use raftq::datapath::mailbox::{KnownConnections, Order};
 use raftq::datapath::monitor;
 use raftq::engine::Turned;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::observe::Turn;
 use raftq::time::Nanos;
 use raftq_common::clock;

@@ -5,7 +5,7 @@ use super::{N1, N2, Ready, Setup, Tested, compiled, peers, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;
 use raftq::engine::SocketOwner;
-use raftq::engine::waiting::PATIENCE;
+use raftq::engine::sender_lookup::PATIENCE;
 use raftq::packet::NodeId;
 use raftq::rules::Table;
 use raftq::time::Nanos;

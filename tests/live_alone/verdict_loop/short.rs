@@ -2,7 +2,7 @@
 
 use super::queue_lab::{Lab, arrived, send, until};
 use super::{N2, Ready, Setup, Tested, peers, table};
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Faults, LateVerdict, PacketHandler, PacketQueue, QueueOptions};
 use std::io;
 use std::os::fd::BorrowedFd;

@@ -19,7 +19,7 @@
 mod sums;
 mod sweep;
 
-use super::meter::{Meter, Spent};
+use super::budget::{Meter, Spent};
 use super::operation::Operation;
 use super::state::Action;
 use crate::number::to_u32;

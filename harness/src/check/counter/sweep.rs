@@ -9,7 +9,7 @@
 
 use super::sums::selections;
 use super::{Counter, Item, Totals};
-use crate::check::meter::{Meter, Spent};
+use crate::check::budget::{Meter, Spent};
 use crate::check::state::name;
 use crate::number::to_usize;
 use rustc_hash::FxHashMap;

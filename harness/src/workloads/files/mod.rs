@@ -13,7 +13,7 @@ use crate::Result;
 use crate::check::operation::{Model, Object, Values, is_refused};
 use crate::check::state::{Action, Listing, State, Val};
 use crate::check::{Budget, Check, Judgement, Watch, direct, objects};
-use crate::history::Function::{self, List, Make, Read, Remove, Write};
+use crate::history::Function::{List, Make, Read, Remove, Write};
 use crate::history::shape::{Format, text};
 use crate::history::{self, Calls};
 use crate::system::{Extra, Operation, Request, Session};

@@ -2,7 +2,7 @@
 //!
 //! Each reads and updates its state for this direction of the flow, or for the link.
 
-use super::dice::{self, Draw};
+use super::random::{self, Draw};
 use crate::rules::table::{Delay, Lot, Rate, Reorder, Slot};
 use crate::time::Nanos;
 
@@ -37,10 +37,10 @@ pub(super) fn hits(lot: Lot, seed: u64, draw: Draw, memory: &mut [u64]) -> bool 
         return true;
     }
     let bits = match memory.first_mut() {
-        Some(last) if lot.correlation > 0 => dice::correlated(draw, seed, lot.correlation, last),
+        Some(last) if lot.correlation > 0 => random::correlated(draw, seed, lot.correlation, last),
         _ => draw.bits(seed),
     };
-    dice::happens(bits, lot.share)
+    random::happens(bits, lot.share)
 }
 
 /// Whether a packet overtakes, as in netem: after one that did, the next `gap - 1` packets never

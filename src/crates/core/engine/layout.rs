@@ -11,9 +11,9 @@ mod fresh;
 mod index;
 
 use super::Facts;
-use super::dice::rule_key;
 use super::memory::Cells;
-use super::special::Special;
+use super::random::rule_key;
+use super::rare_state::Special;
 use crate::packet::{LinkId, Proto};
 use crate::rules::table::{
     Action, Dropped, Event, FlowAge, Hold, Meant, Needs, OpenSides, Rule, State, Table, Trigger,

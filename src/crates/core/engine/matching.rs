@@ -1,9 +1,9 @@
 //! Whether a packet meets the `where` of a rule.
 
 use super::Facts;
-use super::dice::Draw;
 use super::flows::Flows;
 use super::layout::Step;
+use super::random::Draw;
 use crate::rules::table::FlowAge;
 use crate::time::Nanos;
 

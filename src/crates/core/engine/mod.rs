@@ -30,9 +30,7 @@
 
 mod count;
 pub mod counters;
-pub mod dice;
 mod divert;
-mod facts;
 pub mod flows;
 mod heal;
 pub mod held;
@@ -46,43 +44,45 @@ pub mod mangle;
 mod matching;
 mod memory;
 mod observing;
+mod packet_facts;
 mod prepared;
+pub mod random;
+mod rare_state;
+pub mod sender_lookup;
 mod shared;
 mod silence;
-mod special;
 mod stalls;
 mod verdict;
-pub mod waiting;
 mod walk;
 
-pub use facts::Facts;
 pub use heal::Rst;
 pub use impair::{Copies, Damage};
 pub use layout::Edge;
 pub use leadership::{Content, Turned};
+pub use packet_facts::Facts;
 pub use prepared::Prepared;
+pub use sender_lookup::{Question, SocketOwner};
 pub use shared::TooMany;
 pub use silence::Silenced;
 pub use verdict::{
     Changes, Decision, Extras, Full, HalfKnown, Keep, Outlet, Release, Token, Verdict,
 };
-pub use waiting::{Question, SocketOwner};
 
 use crate::packet::{LinkId, PacketView, Proto};
 use crate::time::Nanos;
 use counters::Counters;
 use divert::Diverted;
-use facts::Found;
 use flows::{Dialler, FLOWS_MAX, Flow, FlowKey, Flows, Touched};
 use heal::Resets;
 use held::{HELD_MAX, Held, Holder};
 use identity::Ends;
 use lateness::Lateness;
 use leadership::Leadership;
+use packet_facts::Found;
+use sender_lookup::{PATIENCE, WAITING_MAX, Waiting};
 use silence::Silence;
 use stalls::Stalls;
 use std::sync::Arc;
-use waiting::{PATIENCE, WAITING_MAX, Waiting};
 
 /// The engine of one cluster.
 #[derive(Debug)]

@@ -4,14 +4,14 @@
 
 use super::Facts;
 use super::counters::Counters;
-use super::dice::Draw;
 use super::flows::{FLOWS_MAX, FlowId, Flows};
 use super::heal::Starved;
 use super::identity::Identity;
 use super::layout::{Edge, Layout};
 use super::matching::{chance, matches};
 use super::memory::{Memory, wipe};
-use super::special::held_by;
+use super::random::Draw;
+use super::rare_state::held_by;
 use crate::observe::Leaders;
 use crate::packet::NodeId;
 use crate::rules::table::{OpenSides, Rule, Table};

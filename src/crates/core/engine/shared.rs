@@ -8,7 +8,7 @@
 
 use super::flows::{Dialler, FlowId};
 use super::matching::matches;
-use super::waiting::{PATIENCE, Question, SocketOwner, WAITING_MAX, Waiting};
+use super::sender_lookup::{PATIENCE, Question, SocketOwner, WAITING_MAX, Waiting};
 use super::{
     Changes, Content, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Release, Token, Verdict,
 };

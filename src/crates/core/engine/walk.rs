@@ -5,10 +5,10 @@
 //! loss and a packet that triggers a fault. A packet that no rule matches is accepted. After the
 //! rules, a stall that an earlier packet has started may still drop what they let pass.
 
-use super::dice::{self, Draw};
 use super::impair::{self, Copies, Damage};
 use super::matching::{chance, matches};
 use super::prepared::Prepared;
+use super::random::{self, Draw};
 use super::silence::Silence;
 use super::stalls::Stalled;
 use super::{Decision, Engine, Extras, Facts, Keep, Verdict};
@@ -283,7 +283,7 @@ fn apply(
 }
 
 fn lengthen(plan: &Prepared, delay: &Delay, bits: u64, walk: &mut Walk) {
-    walk.delay = walk.delay + dice::delay(delay, &plan.table.distributions, bits);
+    walk.delay = walk.delay + random::delay(delay, &plan.table.distributions, bits);
     walk.free_order |= delay.order == Order::Free;
 }
 
@@ -307,7 +307,7 @@ fn inject(
     match of {
         Action::Delay(delay) => {
             let bits = match memory.first_mut() {
-                Some(last) => dice::correlated(draw, seed, delay.correlation, last),
+                Some(last) => random::correlated(draw, seed, delay.correlation, last),
                 None => draw.bits(seed),
             };
             lengthen(plan, &delay, bits, walk);
@@ -326,7 +326,7 @@ fn inject(
                 Losing::Model(model) => each.fold(false, |lost, draw| {
                     let mut forgotten = 0;
                     let state = memory.first_mut().unwrap_or(&mut forgotten);
-                    dice::lost(&model, state, seed, draw) || lost
+                    random::lost(&model, state, seed, draw) || lost
                 }),
             };
             if lost {
@@ -371,7 +371,7 @@ fn inject(
             let tables = &plan.table.distributions;
             let due = impair::slot(&slot, at, facts.wire_len(), memory, |number, every| {
                 let draw = Draw { connection: 0, segment: number as u32, ..draw };
-                dice::delay(every, tables, draw.bits(seed))
+                random::delay(every, tables, draw.bits(seed))
             });
             walk.delay = due.unwrap_or(at).saturating_sub(now);
             true

@@ -1,8 +1,8 @@
 //! Alarms: violations of Raft's invariants, and a bounded list that has each violation once.
 
 use super::Seen;
-use super::lives::Lives;
-use super::words::Names;
+use super::alarm_text::Names;
+use super::incarnations::Lives;
 use crate::time::Nanos;
 use crate::wire::Group;
 use rustc_hash::FxHashSet;

@@ -17,7 +17,7 @@
 //! commit (`docs/invariants.md`).
 
 use super::alarm::{Alarm, Context, Invariant};
-use super::words::{self, Names};
+use super::alarm_text::{self, Names};
 use super::{Keep, Seen};
 use crate::time::Nanos;
 use crate::wire::{Kind, Position, Way};
@@ -269,7 +269,7 @@ impl Late {
             self.term,
             names.time(*at),
             with.join(" and "),
-            words::group(message.group),
+            alarm_text::group(message.group),
         )
     }
 }

@@ -1,10 +1,9 @@
 //! One group: the leader of each term, the votes, and the terms of restarted members.
 
 use super::alarm::{Context, Invariant};
-use super::lives::{Lives, Place};
-use super::watched::{ELECTIONS_MAX, Election, GroupSeen};
-use super::words;
-use super::{Keep, Seen};
+use super::incarnations::{Lives, Place};
+use super::results::{ELECTIONS_MAX, Election, GroupSeen};
+use super::{Keep, Seen, alarm_text};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Member, Position};
@@ -183,7 +182,7 @@ impl GroupState {
                             context.names.sender(now),
                             context.names.time(before.at),
                             context.names.time(now.at),
-                            words::group(self.group),
+                            alarm_text::group(self.group),
                         )
                     });
                 }
@@ -317,7 +316,7 @@ impl GroupState {
                 context.names.sender(now),
                 how(before, vote.candidate),
                 how(now, candidate),
-                words::group(self.group),
+                alarm_text::group(self.group),
             )
         });
     }
@@ -343,11 +342,11 @@ impl GroupState {
                     "{} and {} both led in term {term}: {} at {}, {} at {}{}",
                     context.names.member(led.member),
                     context.names.member(member),
-                    words::kind(before.message.kind),
+                    alarm_text::kind(before.message.kind),
                     context.names.time(before.at),
-                    words::kind(now.message.kind),
+                    alarm_text::kind(now.message.kind),
                     context.names.time(now.at),
-                    words::group(self.group),
+                    alarm_text::group(self.group),
                 )
             });
         }

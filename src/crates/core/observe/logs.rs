@@ -34,10 +34,9 @@
 use super::alarm::{Context, Invariant};
 use super::deposed::Deposed;
 use super::group::{GroupState, Voter};
-use super::lives::Place;
+use super::incarnations::Place;
 use super::store::{Fact, Store};
-use super::words;
-use super::{Keep, Seen};
+use super::{Keep, Seen, alarm_text};
 use crate::wire::{Kind, Member, Position, Way};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -260,7 +259,7 @@ impl Logs {
                 high.leader_term,
                 high.term,
                 context.names.time(high.seen.at),
-                words::group(high.seen.message.group),
+                alarm_text::group(high.seen.message.group),
                 wiped,
             )
         });
@@ -345,7 +344,7 @@ impl Logs {
                 last.index,
                 last.term,
                 context.names.time(request.at),
-                words::group(state.group),
+                alarm_text::group(state.group),
                 wiped,
             )
         });
@@ -384,7 +383,7 @@ impl Logs {
                             context.names.time(rising.seen.at),
                             context.names.time(now.at),
                             fact.term,
-                            words::group(now.message.group),
+                            alarm_text::group(now.message.group),
                         )
                     });
                 }
@@ -410,7 +409,7 @@ fn changed_own(fact: &Fact, at: Position, term: u64, keep: &Keep<'_>, context: &
             context.names.time(fact.seen.at),
             at.term,
             context.names.time(now.at),
-            words::group(now.message.group),
+            alarm_text::group(now.message.group),
         )
     });
 }
@@ -429,7 +428,7 @@ fn mismatch(fact: &Fact, at: Position, keep: &Keep<'_>, context: &mut Context<'_
             context.names.time(fact.seen.at),
             context.names.sender(now),
             context.names.time(now.at),
-            words::group(now.message.group),
+            alarm_text::group(now.message.group),
         )
     });
 }

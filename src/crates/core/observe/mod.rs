@@ -19,41 +19,41 @@
 //! processes of a node if `lives.rs` is certain. Messages may be missing anywhere.
 
 mod alarm;
+mod alarm_text;
 mod deposed;
+mod events;
 pub mod file;
 mod group;
+mod incarnations;
 mod leaders;
-mod lives;
 mod logs;
 mod replaced;
-mod seen;
+mod results;
 mod store;
 #[cfg(test)]
 mod tests;
-mod watched;
-mod words;
 
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
+pub use alarm_text::member_text;
+pub use events::{Event, Seen};
 pub use leaders::{GROUPS_MAX, Leaders, Role, Turn, Turns, adopted_term};
-pub use seen::{Event, Seen};
-pub use watched::{
+pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,
 };
-pub use words::member_text;
 
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Quirks};
 use alarm::{Alarms, Context};
+use alarm_text::Names;
 use group::{GroupState, Voter};
-use lives::Lives;
+use incarnations::Lives;
 use logs::{Logs, Sender};
 use raftq_common::number::to_u32;
 use replaced::Replaced;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 use store::Store;
-use words::Names;
 
 /// Limit of groups that are watched; messages of further groups are counted.
 const WATCHED_MAX: usize = 1_024;

@@ -7,7 +7,7 @@
 //! - any other alarm, if every node was restarted between its messages: that may be a new cluster.
 
 use super::alarm::{Alarm, Alarms, Invariant};
-use super::lives::Lives;
+use super::incarnations::Lives;
 use super::{Event, InvariantState};
 use crate::packet::NodeId;
 use crate::time::Nanos;

@@ -1,83 +1,41 @@
 //! Rule files: from YAML to a compiled [`Table`], with every error of a file at once.
 //!
-//! The steps from text to table, one file each:
+//! Each directory uses only those above it in this list:
 //!
 //! ```text
-//! reading.rs     path to text (source.rs); a file that is too large is refused unread
-//! document.rs    text to a tree whose values have their places (not_yaml.rs: usual mistakes)
-//! parse.rs       tree to file.rs, the values as written (fields.rs, scalar.rs, values.rs,
-//!                pattern.rs: single values; word.rs: words with a fixed meaning)
-//! actions/       the actions of `do`, one file each
-//! conditions/    the conditions of `where`
-//! compile.rs     values as written to table.rs, the compiled form
-//!                (spelling.rs: names as they were declared; cluster.rs, address.rs: nodes;
-//!                groups.rs, sets.rs, reach.rs: node sets to links;
-//!                binding.rs: words such as `leader` to nodes, when a rule becomes active;
-//!                times.rs, phases.rs: times to window.rs;
-//!                messages.rs: conditions on Raft; about.rs: their compiled form;
-//!                random.rs, dist.rs: models of loss, distributions of delays;
-//!                queue.rs: delays against the queue; preempt.rs: rules that never match)
-//! matrix.rs      the table as text, json.rs: as JSON; schema.rs: the JSON schema for editors
+//! model/        small types that rules are made of
+//! values/       reads single values of a file
+//! actions/      the actions of `do`, one file each; conditions/: those of `where`
+//! table/        the compiled form, and when each rule is active
+//! file/         the values as written: their parser and their JSON schema
+//! compile/      values as written to the table
+//! output/       the table as text and as JSON
 //! ```
 //!
-//! Pure apart from `reading.rs`: no clock, no network, no privileges. For any text, the result is a
+//! Pure apart from `load.rs`: no clock, no network, no privileges. For any text, the result is a
 //! table or a [`Report`] with at least one error, never a panic, never a part of a table.
 
-mod about;
 mod actions;
-mod address;
-pub mod affected;
-mod amounts;
-pub mod binding;
-mod clients;
-mod cluster;
-mod collected;
 mod compile;
-mod compiled;
 mod conditions;
-mod dist;
-pub mod fields;
 mod file;
-mod filters;
-mod forms;
-mod groups;
-mod holds;
-mod json;
-mod matrix;
-mod messages;
-mod parse;
-mod pattern;
-mod phases;
-mod preempt;
-mod process_action;
-mod processes;
-mod queue;
-mod random;
-mod reach;
-mod reading;
-mod roles;
-pub mod scalar;
-mod schema;
-mod sets;
-mod spelling;
-mod spoken;
+mod load;
+pub(crate) mod model;
+pub(crate) mod output;
 pub mod table;
-mod times;
 mod values;
-mod window;
 
-pub use crate::yaml::diagnostic::nearest;
-pub use crate::yaml::diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span};
+pub use crate::yaml::diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span, nearest};
 pub use crate::yaml::source::Source;
 pub use actions::host_faults;
-pub use clients::Clients;
-pub use dist::{DistError, DistTable, VALUES_MAX};
-pub use groups::SetArg;
-pub use json::table_json;
-pub use matrix::{deeds, matrix, open_sides};
-pub use random::{TABLE_SCALE, scaled};
-pub use reading::SIZE_MAX;
-pub use schema::schema;
+pub use compile::clients::Clients;
+pub use compile::groups::SetArg;
+pub use file::schema::schema;
+pub use load::SIZE_MAX;
+pub use model::distribution::{DistError, DistTable, VALUES_MAX};
+pub use model::random::{TABLE_SCALE, scaled};
+pub use output::json::table_json;
+pub use output::matrix::{deeds, matrix, open_sides};
 pub use table::Table;
 pub use values::At;
 
@@ -85,9 +43,9 @@ use crate::time::Nanos;
 use crate::yaml::diagnostic::Sink;
 use crate::yaml::document;
 use compile::Given;
-use fields::Reader;
 use file::RuleFile;
 use std::path::Path;
+use values::fields::Reader;
 
 /// A table, and the warnings about it.
 #[derive(Clone, Debug, PartialEq)]
@@ -140,17 +98,17 @@ impl Inputs {
 
     /// Compiles. Returns either a whole table, or a report with every error.
     pub fn compile(self) -> Result<Compiled, Report> {
-        self.compile_with(None, parse::rule_file)
+        self.compile_with(None, file::parse::rule_file)
     }
 
     /// Compiles the rule file of an experiment, in which rules may name the clients.
     pub fn compile_with_clients(self, clients: &Clients) -> Result<Compiled, Report> {
-        self.compile_with(Some(clients), parse::rule_file)
+        self.compile_with(Some(clients), file::parse::rule_file)
     }
 
     /// The same if `rules` is a scenario, whose other keys are read elsewhere.
     pub fn compile_scenario(self, clients: &Clients) -> Result<Compiled, Report> {
-        self.compile_with(Some(clients), parse::rules_among_other_keys)
+        self.compile_with(Some(clients), file::parse::rules_among_other_keys)
     }
 
     fn compile_with(self, clients: Option<&Clients>, parse: Parse) -> Result<Compiled, Report> {
@@ -158,13 +116,13 @@ impl Inputs {
         let file = read_tree(&self.rules, FileId::Rules, parse, &mut sink);
         let cluster = match &self.cluster {
             Some(source) => {
-                read_tree(source, FileId::Cluster, parse::cluster_file, &mut sink).map(Some)
+                read_tree(source, FileId::Cluster, file::parse::cluster_file, &mut sink).map(Some)
             }
             None => Some(None),
         };
         let table = match (file, cluster) {
             (Some(file), Some(cluster)) => {
-                let load = |path: &str| reading::dist(&self.rules, path);
+                let load = |path: &str| load::dist(&self.rules, path);
                 let (knows_leader, seed) = (self.knows_leader, self.seed);
                 let given = Given { sets: &self.sets, knows_leader, seed, load: &load, clients };
                 compile::table(file, cluster, &given, &mut sink)
@@ -190,13 +148,13 @@ fn read_tree(source: &Source, file: FileId, parse: Parse, sink: &mut Sink) -> Op
 /// Reads a duration as in rule files: `10s`, `1m30s`, `1.5s`. The error contains what is wrong and
 /// what to write instead.
 pub fn duration(text: &str) -> Result<Nanos, String> {
-    scalar::duration(text).map_err(|refused| format!("{}: {}", refused.why, refused.help))
+    values::scalar::duration(text).map_err(|refused| format!("{}: {}", refused.why, refused.help))
 }
 
 /// Reads a number of bytes as in rule files: `1500`, `64KiB`, `1MB`. The error contains what is
 /// wrong and what to write instead.
 pub fn size(text: &str) -> Result<u64, String> {
-    scalar::size(text).map_err(|refused| format!("{}: {}", refused.why, refused.help))
+    values::scalar::size(text).map_err(|refused| format!("{}: {}", refused.why, refused.help))
 }
 
 /// Reads and compiles a rule file.

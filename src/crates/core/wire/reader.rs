@@ -188,7 +188,7 @@ impl Reader {
     /// Call this after packets have passed unread for a while. Any connection may have ended or
     /// begun in that time: all are forgotten, and those that continue are joined in the middle,
     /// without waiting for the missing bytes.
-    pub fn stood_aside(&mut self, now: Nanos) {
+    pub fn mark_gap(&mut self, now: Nanos) {
         for index in 0..self.flows.len() {
             let flow = &mut self.flows[index];
             if flow.ended {

@@ -10,7 +10,7 @@ pub(crate) use tree::{release, remove};
 
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::process::Stat;
-use raftq_kernel::undo::{Change, Known, Recorded, put_back};
+use raftq_kernel::recovery::undo::{Change, Known, Recorded, put_back};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

@@ -4,7 +4,7 @@ use super::patch::Memory;
 use super::shift::{MONOTONIC, WALL, clock_of};
 use super::timers;
 use nix::libc;
-use raftq_kernel::ptrace::{self, Position};
+use raftq_kernel::process::ptrace::{self, Position};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;

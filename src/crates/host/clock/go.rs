@@ -4,7 +4,7 @@
 //! waits only for durations, so only a library can have a deadline. Such a thread is found among
 //! its first calls, or while it waits.
 
-use raftq_kernel::ptrace::Position;
+use raftq_kernel::process::ptrace::Position;
 use std::fs::{self, File};
 use std::io::Read;
 use std::time::Duration;

@@ -25,7 +25,7 @@ use findings::Findings;
 use patch::{Memory, Plan};
 use raftq_common::error::{Context, Result};
 use raftq_common::host_fault::Skew;
-use raftq_kernel::undo::{Change, Known, Recorded};
+use raftq_kernel::recovery::undo::{Change, Known, Recorded};
 use shift::{Skews, real};
 use std::collections::BTreeMap;
 use tracer::Tracing;

@@ -3,7 +3,7 @@
 use super::shift::Shift;
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
-use raftq_kernel::vdso::{FUNCTIONS, MARK, SETTINGS, SIZE, code, jump};
+use raftq_kernel::process::vdso::{FUNCTIONS, MARK, SETTINGS, SIZE, code, jump};
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;

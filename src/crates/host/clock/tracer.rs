@@ -17,13 +17,12 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use raftq_common::clock::{Deadline, pause};
 use raftq_common::error::{Context, Result};
 use raftq_common::process::Stat;
-use raftq_kernel::ptrace::{self, Position, Stop};
+use raftq_kernel::process::ptrace::{self, Position, Stop};
 use std::collections::{BTreeSet, HashMap};
-use std::fs;
-use std::io;
 use std::os::fd::AsFd;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{fs, io};
 
 /// How long threads may take to stop. One that takes longer waits in the kernel, as for its disk.
 const STOP_MAX: Duration = Duration::from_millis(300);

@@ -4,8 +4,8 @@
 //! `O_DIRECT` or asked for `sync_file_range`: only a sync is passed on.
 
 use super::files::identity;
-use super::marker::Marker;
 use super::names::{Entry, Names};
+use super::syncfs::Marker;
 use super::torn::Writes;
 use super::unsynced::Unsynced;
 use crate::lock;

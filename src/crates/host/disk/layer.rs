@@ -1,11 +1,11 @@
 //! A FUSE file system that passes each operation on to the one that it is mounted over. The kernel
 //! checks permissions, and keeps locks and mapped pages.
 
-use super::below::{Below, CHANGE};
 use super::cache::Cache;
 use super::faults::Faults;
 use super::files::identity;
 use super::inodes::{Inodes, attributes};
+use super::passthrough::{Below, CHANGE};
 use super::{nameless, path_of};
 use crate::lock;
 use fuser::{
@@ -22,7 +22,8 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{self as unix, DirEntryExt, FileExt, PermissionsExt};
+use std::os::unix::fs as unix;
+use std::os::unix::fs::{DirEntryExt, FileExt, PermissionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -13,15 +13,15 @@
 //!   marker.rs     notices `syncfs`
 //! ```
 
-mod below;
 mod cache;
 mod faults;
 mod files;
 mod inodes;
 mod layer;
-mod marker;
 mod mounted;
 mod names;
+mod passthrough;
+mod syncfs;
 mod torn;
 mod unsynced;
 
@@ -38,7 +38,7 @@ use raftq_common::clock::wait_for;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{DiskPlan, FileSystem, IoFault};
 use raftq_common::process::{self, Signal};
-use raftq_kernel::block;
+use raftq_kernel::loop_device;
 use rustix::fs::{FallocateFlags, fallocate, syncfs};
 use std::fs::{self, File};
 use std::io;
@@ -88,7 +88,7 @@ impl Disk {
                 File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
             fs::remove_file(path)?;
             image.set_len(SIZE)?;
-            block::attach(&image)
+            loop_device::attach(&image)
         };
         let device = attach()
             .context(|| "a disk of its own needs root, loop devices and Linux 5.8".into())?;
@@ -167,7 +167,8 @@ impl Disk {
         } else if torn.is_some() {
             writes = Writes::guess(&root).context(failed)?;
         }
-        block::shut_down(&File::open(&root).context(failed)?, &self.device.0).context(failed)?;
+        loop_device::shut_down(&File::open(&root).context(failed)?, &self.device.0)
+            .context(failed)?;
         let unsynced = cache.map(|cache| {
             writes = std::mem::take(&mut *lock(&cache.writes));
             std::mem::take(&mut *lock(&cache.unsynced))

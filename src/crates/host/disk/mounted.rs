@@ -3,8 +3,8 @@
 use super::cache::Cache;
 use super::faults::Faults;
 use super::layer::Layer;
-use super::marker::Marker;
 use super::names::Names;
+use super::syncfs::Marker;
 use fuser::{BackgroundSession, Config, Session, SessionACL};
 use nix::libc::O_PATH;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -58,7 +58,7 @@ impl Mounted {
         mounted.pin = Some(File::options().read(true).custom_flags(O_PATH).open(folder)?);
         mounted.cache.catch_up()?;
         // fuser gives each thread a buffer of 16 MiB, of which little is used.
-        raftq_kernel::heap::map_large_buffers();
+        raftq_kernel::process::heap::map_large_buffers();
         let mut config = Config::default();
         config.n_threads = Some(THREADS);
         let session = Session::from_fd(layer, device.into(), SessionACL::All, config)?;

@@ -4,13 +4,13 @@
 use super::Finding;
 use super::modules::{self, Kernel, Part, State};
 use crate::distribution::{Distribution, Package};
-use crate::inject::MARK;
-use crate::netlink::{self, ACK, DUMP, Message};
-use crate::netns::NetNs;
-use crate::pidfd::Pidfd;
-use crate::restore::{self, Flavour, Running};
-use crate::tap;
-use crate::topology::Family;
+use crate::firewall::restore::{self, Flavour, Running};
+use crate::net::netlink::{self, ACK, DUMP, Message};
+use crate::net::netns::NetNs;
+use crate::net::topology::Family;
+use crate::packets::inject::MARK;
+use crate::packets::tap;
+use crate::recovery::paused::Pidfd;
 use std::io;
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! The capabilities that attaching needs, and what each is for.
 
 use super::Finding;
-use crate::capabilities::Capability::{
+use crate::firewall::restore::Flavour;
+use crate::process::capabilities::Capability::{
     self, DacOverride, DacReadSearch, Kill, NetAdmin, NetRaw, SysAdmin, SysNice, SysPtrace,
 };
-use crate::restore::Flavour;
-use crate::rootless;
+use crate::process::rootless;
 use raftq_common::Error;
 
 /// Attaching fails without these.

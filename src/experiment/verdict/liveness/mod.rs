@@ -6,9 +6,9 @@
 //! a violation. See `docs/checks.md`.
 
 use super::{Findings, Recovery};
-use crate::experiment::lateness::weigh;
 use crate::experiment::partitions::Partition;
-use crate::results::words::CheckVerdict;
+use crate::experiment::starved_host::weigh;
+use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_harness::clients::{Availability, Limit, LimitFrom, Window};
 use raftq_harness::starvation::Course;

@@ -8,30 +8,31 @@
 //! pings.rs      clocks, lost messages and lost hosts
 //! ```
 
+mod elections;
 mod pings;
 mod silences;
 mod tables;
-mod turns;
 
 use super::host::Host;
-use super::merged::{OnAll, Rules};
+use super::merged_rules::{OnAll, Rules};
 use crate::datapath::copies::Arrived;
-use crate::datapath::elsewhere::{Elsewhere, Live};
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
+use crate::datapath::remote_reports::{Elsewhere, Live};
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::{Engine, Limits, Prepared};
-use crate::fleet::counted::{Counted, add_up};
+use crate::fleet::counters::{Counted, add_up};
 use crate::fleet::messages::{News, Ordered, Said, ToAll, ToController, encode};
-use crate::fleet::sent::Sent;
+use crate::fleet::retransmit::Sent;
 use crate::fleet::signed::{ENVELOPE, Signer};
-use crate::fleet::valid;
+use crate::fleet::validate;
 use crate::fleet::wire::Merged;
-use crate::kernel::inject::Injected;
-use crate::kernel::losses::Losses;
+use crate::kernel::packets::inject::Injected;
 use crate::kernel::poll::Poller;
 use crate::kernel::queue::Faults;
+use crate::kernel::queue::losses::Losses;
 use crate::results::gap::{Gap, Missing};
 use crate::time::Nanos;
+use elections::Turns;
 use raftq_bus::{Bucket, Bus};
 use raftq_common::clock;
 use silences::Silences;
@@ -39,7 +40,6 @@ use std::io;
 use std::os::fd::AsFd;
 use std::sync::{Arc, OnceLock};
 use tables::Tables;
-use turns::Turns;
 
 /// How often counters are added up, and silent hosts are looked for.
 const LOOK: Nanos = Nanos::from_millis(100);
@@ -231,7 +231,7 @@ impl Agents {
         (host.losses, host.trips) = (said.losses, said.trips);
         host.counted.insert(said.version, said.counted);
         for (version, news) in said.news {
-            if let Err(what) = valid::news(&news, self.table_of(version)) {
+            if let Err(what) = validate::news(&news, self.table_of(version)) {
                 return self.lose(i, &format!("{what} in its report is not valid"));
             }
             self.news(i, version, news);

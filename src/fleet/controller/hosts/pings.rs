@@ -3,9 +3,9 @@
 
 use super::Agents;
 use crate::datapath::mailbox::Report;
-use crate::fleet::counted::Counted;
+use crate::fleet::clock_offset::Exchange;
+use crate::fleet::counters::Counted;
 use crate::fleet::messages::{Asked, Pong};
-use crate::fleet::offset::Exchange;
 use crate::time::Nanos;
 
 /// A clock that has drifted less than this is not corrected.

@@ -6,7 +6,7 @@
 use super::Agents;
 use crate::datapath::mailbox::Report;
 use crate::engine::{Edge, Prepared};
-use crate::fleet::controller::merged::Rules;
+use crate::fleet::controller::merged_rules::Rules;
 use crate::fleet::messages::{Ordered, TABLE, Versioned, encode};
 use crate::rules::Table;
 use crate::time::Nanos;

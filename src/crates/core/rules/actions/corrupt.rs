@@ -1,13 +1,13 @@
 //! `corrupt`: the payload of some packets is changed.
 
-use super::lot::{Lot, correlation};
+use super::chance::{Lot, correlation};
 use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::scalar::Refused;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::Refused;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::document::Node;
 use crate::yaml::word::words;

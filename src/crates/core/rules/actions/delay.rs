@@ -4,12 +4,12 @@ use super::{
     Alone, Describe, Grammar, Properties, RuleNames, State, ValueForm, Written, correlation,
     is_short,
 };
-use crate::rules::amounts::{percent, share};
-use crate::rules::collected::Collected;
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::random::Distribution;
-use crate::rules::scalar::show;
+use crate::rules::model::format::{percent, share};
+use crate::rules::model::random::Distribution;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
+use crate::rules::values::schema_forms::short_or_long;
+use crate::rules::values::shared_data::Collected;
 use crate::rules::values::{At, Chance};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;

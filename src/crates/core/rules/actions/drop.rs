@@ -1,8 +1,8 @@
 //! `drop`: the packet is dropped, and TCP sends it again.
 
 use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
-use crate::rules::fields::Reader;
 use crate::rules::values::At;
+use crate::rules::values::fields::Reader;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
 use serde::{Deserialize, Serialize};

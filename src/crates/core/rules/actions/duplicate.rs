@@ -1,13 +1,13 @@
 //! `duplicate`: some packets arrive more than once.
 
-use super::lot::{Lot, correlation};
+use super::chance::{Lot, correlation};
 use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::scalar::show;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::time::Nanos;
 use crate::yaml::document::Node;

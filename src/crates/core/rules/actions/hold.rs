@@ -2,11 +2,11 @@
 //! the connection.
 
 use super::{Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short};
-use crate::rules::about::Event;
-use crate::rules::fields::Reader;
-use crate::rules::forms::forms;
-use crate::rules::scalar::{self, Refused, show};
+use crate::rules::model::raft_conditions::Event;
 use crate::rules::values::At;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{nearest, quote};
 use crate::yaml::document::Node;

@@ -1,14 +1,14 @@
 //! `loss`: some packets are dropped, at random or by a model.
 
-use super::lot::{Lot, correlation};
+use super::chance::{Lot, correlation};
 use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::amounts::{percent, share};
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::random::Loss;
+use crate::rules::model::format::{percent, share};
+use crate::rules::model::random::Loss;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::Node;

@@ -3,10 +3,9 @@
 use super::{
     Action, Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::scalar;
-use crate::rules::values::At;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::schema_forms::short_or_long;
+use crate::rules::values::{At, scalar};
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
 use schemars::JsonSchema;

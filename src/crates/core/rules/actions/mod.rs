@@ -5,6 +5,7 @@
 //! its effect on a packet in `engine/walk.rs`.
 
 mod accept;
+mod chance;
 mod corrupt;
 mod delay;
 mod drop;
@@ -12,8 +13,8 @@ mod duplicate;
 mod hold;
 pub mod host_faults;
 mod loss;
-mod lot;
 mod mark;
+pub(crate) mod process_action;
 mod rate;
 mod reject;
 mod reorder;
@@ -22,26 +23,26 @@ mod slot;
 mod stall;
 mod trigger;
 
-use super::collected::Collected;
-use super::fields::{Reader, is_word};
-use super::forms::forms;
-use super::process_action::ProcessAction;
 use super::values::At;
+use super::values::fields::{Reader, is_word};
+use super::values::schema_forms::forms;
+use super::values::shared_data::Collected;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};
 use host_faults::HostFault;
+use process_action::ProcessAction;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
+pub use chance::Lot;
 pub use corrupt::{Corrupt, Part};
 pub use delay::{Delay, Order};
 pub use drop::Dropped;
 pub use duplicate::{COPIES_MAX, Duplicate};
 pub use hold::{Hold, Until};
 pub use loss::Losing;
-pub use lot::Lot;
 pub use mark::Mark;
 pub use rate::{Per, Rate};
 pub use reject::Reject;
@@ -52,7 +53,7 @@ pub use trigger::Trigger;
 pub(super) use drop::DropFields;
 pub(super) use hold::WrittenUntil;
 
-use lot::correlation;
+use chance::correlation;
 
 /// One step of `do`. The *walk* is a packet's way through the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,9 +4,9 @@ use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::scalar::{self, Refused, show};
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Bits, Size};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;

@@ -3,9 +3,9 @@
 use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written, is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
 use crate::rules::values::At;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::yaml::document::Node;
 use crate::yaml::word::words;
 use schemars::JsonSchema;

@@ -1,12 +1,12 @@
 //! `reorder`: some packets skip the delays that are listed before it.
 
-use super::lot::{Lot, correlation};
+use super::chance::{Lot, correlation};
 use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;

@@ -6,10 +6,10 @@ use super::{
     Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
     is_short,
 };
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::random::Distribution;
-use crate::rules::scalar::show;
+use crate::rules::model::random::Distribution;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
+use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Range, Size};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, Span};

@@ -1,9 +1,9 @@
 //! `stall`: from this packet on, only acknowledgements pass in its direction of the connection.
 
 use super::{Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
-use crate::rules::fields::Reader;
-use crate::rules::scalar::show;
 use crate::rules::values::At;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;

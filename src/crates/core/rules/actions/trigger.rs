@@ -2,7 +2,7 @@
 //! action cannot be written.
 
 use super::{Describe, Properties, RuleNames};
-use crate::rules::about::NodeBits;
+use crate::rules::model::raft_conditions::NodeBits;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -5,9 +5,9 @@
 
 pub(super) mod packet;
 
-use super::about::{Bounds, MessageFilter, Role};
-use super::fields::Reader;
-use super::forms::Kinds;
+use super::model::raft_conditions::{Bounds, MessageFilter, Role};
+use super::values::fields::Reader;
+use super::values::schema_forms::Kinds;
 use super::values::{At, Chance};
 use crate::packet::Proto;
 use crate::wire::Kind;

@@ -1,13 +1,13 @@
 //! Conditions on the connection, the headers and the bytes of a single packet.
 
 use crate::packet::tcp_flags;
-use crate::rules::about::Bounds;
-use crate::rules::amounts::bounds;
-use crate::rules::fields::{Reader, is_word};
-use crate::rules::forms::forms;
-use crate::rules::pattern::{PATTERN_MAX, Pattern};
-use crate::rules::scalar::Refused;
+use crate::rules::model::format::bounds;
+use crate::rules::model::pattern::{PATTERN_MAX, Pattern};
+use crate::rules::model::raft_conditions::Bounds;
 use crate::rules::values::At;
+use crate::rules::values::fields::{Reader, is_word};
+use crate::rules::values::scalar::Refused;
+use crate::rules::values::schema_forms::forms;
 use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};
 use crate::yaml::word::words;

@@ -5,10 +5,10 @@ use super::{
     refuse,
 };
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
-use crate::rules::amounts::percent;
-use crate::rules::fields::Reader;
-use crate::rules::forms::forms;
-use crate::rules::scalar::{self, Refused, show};
+use crate::rules::model::format::percent;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use crate::yaml::word::words;

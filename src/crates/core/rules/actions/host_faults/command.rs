@@ -4,8 +4,8 @@ use super::{
     Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
 };
 use crate::rules::actions::{Alone, Grammar, Written, is_short};
-use crate::rules::fields::Reader;
-use crate::rules::forms::forms;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use raftq_common::Result;

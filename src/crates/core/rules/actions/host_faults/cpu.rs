@@ -5,10 +5,10 @@ use super::{
     period, refuse,
 };
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
-use crate::rules::amounts::percent;
-use crate::rules::fields::Reader;
-use crate::rules::scalar::show;
+use crate::rules::model::format::percent;
 use crate::rules::values::Chance;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use raftq_common::Result;

@@ -2,10 +2,10 @@
 
 use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
-use crate::rules::fields::Reader;
-use crate::rules::forms::forms;
-use crate::rules::scalar::{self, show};
 use crate::rules::values::Size;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::{self, show};
+use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
 use crate::yaml::word::{Word, all_words};

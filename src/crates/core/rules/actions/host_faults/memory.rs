@@ -2,8 +2,8 @@
 
 use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
-use crate::rules::fields::Reader;
 use crate::rules::values::Size;
+use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
 use raftq_common::Result;
 use schemars::SchemaGenerator;

@@ -34,7 +34,7 @@ pub mod power_failure;
 mod request;
 
 use super::Grammar;
-use crate::rules::fields::Reader;
+use crate::rules::values::fields::Reader;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
 use raftq_common::Result;

@@ -2,7 +2,7 @@
 
 use super::{Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark};
 use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
-use crate::rules::fields::Reader;
+use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
 use raftq_common::Result;
 use serde::{Deserialize, Serialize};

@@ -1,0 +1,138 @@
+//! Attached to a cluster on other hosts: their raftqs do the work, and a thread that speaks to them
+//! takes the place of the verdict loop. It gets the same orders and sends the same reports, so
+//! everything above works as with one host.
+
+use super::attached::address_changes::Following;
+use crate::attach::QueueKind;
+use crate::attach::attached::Attached;
+use crate::datapath::copies::Arrived;
+use crate::datapath::mailbox::{Inbox, Order, Post, Report};
+use crate::datapath::monitor::Watcher;
+use crate::datapath::remote_reports::Live;
+use crate::datapath::verdict_loop::LoopResults;
+use crate::engine::counters::Counters;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::topology::{Plan, Topology};
+use crate::kernel::process::heartbeat::Heartbeat;
+use crate::kernel::process::sched::Urgency;
+use crate::kernel::queue::losses::Losses;
+use crate::kernel::recovery::paused::Paused;
+use crate::kernel::recovery::record::Record;
+use crate::rules::Table;
+use crate::time::Nanos;
+use raftq_common::Error;
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+/// A cluster on other hosts.
+#[derive(Debug)]
+pub struct Remote {
+    /// The table in force there.
+    pub table: Arc<Table>,
+    /// Its counters, added up over all hosts.
+    pub counters: Arc<Counters>,
+    /// What copies have shown there.
+    pub arrived: Arc<Arrived>,
+    /// Which node is on which host, for people.
+    pub reason: String,
+    /// The scheduling of the verdict loops.
+    pub urgency: Urgency,
+    /// The flavour of iptables there.
+    pub flavour: Flavour,
+    /// The start of the rules' clock, on this host's clock.
+    pub start: Nanos,
+    /// What people should know from the start.
+    pub warnings: Vec<String>,
+    /// Why all packets are queued, if they are.
+    pub queues_all: Option<String>,
+    /// The state of the hosts.
+    pub live: Live,
+    /// The longest that they may take to respond to an order.
+    pub patience: Nanos,
+    /// Orders to the thread.
+    pub orders: Post<Order>,
+    /// Its reports.
+    pub reports: Inbox<Report>,
+    /// What is said on the wire, if the cluster names a protocol.
+    pub watcher: Option<Watcher>,
+    /// The thread, which ends after [`Order::Stop`].
+    pub thread: JoinHandle<io::Result<LoopResults>>,
+}
+
+impl Attached {
+    /// Attached to a cluster on other hosts.
+    pub fn to_others(remote: Remote) -> Result<Self, Error> {
+        let plan =
+            Plan { topology: Topology::Namespaces, sites: Vec::new(), reason: remote.reason };
+        let no_memory =
+            |e: io::Error| Error::with_hint(format!("cannot allocate shared memory ({e})"), "");
+        let heart = Arc::new(Heartbeat::new().map_err(no_memory)?);
+        let record = Record::new(&remote.table.nodes, &plan)?;
+        // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which
+        // the missing control socket explains.
+        if let Err(e) = record.save() {
+            log::info!("{e}");
+        }
+        Ok(Self {
+            paused: Arc::new(Paused::new(&record.run_id)),
+            following: Following::default(),
+            patience: remote.patience,
+            elsewhere: Some(remote.live),
+            table: remote.table,
+            counters: remote.counters,
+            plan,
+            urgency: remote.urgency,
+            flavour: remote.flavour,
+            reports: remote.reports,
+            warnings: remote.warnings,
+            start: remote.start,
+            lead: Nanos::ZERO,
+            early: Vec::new(),
+            queue: QueueKind::Raw,
+            no_injection: None,
+            orders: remote.orders,
+            heart,
+            record,
+            guardian: None,
+            standing: Vec::new(),
+            in_place: false,
+            complete: false,
+            losses: Vec::new(),
+            lost_before: Losses::default(),
+            devices: Vec::new(),
+            names: None,
+            writer: None,
+            watcher: remote.watcher,
+            queues_all: remote.queues_all,
+            selected: None,
+            listens: false,
+            arrived: Some(remote.arrived),
+            copies: None,
+            thread: Some(remote.thread),
+            _asker: None,
+        })
+    }
+
+    /// Where the nodes are, and how their packets are judged, for people.
+    #[must_use]
+    pub fn described(&self) -> String {
+        let Self { table, plan, urgency, flavour, .. } = self;
+        let nodes = table.members().len();
+        let said = format!(
+            "attached to {nodes} nodes: {}; {}, iptables-{flavour}",
+            plan.reason,
+            urgency.name()
+        );
+        if self.is_elsewhere() {
+            return said;
+        }
+        format!("{said}, guardian {}", self.guardian_pid())
+    }
+
+    /// Whether all nodes are on other hosts.
+    #[must_use]
+    pub fn is_elsewhere(&self) -> bool {
+        self.elsewhere.is_some()
+    }
+}

@@ -1,0 +1,113 @@
+//! Attaches in the background of a live view. The view has the terminal and reads the signals.
+//! raftq runs on a second thread, and ends when `SignalRequest::End` arrives in its mailbox.
+
+use super::{AttachArgs, Target, perform};
+use crate::cli::fleet::FleetArgs;
+use crate::control::signal_requests::Behind;
+use crate::control::{self, Run, status};
+use crate::datapath::mailbox::{self, Post};
+use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::results::outcome::{ENVIRONMENT, Outcome};
+use crossbeam_channel::{RecvTimeoutError, bounded};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// How often signals are checked while raftq attaches.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// The arguments of a view that attaches by itself.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "To attach by itself")]
+pub(in crate::cli) struct OwnArgs {
+    /// Attach with these rules, and detach at the end
+    #[arg(long, value_name = "FILE")]
+    rules: Option<PathBuf>,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    fleet: FleetArgs,
+}
+
+/// Ends raftq when it is dropped.
+struct Ending(Post<SignalRequest>);
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        // Fails if raftq has already ended, which is fine.
+        let _ = self.0.send(SignalRequest::End);
+    }
+}
+
+impl OwnArgs {
+    /// Whether the user wants the view to attach.
+    pub(in crate::cli) fn is_meant(&self) -> bool {
+        let Target { cluster, attach, .. } = &self.target;
+        self.rules.is_some() || cluster.is_some() || !attach.is_empty()
+    }
+
+    /// Attaches, calls `view` with the run's id, and detaches when it returns. Returns the exit
+    /// code of the attached raftq. Rules that never matched are no error here: the user may not
+    /// have activated them.
+    ///
+    /// Signals must be blocked before, so that all threads have them blocked.
+    pub(in crate::cli) fn attached(
+        &self,
+        signals: &Signals,
+        view: impl FnOnce(&str) -> Result<(), ExitCode>,
+    ) -> ExitCode {
+        let Self { rules, target, fleet } = self.clone();
+        let args = AttachArgs { rules, target, fleet, ..AttachArgs::default() };
+        let Ok((wishes, inbox)) = mailbox::post(16) else {
+            status::put("raftq watch: cannot create an eventfd\n");
+            return ExitCode::from(ENVIRONMENT);
+        };
+        let (open, opened) = bounded(1);
+        std::thread::scope(|scope| {
+            let ending = Ending(wishes);
+            let run = move || {
+                perform(&args, |table, run| {
+                    let ready = |id: &str| drop(open.try_send(id.to_owned()));
+                    let behind = Behind { wishes: inbox, ready: Box::new(ready) };
+                    control::run(table, &Run { behind: Some(behind), ..run })
+                })
+            };
+            let thread = std::thread::Builder::new().name("raftq-main".into());
+            let thread = match thread.spawn_scoped(scope, run) {
+                Ok(thread) => thread,
+                Err(e) => {
+                    status::put(&format!(
+                        "raftq watch: cannot start the thread that attaches ({e})\n"
+                    ));
+                    return ExitCode::from(ENVIRONMENT);
+                }
+            };
+            let shown = loop {
+                match opened.recv_timeout(LOOK) {
+                    Ok(id) => break view(&id),
+                    // raftq ended without attaching. The reason is printed when its thread is
+                    // joined.
+                    Err(RecvTimeoutError::Disconnected) => break Ok(()),
+                    Err(RecvTimeoutError::Timeout)
+                        if signals.next() == Some(SignalRequest::End) =>
+                    {
+                        break Ok(());
+                    }
+                    Err(RecvTimeoutError::Timeout) => {}
+                }
+            };
+            drop(ending);
+            // The result is printed only now, when the terminal is free again.
+            let code = match thread.join() {
+                Ok(Ok(came)) => {
+                    let unmatched = came.result.as_ref().is_ok_and(Outcome::lacks_only_matches);
+                    let code = came.finish(0, false);
+                    if unmatched { ExitCode::SUCCESS } else { code }
+                }
+                Ok(Err(code)) => code,
+                Err(_) => ExitCode::from(ENVIRONMENT),
+            };
+            shown.map_or_else(|failed| failed, |()| code)
+        })
+    }
+}

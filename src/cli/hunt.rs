@@ -1,0 +1,117 @@
+//! `raftq hunt` and `raftq shrink`.
+
+use crate::control::status::{self, Status};
+use crate::hunt::campaign::Hunt;
+use crate::hunt::shrink::Shrink;
+use crate::hunt::{Stop, fault_names};
+use crate::rules::duration;
+use crate::time::Nanos;
+use clap::builder::PossibleValuesParser;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+/// Arguments of `raftq hunt`.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct HuntArgs {
+    /// An adapter, such as etcd; or a scenario file, whose cluster, clients and checks are kept
+    #[arg(value_name = "SCENARIO|ADAPTER")]
+    target: String,
+    /// Additional argument for every node, such as --bug=stale-reads (repeatable)
+    #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
+    node_args: Vec<String>,
+    /// Leave out faults that the system is not meant to survive
+    #[arg(long, value_name = "FAULT,...", value_delimiter = ',', ignore_case = true,
+        value_parser = PossibleValuesParser::new(fault_names()))]
+    without: Vec<String>,
+    /// End with the first violation
+    #[arg(long)]
+    first: bool,
+    /// Choose the faults of every run at random, for comparison
+    #[arg(long)]
+    random: bool,
+    /// Seed of random decisions
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    seed: u64,
+    /// Folder of the hunt; one that is in there goes on [default: runs/hunt-NAME]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    effort: Effort,
+}
+
+/// Arguments of `raftq shrink`.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct ShrinkArgs {
+    /// The folder of a run with a violation
+    run: PathBuf,
+    /// The check that has to stay violated [default: the first that is]
+    #[arg(long, value_name = "NAME")]
+    check: Option<String>,
+    /// Judge each scenario by up to N runs; rare violations need more
+    #[arg(long, value_name = "N", default_value_t = 5,
+        value_parser = clap::value_parser!(u64).range(1..=1000))]
+    runs: u64,
+    /// Folder for the result [default: RUN/shrunk]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    effort: Effort,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+struct Effort {
+    /// Try new scenarios for this long
+    #[arg(long = "for", value_name = "TIME", default_value = "15m", value_parser = duration)]
+    lasts: Nanos,
+    /// Number of clusters at a time [default: two for each processor, at most 16]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    jobs: Option<u8>,
+    /// End a run that takes longer [default: twice what its scenario and adapter allow]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    run_timeout: Option<Nanos>,
+    /// Print only the result
+    #[arg(long, short)]
+    quiet: bool,
+}
+
+impl Effort {
+    fn jobs(&self) -> usize {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        self.jobs.map_or((2 * processors).min(16), usize::from)
+    }
+}
+
+pub(super) fn hunt(args: HuntArgs) -> ExitCode {
+    let file = args.target.rsplit('/').next().unwrap_or_default().replace(".yaml", "");
+    let name = format!("hunt {file} {}", args.node_args.join(" "));
+    let words: Vec<&str> =
+        name.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).take(12).collect();
+    let hunt = Hunt {
+        out: args.out.unwrap_or_else(|| Path::new("runs").join(words.join("-"))),
+        target: args.target,
+        args: args.node_args,
+        without: args.without,
+        lasts: args.effort.lasts.into(),
+        jobs: args.effort.jobs(),
+        run_timeout: args.effort.run_timeout.map(Into::into),
+        seed: args.seed,
+        wants_one: args.first,
+        is_random: args.random,
+    };
+    end(hunt.run(&mut Status::new(args.effort.quiet)))
+}
+
+pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -> ExitCode {
+    let out = out.unwrap_or_else(|| run.join("shrunk"));
+    let (jobs, lasts) = (effort.jobs(), effort.lasts.into());
+    let run_timeout = effort.run_timeout.map(Into::into);
+    let shrink = Shrink { run, check, runs, jobs, lasts, run_timeout, out };
+    end(shrink.run(&mut Status::new(effort.quiet)))
+}
+
+fn end(result: Result<u8, Stop>) -> ExitCode {
+    ExitCode::from(result.unwrap_or_else(|Stop { code, why }| {
+        status::put(&format!("raftq: {}\n", why.trim_end()));
+        code
+    }))
+}

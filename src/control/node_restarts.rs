@@ -1,0 +1,141 @@
+//! Nodes that end, leave their addresses and start again by themselves, as containers do: what is
+//! reported, and what it means for the result. Also limits the privileges of the main thread once
+//! it has attached.
+//!
+//! An absence (`attach/homes/`) makes the result undecided if a rule concerned the node meanwhile,
+//! unless the same node started again at its address without a sign that it had been at another
+//! one. With such a sign its messages were not judged, so a protocol is enough, too.
+
+use super::{Control, Run, live_snapshot};
+use crate::attach::attached::address_changes::Moved;
+use crate::attach::node_locations::Absence;
+use crate::kernel::process::capabilities::{self, Capability, limit_thread};
+use crate::kernel::recovery::record;
+use crate::nemesis::allowed_faults::Reach;
+use crate::packet::NodeId;
+use crate::rules::table::Rule;
+use crate::time::Nanos;
+use raftq_common::{Error, clock};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What rules had to do with absent nodes.
+#[derive(Default)]
+pub(super) struct Absences {
+    /// The last time at which an active rule had a link of each node.
+    concerned: BTreeMap<NodeId, Nanos>,
+    /// The node and the start of each absence that has made the result undecided.
+    reported: BTreeSet<(NodeId, Nanos)>,
+}
+
+impl Absences {
+    /// Records that a rule of a cluster of so many nodes was active at this time.
+    pub(super) fn active(&mut self, rule: &Rule, nodes: usize, at: Nanos) {
+        for (from, to) in rule.links.iter().map(|link| link.ends(nodes)) {
+            for node in [from, to] {
+                let last = self.concerned.entry(node).or_default();
+                *last = at.max(*last);
+            }
+        }
+    }
+
+    fn is_concerned(&self, node: NodeId, since: Nanos) -> bool {
+        self.concerned.get(&node).is_some_and(|last| *last >= since)
+    }
+}
+
+impl Control<'_> {
+    /// Looks for such nodes; `last` at the end of the run.
+    pub(super) fn follow(&mut self, last: bool) -> Result<(), Error> {
+        // Nodes that raftq has started stay where they are, and their restarts are announced.
+        if self.run.host.as_ref().is_some_and(|hosted| hosted.reach == Reach::Everything) {
+            return Ok(());
+        }
+        let all = self.attached.follow(last)?;
+        let (table, now) = (&self.attached.table, clock::now_ns());
+        if !all.is_empty() {
+            for rule in self.status.active_rules(table) {
+                self.look.absences.active(rule, table.nodes.len(), now);
+            }
+        }
+        if all.iter().any(|moved| !matches!(moved, Moved::Absent(Absence { is_over: false, .. }))) {
+            self.selecting.look_again();
+            if let Some(hosted) = &self.run.host {
+                hosted.host.attached(&self.attached);
+            }
+        }
+        let mut restarted = BTreeMap::new();
+        for moved in all {
+            match moved {
+                Moved::Gone(node) => self.report(&format!("{} has ended", self.name_of(node))),
+                Moved::Back { node, place, was_connected } => {
+                    self.report(&format!("{} has started again in {place}", self.name_of(node)));
+                    restarted.insert(node, was_connected);
+                }
+                Moved::Vacated(node) => {
+                    let name = self.name_of(node);
+                    self.report(&format!("rules no longer act on the former address of {name}"));
+                }
+                Moved::Unobserved(node, why) => self.passed_unseen(format!(
+                    "{:.1} s after the start {} is no longer observed: {why}",
+                    self.t().as_secs_f64(),
+                    self.name_of(node),
+                )),
+                Moved::Absent(absence) => {
+                    let was_connected = restarted.get(&absence.node).copied();
+                    self.weigh(&absence, was_connected, last);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the result undecided if a node may have escaped a rule or the checks of messages.
+    /// `was_connected` is known if it has just started again in a new namespace.
+    fn weigh(&mut self, absence: &Absence, was_connected: Option<bool>, last: bool) {
+        let Absence { node, since, what, doubt, is_over } = absence;
+        let why = match (doubt, was_connected) {
+            (Some(doubt), _) => doubt.as_str(),
+            (_, Some(true)) => "it was connected before raftq's rules were in place again",
+            (_, None) if *is_over => "it has the address again",
+            (_, None) if last => "it did not come back, and may run at another address",
+            _ => return,
+        };
+        let effect = if self.look.absences.is_concerned(*node, *since) {
+            Some("a rule concerned it meanwhile, and its packets may have passed unseen")
+        } else if doubt.is_some() && self.attached.table.protocol.is_some() {
+            Some("its messages were not judged from then on")
+        } else {
+            None
+        };
+        let seconds = since.saturating_sub(self.attached.start).as_secs_f64();
+        let said = format!("{seconds:.1} s after the start {} {what} ({why})", self.name_of(*node));
+        match effect {
+            Some(effect) if self.look.absences.reported.insert((*node, *since)) => {
+                self.passed_unseen(format!("{said}: {effect}"));
+            }
+            None if last && !is_over => self.warn(format!("{said}: no rule concerned it since")),
+            _ => {}
+        }
+    }
+
+    fn name_of(&self, node: NodeId) -> String {
+        self.attached.table.nodes[usize::from(node.0)].name.clone()
+    }
+
+    fn report(&mut self, what: &str) {
+        let t = self.t();
+        self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
+        self.announce(&live_snapshot::of_raftq(t, what));
+    }
+}
+
+/// Gives up the privileges that only attaching needs. If raftq may start nodes again, it keeps all
+/// of them, because these nodes get the same privileges as the first ones.
+pub(super) fn limit_privileges(run: &Run<'_>) {
+    if run.host.as_ref().is_some_and(|hosted| hosted.host.capabilities().is_none()) {
+        return;
+    }
+    // The folder of results still has to be written, whichever user owns it.
+    let files = run.record.map_or(&[][..], |_| &[Capability::DacOverride]);
+    limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::folder()));
+}

@@ -1,0 +1,65 @@
+//! Requests to an attached raftq to end, to read its rules again, or to stop. They come as signals,
+//! or through a channel from the part of this process that uses the terminal and reads signals
+//! itself.
+
+use crate::datapath::mailbox::Inbox;
+use crate::kernel::process::signals::{SignalRequest, Signals};
+use raftq_common::Error;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+
+/// For a raftq that runs behind another part of this process, which uses the terminal: it prints
+/// nothing, and requests come through a channel.
+pub struct Behind<'a> {
+    /// The requests.
+    pub wishes: Inbox<SignalRequest>,
+    /// Called with the run's id once the control socket is open.
+    pub ready: Box<dyn Fn(&str) + 'a>,
+}
+
+/// The source of requests.
+pub(crate) enum Wishes<'a> {
+    Signals(Signals),
+    Mail(&'a Inbox<SignalRequest>),
+}
+
+impl<'a> Wishes<'a> {
+    /// Blocks signals from here on, unless another part of this process reads them.
+    pub(crate) fn of(behind: Option<&'a Behind<'_>>) -> Result<Self, Error> {
+        match behind {
+            Some(behind) => Ok(Self::Mail(&behind.wishes)),
+            None => Signals::block()
+                .map(Self::Signals)
+                .map_err(|e| Error::with_hint(format!("cannot set up signal handling ({e})"), "")),
+        }
+    }
+
+    /// The next request, if there is one.
+    pub(crate) fn next(&self) -> Option<SignalRequest> {
+        match self {
+            Self::Signals(signals) => signals.next(),
+            Self::Mail(inbox) => {
+                inbox.open();
+                inbox.take()
+            }
+        }
+    }
+
+    /// Stops this process until it is continued. Does nothing if another part of the process uses
+    /// the terminal, which then stops the process itself.
+    pub(crate) fn stop_here(&self) -> io::Result<()> {
+        match self {
+            Self::Signals(signals) => signals.stop_here(),
+            Self::Mail(_) => Ok(()),
+        }
+    }
+}
+
+impl AsFd for Wishes<'_> {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Signals(signals) => signals.as_fd(),
+            Self::Mail(inbox) => inbox.bell.as_fd(),
+        }
+    }
+}

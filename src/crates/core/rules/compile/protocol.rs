@@ -1,0 +1,52 @@
+//! The Raft protocol that a rule file names.
+
+use crate::rules::file::{At, Cluster};
+use crate::wire::message::NAME_MAX;
+use crate::wire::{Protocol, protocols};
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
+
+/// The protocol in the file's `cluster`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spoken {
+    pub(crate) protocol: Option<Protocol>,
+    /// Whether there is no protocol, as opposed to one that was refused.
+    pub(crate) has_no_protocol: bool,
+}
+
+/// The protocol of a cluster, and the group whose leader is meant by `leader`.
+pub(crate) fn spoken(cluster: Option<&Cluster>, sink: &mut Sink) -> (Spoken, Option<String>) {
+    let Some(cluster) = cluster else { return (Spoken::default(), None) };
+    let protocol = cluster.protocol.map(|at| at.value);
+    let spoken = Spoken { protocol, has_no_protocol: cluster.has_no_protocol };
+    let group = cluster.group.as_ref();
+    if let Some(wrong) = group.and_then(|group| wrong_group(group, spoken)) {
+        sink.push(wrong.field("cluster.group"));
+    }
+    (spoken, group.map(|group| group.value.clone()))
+}
+
+impl Spoken {
+    /// Returns an error if something needs the cluster's messages, and no protocol is given.
+    pub(crate) fn needs(self, what: &str, span: Span) -> Option<Diagnostic> {
+        let words = protocols::names(|_| true);
+        let wrong = format!("{what} needs a protocol, and the cluster has none");
+        let help = format!("add `protocol:` to `cluster`: one of {words}");
+        self.has_no_protocol.then(|| Diagnostic::error(wrong).at(span).help(help))
+    }
+}
+
+pub(crate) fn wrong_group(group: &At<String>, spoken: Spoken) -> Option<Diagnostic> {
+    if let Some(wrong) = spoken.needs("a group", group.span) {
+        return Some(wrong);
+    }
+    if group.value.strip_suffix('*').unwrap_or(&group.value).len() > NAME_MAX {
+        let message = format!("only the first {NAME_MAX} bytes of a group's name are compared");
+        let help = format!("end it with `*` after at most {NAME_MAX} bytes");
+        return Some(Diagnostic::error(message).at(group.span).help(help));
+    }
+    let protocol = spoken.protocol.filter(|protocol| !protocol.quirks.named_groups)?;
+    let message = format!("{} has one Raft group, without a name", quote(protocol.name));
+    let help =
+        format!("leave `group` out: it is for {}", protocols::names(|it| it.quirks.named_groups));
+    Some(Diagnostic::error(message).at(group.span).help(help))
+}

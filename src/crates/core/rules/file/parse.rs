@@ -1,0 +1,319 @@
+//! Reads a [`RuleFile`] from the tree of a text.
+//!
+//! Checks each value by itself: keys, types, words, durations. `compile.rs` checks values in
+//! combination. A wrong value is reported and left out, and reading continues.
+
+use super::{
+    At, Between, Cluster, Group, Named, NodeEntry, NodeFields, NodeSet, PhaseEntry, Range,
+    RuleEntry, RuleFile, SWITCH,
+};
+use crate::rules::model::names::{NAME_MAX, unfit_name};
+use crate::rules::table::Window;
+use crate::rules::values::fields::{Object, Reader, is_word, kind};
+use crate::rules::{actions, conditions};
+use crate::wire::protocols;
+use crate::yaml::diagnostic::{Diagnostic, quote};
+use crate::yaml::document::{Node, Value};
+use std::collections::HashMap;
+use std::net::SocketAddr;
+
+pub(crate) const FILE_KEYS: &[&str] = &["cluster", "groups", "nodes", "seed", "phases", "rules"];
+pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
+pub(crate) const CLUSTER_KEYS: &[&str] =
+    &["nodes", "max_rate", "unattributed", "protocol", "group"];
+pub(crate) const NODE_KEYS: &[&str] = &["at", "netns", "pid", "container"];
+pub(crate) const RULE_KEYS: &[&str] = &[
+    "name", "from", "to", "between", "node", "where", "do", "in", "at", "on", "after", "for",
+    "every", "times", "optional",
+];
+pub(crate) const PHASE_KEYS: &[&str] = &["name", "for", "at", "overlap"];
+/// Reads a whole rule file. `None` if the text is not even a map.
+pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let object = reader.object(root, "a rule file", FILE_KEYS)?;
+    let help = "write `rules: []` to observe without rules";
+    reader.require(&object, "rules", "a rule file", help);
+    Some(RuleFile {
+        cluster: reader.field(&object, "cluster", cluster),
+        has_no_cluster: object.get("cluster").is_none(),
+        groups: named_sets(reader, &object),
+        _nodes: (),
+        seed: reader.field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX)),
+        phases: reader.field(&object, "phases", phases).unwrap_or_default(),
+        rules: reader.field(&object, "rules", rules).unwrap_or_default(),
+    })
+}
+
+/// Reads the rules of a file that also has other keys.
+pub(crate) fn rules_among_other_keys(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let object = Object::with_any_keys(root)?;
+    Some(RuleFile {
+        groups: named_sets(reader, &object),
+        phases: reader.field(&object, "phases", phases).unwrap_or_default(),
+        rules: reader.field(&object, "rules", rules).unwrap_or_default(),
+        ..RuleFile::default()
+    })
+}
+
+/// Reads a cluster file: `cluster`, and optionally `groups`.
+pub(crate) fn cluster_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let object = reader.object(root, "a cluster file", CLUSTER_FILE_KEYS)?;
+    reader.require(&object, "cluster", "a cluster file", "write `cluster:` and its `nodes:`");
+    Some(RuleFile {
+        cluster: reader.field(&object, "cluster", cluster),
+        groups: reader.field(&object, "groups", groups).unwrap_or_default(),
+        ..RuleFile::default()
+    })
+}
+
+fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
+    let object = reader.object(node, "`cluster`", CLUSTER_KEYS)?;
+    reader.require(&object, "nodes", "`cluster`", "write `nodes: { n1: 10.77.0.1:2380 }`");
+    Some(Cluster {
+        span: node.span,
+        nodes: reader.field(&object, "nodes", nodes).unwrap_or_default(),
+        max_rate: reader.field(&object, "max_rate", Reader::whole_u32),
+        unattributed: reader.field(&object, "unattributed", Reader::word),
+        protocol: reader.field(&object, "protocol", |reader, node| {
+            reader.one_of(node, protocols::ALL.iter().map(|it| (it.name, *it)))
+        }),
+        has_no_protocol: object.get("protocol").is_none(),
+        group: reader.field(&object, "group", Reader::text),
+    })
+}
+
+fn nodes(reader: &mut Reader<'_>, node: &Node) -> Option<Named<NodeEntry>> {
+    let entries = reader.entries(node, "`nodes`", &[])?;
+    let read = |(key, node): &(_, Node)| {
+        let name: At<String> = name_of(reader, key, "a node");
+        let before = reader.sink.errors();
+        reader.path.push(name.value.clone().into());
+        let fields = node_fields(reader, node, &name.value);
+        reader.path.pop();
+        let fields = fields.filter(|_| reader.sink.errors() == before);
+        (name, NodeEntry { fields })
+    };
+    Some(entries.iter().map(read).collect())
+}
+
+fn node_fields(reader: &mut Reader<'_>, node: &Node, name: &str) -> Option<NodeFields> {
+    const HELP: &str = "write its peer address and port, such as 10.77.0.1:2380";
+    let without = || Diagnostic::error(format!("node {} has no address", quote(name))).help(HELP);
+    let empty = matches!(&node.value, Value::List(items) if items.is_empty());
+    if node.is_null() || empty {
+        reader.report(without().at(node.span));
+        return None;
+    }
+    if !matches!(node.value, Value::Map(_)) {
+        let at = reader.one_or_list(node, address)?;
+        return Some(NodeFields { at, netns: None, pid: None, container: None });
+    }
+    let object = reader.object(node, "a node", NODE_KEYS)?;
+    let at = object.get("at");
+    if at.is_none_or(|at| {
+        at.is_null() || matches!(&at.value, Value::List(items) if items.is_empty())
+    }) {
+        reader.report(without().at(object.key("at").unwrap_or(node.span)));
+        return None;
+    }
+    let at = reader.field(&object, "at", |r, node| r.one_or_list(node, address));
+    let fields = NodeFields {
+        at: at?,
+        netns: reader.field(&object, "netns", Reader::text),
+        pid: reader.field(&object, "pid", Reader::whole_u32),
+        container: reader.field(&object, "container", Reader::text),
+    };
+    let places = ["netns", "pid", "container"].map(|key| object.key(key));
+    let said: Vec<_> = places.into_iter().flatten().collect();
+    if let [first, second, ..] = said.as_slice() {
+        let message = format!("node {} is in two places", quote(name));
+        let help = "keep one of netns, pid and container";
+        reader.report(Diagnostic::error(message).at(*second).first(*first).help(help));
+    }
+    Some(fields)
+}
+
+fn address(reader: &mut Reader<'_>, node: &Node) -> Option<At<String>> {
+    if let Value::List(_) | Value::Map(_) = node.value {
+        let message = format!("expected an address, found {}", kind(node));
+        let help = "an IPv6 address in brackets needs quotes: \"[fd00::1]:2380\"";
+        reader.report(Diagnostic::error(message).at(node.span).help(help));
+        return None;
+    }
+    reader.text(node)
+}
+
+/// The sets of `groups` and of `nodes`, which mean the same.
+pub(crate) fn named_sets(reader: &mut Reader<'_>, object: &Object<'_>) -> Named<Group> {
+    let mut all = reader.field(object, "groups", groups).unwrap_or_default();
+    let taken: HashMap<_, _> =
+        all.iter().map(|(name, _)| (name.value.clone(), name.span)).collect();
+    for (name, group) in reader.field(object, "nodes", groups).unwrap_or_default() {
+        let has_address =
+            |set: &NodeSet| set.names.iter().any(|it| it.value.parse::<SocketAddr>().is_ok());
+        if matches!(&group, Group::Nodes(set) if has_address(set)) {
+            let wrong = Diagnostic::error("addresses of nodes belong into `cluster`");
+            reader.report(wrong.at(name.span).help("indent `nodes:` below `cluster:`"));
+            break;
+        }
+        if let Some(first) = taken.get(&name.value) {
+            let wrong = Diagnostic::error(format!("{} is also in `groups`", quote(&name.value)));
+            reader.report(wrong.at(name.span).first(*first).help("keep one of the two"));
+            continue;
+        }
+        all.push((name, group));
+    }
+    all
+}
+
+fn groups(reader: &mut Reader<'_>, node: &Node) -> Option<Named<Group>> {
+    let entries = reader.entries(node, "`groups`", &[])?;
+    let read = |(key, node): &(_, Node)| {
+        let name = name_of(reader, key, "a group");
+        reader.path.push(name.value.clone().into());
+        let group = match &node.value {
+            _ if node.is_null() => Group::Asked,
+            _ => reader.node_set(node).map_or(Group::Broken, Group::Nodes),
+        };
+        reader.path.pop();
+        (name, group)
+    };
+    Some(entries.iter().map(read).collect())
+}
+
+/// The name of a node or group, which must be valid in a set and in `--set`.
+fn name_of(reader: &mut Reader<'_>, key: &crate::yaml::document::Key, what: &str) -> At<String> {
+    if let Some(why) = unfit_name(&key.text) {
+        let message = format!("{} cannot be the name of {what}: {why}", quote(&key.text));
+        let help = "use up to 64 letters, digits, `-`, `_` and `.`";
+        reader.report(Diagnostic::error(message).at(key.span).help(help));
+    }
+    At { value: key.text.clone(), span: key.span }
+}
+
+pub(crate) fn rules(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<RuleEntry>> {
+    let Value::List(items) = &node.value else {
+        let message = format!("`rules` is a list, not {}", kind(node));
+        let help = "begin each rule with `- name: ...`";
+        reader.report(Diagnostic::error(message).at(node.span).help(help));
+        return None;
+    };
+    let path = std::mem::take(&mut reader.path);
+    let rules = items.iter().enumerate().filter_map(|(i, item)| rule(reader, item, i)).collect();
+    reader.path = path;
+    reader.rule = None;
+    Some(rules)
+}
+
+pub(crate) fn phases(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<PhaseEntry>> {
+    let Value::List(items) = &node.value else {
+        let message = format!("`phases` is a list, not {}", kind(node));
+        let help = "begin each phase with `- name: ...` and its length: `for: 10s`";
+        reader.report(Diagnostic::error(message).at(node.span).help(help));
+        return None;
+    };
+    Some(items.iter().filter_map(|item| phase(reader, item)).collect())
+}
+
+fn phase(reader: &mut Reader<'_>, node: &Node) -> Option<PhaseEntry> {
+    let object = reader.object(node, "a phase", PHASE_KEYS)?;
+    reader.require(&object, "name", "a phase", "write `name: before`");
+    reader.require(&object, "for", "a phase", "write how long it lasts, such as for: 10s");
+    Some(PhaseEntry {
+        span: node.span,
+        name: reader.field(&object, "name", |r, node| checked_name(r, node, "a phase")),
+        r#for: reader.field(&object, "for", Reader::range),
+        at: reader.field(&object, "at", Reader::range),
+        overlap: reader.field(&object, "overlap", Reader::duration),
+    })
+}
+
+fn rule(reader: &mut Reader<'_>, node: &Node, index: usize) -> Option<RuleEntry> {
+    reader.rule = Some(rule_name(node, index));
+    let before = reader.sink.errors();
+    let object = reader.object(node, "a rule", RULE_KEYS)?;
+    reader.require(&object, "do", "a rule", "write `do: drop`, or `do: { delay: 20ms }`");
+    let entry = RuleEntry {
+        span: node.span,
+        broken: false,
+        name: reader.field(&object, "name", |r, node| checked_name(r, node, "a rule")),
+        from: reader.field(&object, "from", Reader::node_set),
+        to: reader.field(&object, "to", Reader::node_set),
+        between: reader.field(&object, "between", between),
+        node: reader.field(&object, "node", Reader::node_set),
+        r#where: reader.field(&object, "where", conditions::read),
+        r#do: reader.field(&object, "do", actions::read).unwrap_or_default(),
+        r#in: reader.field(&object, "in", Reader::text),
+        at: reader.field(&object, "at", start),
+        on: reader.field(&object, "on", Reader::word),
+        after: reader.field(&object, "after", Reader::duration),
+        r#for: reader.field(&object, "for", Reader::range),
+        every: reader.field(&object, "every", Reader::range),
+        times: reader.field(&object, "times", Reader::times),
+        optional: reader.field(&object, "optional", Reader::boolean),
+    };
+    directions(reader, &object);
+    Some(RuleEntry { broken: reader.sink.errors() > before, ..entry })
+}
+
+/// A time, or the word for a rule that waits to be switched on.
+fn start(reader: &mut Reader<'_>, node: &Node) -> Option<At<Range>> {
+    match &node.value {
+        Value::Scalar { text, .. } if is_word(text, SWITCH) => {
+            let switch = Range { low: Window::SWITCH, high: Window::SWITCH };
+            Some(At { value: switch, span: node.span })
+        }
+        _ => reader.range(node),
+    }
+}
+
+/// The name of a rule in messages, before it is known to be well-formed.
+fn rule_name(node: &Node, index: usize) -> String {
+    let Value::Map(entries) = &node.value else { return format!("rule {}", index + 1) };
+    match entries.iter().find(|(key, _)| is_word(&key.text, "name")).map(|(_, node)| &node.value) {
+        Some(Value::Scalar { text, .. }) if !text.is_empty() => text.clone(),
+        _ => format!("rule {}", index + 1),
+    }
+}
+
+fn checked_name(reader: &mut Reader<'_>, node: &Node, what: &str) -> Option<At<String>> {
+    let name = reader.text(node)?;
+    let bad = name.value.trim().is_empty() || name.value.chars().any(char::is_control);
+    if bad || name.value.chars().count() > NAME_MAX {
+        let help = "use up to 64 characters on one line";
+        let message = format!("this cannot name {what}");
+        reader.report(Diagnostic::error(message).at(node.span).help(help));
+        return None;
+    }
+    Some(name)
+}
+
+/// Reports `between` together with `from` or `to`.
+fn directions(reader: &mut Reader<'_>, object: &Object<'_>) {
+    let Some(between) = object.key("between") else { return };
+    if let Some(other) = object.key("from").or(object.key("to")) {
+        let (first, second) = (between.min(other), between.max(other));
+        let help = "`between` means both directions; `from` and `to` mean one";
+        reader.report(
+            Diagnostic::error("`between` cannot be combined with `from` or `to`")
+                .at(second)
+                .first(first)
+                .help(help),
+        );
+    }
+}
+
+fn between(reader: &mut Reader<'_>, node: &Node) -> Option<Between> {
+    let two = match &node.value {
+        Value::List(items) => <&[Node; 2]>::try_from(items.as_slice()).ok(),
+        _ => None,
+    };
+    let Some(two) = two else {
+        let help = "write between: [a, b]; a side may be a list: between: [a, [b, c]]";
+        reader.report(
+            Diagnostic::error("`between` takes exactly two node sets").at(node.span).help(help),
+        );
+        return None;
+    };
+    let [one, other]: [Option<NodeSet>; 2] = two.each_ref().map(|side| reader.node_set(side));
+    Some(Between { sides: [one?, other?], span: node.span })
+}

@@ -1,0 +1,61 @@
+//! Reads rule and cluster files, and the tables that they name. No other module here reads files.
+//!
+//! Directories, and files larger than [`SIZE_MAX`], are refused before they are read. The content
+//! is checked in `document.rs`.
+
+use super::model::distribution::DistTable;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::source::Source;
+use raftq_common::{input, text};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// The largest file that is read, in bytes: room for 20,000 rules and their comments.
+pub const SIZE_MAX: u64 = 4 << 20;
+
+impl Source {
+    /// Reads a file. If that fails, the diagnostic contains its name and the reason.
+    pub fn read(path: &Path) -> Result<Self, Diagnostic> {
+        let name = path.display().to_string();
+        let fail = |why: &str| Diagnostic::error(format!("cannot read {name}: {why}"));
+        let bytes = input::read(path, SIZE_MAX).map_err(|error| match error.kind() {
+            ErrorKind::NotFound => fail("there is no such file")
+                .help("check the path; relative paths start at the current directory"),
+            ErrorKind::IsADirectory => fail("it is a directory").help("name one YAML file"),
+            ErrorKind::FileTooLarge => {
+                let size = fs::metadata(path).map_or(0, |about| about.len());
+                too_large(&name, Some(size).filter(|size| *size > SIZE_MAX))
+            }
+            _ => fail(&error.to_string()),
+        })?;
+        match text::decode(bytes) {
+            Ok(text) => Ok(Self::new(name, text)),
+            Err(error) => Err(fail(&error.to_string())),
+        }
+    }
+}
+
+fn too_large(name: &str, size: Option<u64>) -> Diagnostic {
+    let size = size.map_or("it".to_owned(), |bytes| format!("its size of {} MiB", bytes >> 20));
+    Diagnostic::error(format!("cannot read {name}: {size} is larger than 4 MiB"))
+        .help("4 MiB are enough for 20,000 rules; is this the right file?")
+}
+
+/// Reads a distribution table; the path is relative to the folder of `by`.
+///
+/// In the folder of a run, the tables are next to the rules, whatever their paths in these.
+pub(super) fn dist(by: &Source, path: &str) -> Result<DistTable, String> {
+    if !by.names_files() {
+        return Err("rules that are sent to raftq cannot name files of this host".to_owned());
+    }
+    let source = by.named(path, || {
+        let folder = Path::new(by.name()).parent().unwrap_or(Path::new(""));
+        let written = folder.join(path);
+        let beside = Path::new(path).file_name().map(|name| folder.join(name));
+        let kept = beside.filter(|beside| !written.exists() && beside.exists());
+        Source::read(&kept.unwrap_or(written)).map_err(|wrong| wrong.message)
+    })?;
+    let table = DistTable::parse(source.text());
+    table.map(|table| table.named(path)).map_err(|wrong| format!("{}: {wrong}", source.name()))
+}

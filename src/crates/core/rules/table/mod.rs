@@ -1,0 +1,288 @@
+//! The compiled rule table: what a rule file means. No names are looked up after this.
+//!
+//! A [`Table`] is immutable and was checked, so its users can rely on it. Nodes and rules are
+//! indexes into its vectors, in the order of the file. How rules are applied to packets is not
+//! defined here: `engine/` lays out the table for that.
+
+pub mod affected;
+pub mod binding;
+pub(crate) mod window;
+
+use super::actions::host_faults::HostFault;
+pub use super::actions::process_action::ProcessAction;
+pub use super::actions::{
+    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, Losing, Lot, Mark, Needs, Order,
+    Part, Per, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
+};
+pub use super::conditions::packet::{Dialled, Flags, Narrow};
+pub use super::conditions::{Filter, FlowAge};
+pub use super::model::distribution::DistTable;
+pub use super::model::pattern::{PATTERN_MAX, PATTERNS_MAX, Pattern};
+pub use super::model::raft_conditions::{
+    Bounds, Event, Masks, Meant, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
+    Role, RoleWord,
+};
+pub use super::model::random::{ALWAYS, Distribution, Loss};
+use crate::packet::{Endpoint, LinkId, NodeId};
+use crate::wire::Protocol;
+use serde::{Deserialize, Serialize};
+pub use window::{Activation, Draws, Phase, Window};
+
+/// Limit of packets that are held in one queue; longer delays are refused. The kernel keeps at most
+/// 65,536 in total. The rest lets packets without a delay pass while the limit is reached.
+pub const HELD_MAX: u32 = 65_536 - 4_096;
+
+/// Limit of rules in a table.
+pub const RULES_MAX: usize = 20_000;
+
+/// Limit of rules with a chance or a jitter: the engine keeps a counter for each of them, for every
+/// flow and direction.
+pub const RANDOM_RULES_MAX: usize = 1_024;
+
+/// Limit of rules by which packets trigger faults: the engine has room for this many that were
+/// triggered and not reported yet.
+pub const TRIGGERS_MAX: usize = 1_024;
+
+/// Limit of links that all rules of a table may have together, which limits its memory.
+pub const RULE_LINKS_MAX: usize = 128 << 20;
+
+/// The name of the clients of an experiment in rules, and in [`Table::nodes`].
+pub const CLIENTS: &str = "clients";
+
+/// A whole rule file, compiled.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Table {
+    /// The cluster's nodes; a [`NodeId`] indexes this. If rules apply to the clients of an
+    /// experiment, these come last, with the ports that they call as endpoints.
+    pub nodes: Vec<Node>,
+    /// Seed of every random decision.
+    pub seed: u64,
+    /// Packets per second for which the delays were checked.
+    pub max_rate: u32,
+    /// What happens to a packet whose sender stays unknown.
+    pub unattributed: Unattributed,
+    /// The protocol by which its Raft messages are read, if they are.
+    pub protocol: Option<Protocol>,
+    /// The group whose leader is meant by `leader`, if one connection carries several.
+    pub group: Option<String>,
+    /// The patterns that payloads are searched for.
+    pub patterns: Vec<Pattern>,
+    /// The rules in file order.
+    pub rules: Vec<Rule>,
+    /// What is done to processes, in file order.
+    pub faults: Vec<Fault>,
+    /// The tables that delays are drawn from; [`Distribution::Table`] indexes this.
+    pub distributions: Vec<DistTable>,
+    /// The phases that rules are in, in file order.
+    pub phases: Vec<Phase>,
+}
+
+/// One member of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Node {
+    /// Its name in the file, unique.
+    pub name: String,
+    /// Its peer endpoints, at least one; unique over all nodes.
+    pub endpoints: Vec<Endpoint>,
+    /// How to find the node's network stack.
+    pub place: Place,
+}
+
+/// How the network namespace of a node is named.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Place {
+    /// Not specified: found by its address.
+    Unsaid,
+    /// A named namespace, as `ip netns` lists them, or a path to one.
+    Netns(String),
+    /// The namespace of a process.
+    Pid(u32),
+    /// The namespace of a container, by name or id.
+    Container(String),
+}
+
+/// What to do with packets whose sender cannot be found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Unattributed {
+    /// Let them pass, and count them.
+    #[default]
+    Accept,
+    /// Drop them, and count them.
+    Drop,
+}
+
+/// One rule: where it applies, when, and what it does.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Rule {
+    /// Its name, unique in the table; after a reload, counters continue under the same name.
+    pub name: String,
+    /// The ordered pairs it applies to: sorted, unique, never from a node to itself.
+    pub links: Vec<LinkId>,
+    /// The conditions on packets of those links.
+    pub filter: Filter,
+    /// The actions, in order; not empty, and nothing follows an `Accept` or `Drop` of packets.
+    pub actions: Vec<Action>,
+    /// When it is active; for a rule that follows an event, when events count: `at` to `until`.
+    pub window: Window,
+    /// The event that makes it active, instead of a time.
+    pub on: Option<On>,
+    /// Its sides, if they are known only while raftq runs. Then `links` are all possible links, and
+    /// the engine finds out which of them are meant.
+    pub sides: Option<OpenSides>,
+    /// Whether its drop spares packets that are already held when it starts.
+    pub keeps_held: bool,
+    /// Whether connections of which it dropped packets are reset when it ends.
+    pub heals_by_reset: bool,
+    /// Whether it may end without ever having matched.
+    pub optional: bool,
+    /// Its sides, if words such as `leader` determine its nodes each time that it becomes active.
+    /// Then `links` are only an example, and [`Rule::bind`] finds the real ones.
+    pub words: Option<OpenSides>,
+}
+
+/// An action on the processes of nodes, at a time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    /// Its name, unique in the table among rules and faults.
+    pub name: String,
+    /// The action.
+    pub action: ProcessAction,
+    /// Its settings, if it is a fault of the host.
+    pub host: Option<HostFault>,
+    /// The nodes; an example if there are `words`.
+    pub nodes: Vec<NodeId>,
+    /// When; at the end of each activation it is undone.
+    pub window: Window,
+    /// Words such as `leader`, if they determine the nodes each time that it is performed.
+    pub words: Option<OpenSet>,
+    /// Whether it may be left out: if the system does not support it, or if its time never comes.
+    pub optional: bool,
+}
+
+impl Fault {
+    /// Its action with the settings, for people.
+    #[must_use]
+    pub fn does(&self) -> String {
+        let settings = self.host.as_ref().and_then(|fault| fault.get().shown());
+        self.action.name().to_owned() + &settings.map_or(String::new(), |it| format!(" ({it})"))
+    }
+}
+
+impl Rule {
+    /// Whether it draws random numbers.
+    #[must_use]
+    pub fn is_random(&self) -> bool {
+        self.filter.chance.is_some() || self.actions.iter().any(|a| a.properties().is_random)
+    }
+
+    /// The trigger, if the rule triggers a fault.
+    #[must_use]
+    pub fn trigger(&self) -> Option<&Trigger> {
+        self.actions.iter().find_map(|action| match action {
+            Action::Trigger(trigger) => Some(trigger),
+            _ => None,
+        })
+    }
+
+    /// Whether it ends the walk for every packet that it matches.
+    #[must_use]
+    pub fn ends(&self) -> bool {
+        self.actions.last().is_some_and(|a| a.properties().ends)
+    }
+}
+
+impl Rule {
+    /// What it requires of packets.
+    #[must_use]
+    pub fn needs(&self) -> Needs {
+        let filter = &self.filter;
+        let narrow = &filter.narrow;
+        let cuts = filter.chance.is_some()
+            || filter.message.is_some()
+            || filter.first.is_some()
+            || filter.every_nth.is_some()
+            || narrow.size.is_some()
+            || narrow.payload.is_some()
+            || narrow.offset.is_some()
+            || narrow.flags.is_some()
+            || narrow.pattern.is_some();
+        let own =
+            Needs { segments: cuts, bytes: narrow.pattern.is_some(), injects: self.heals_by_reset };
+        self.actions.iter().fold(own, |all, a| all.or(a.properties().needs))
+    }
+}
+
+impl Table {
+    /// The names of these nodes.
+    pub(super) fn names(&self, nodes: NodeBits) -> Vec<&str> {
+        let meant = self.nodes.iter().enumerate().filter(|(i, _)| nodes & (1 << i) != 0);
+        meant.map(|(_, node)| node.name.as_str()).collect()
+    }
+
+    /// The nodes without the clients.
+    #[must_use]
+    pub fn members(&self) -> &[Node] {
+        &self.nodes[..self.nodes.len() - usize::from(self.clients().is_some())]
+    }
+
+    /// The id and the address of the clients, if rules apply to them.
+    #[must_use]
+    pub fn clients(&self) -> Option<(NodeId, u128)> {
+        let clients = self.nodes.last().filter(|node| node.name == CLIENTS)?;
+        Some((NodeId::at(self.nodes.len() - 1), clients.endpoints.first()?.addr))
+    }
+
+    /// The node with this name.
+    #[must_use]
+    pub fn node(&self, name: &str) -> Option<NodeId> {
+        self.nodes.iter().position(|n| n.name == name).map(NodeId::at)
+    }
+
+    /// Number of link ids, self-links included: `nodes * nodes`.
+    #[must_use]
+    pub fn links(&self) -> usize {
+        self.nodes.len() * self.nodes.len()
+    }
+
+    /// The rule whose packet triggers a fault; `None` for a fault that is triggered by its time.
+    #[must_use]
+    pub fn rule_that_triggers(&self, fault: usize) -> Option<&Rule> {
+        let does = |rule: &&Rule| rule.trigger().is_some_and(|t| usize::from(t.fault) == fault);
+        self.rules.iter().find(does)
+    }
+
+    /// `"n1 -> n2"`, for output.
+    #[must_use]
+    pub fn link_name(&self, link: LinkId) -> String {
+        let (from, to) = link.ends(self.nodes.len());
+        let name = |id: NodeId| &self.nodes[usize::from(id.0)].name;
+        if from == to {
+            return name(from).clone();
+        }
+        format!("{} -> {}", name(from), name(to))
+    }
+
+    /// Whether some rule requires the messages of [`Table::protocol`].
+    #[must_use]
+    pub fn needs_messages(&self) -> bool {
+        let follows = |rule: &Rule| rule.sides.as_ref().is_some_and(OpenSides::follows);
+        let needs_messages = |rule: &Rule| {
+            rule.filter.message.is_some() || rule.on.is_some_and(|on| !on.event.is_of_client())
+        };
+        self.rules.iter().any(|rule| needs_messages(rule) || follows(rule))
+    }
+
+    /// What the rules together require of packets.
+    #[must_use]
+    pub fn needs(&self) -> Needs {
+        self.rules.iter().fold(Needs::default(), |all, rule| all.or(rule.needs()))
+    }
+
+    /// Whether some rule needs single wire segments or all bytes of a packet. If packets cannot
+    /// come again through a second queue, all packets have to come like that.
+    #[must_use]
+    pub fn needs_segments(&self) -> bool {
+        let Needs { segments, bytes, .. } = self.needs();
+        segments || bytes
+    }
+}

@@ -1,0 +1,78 @@
+//! Single values of rule files, with their places.
+
+pub(crate) mod address;
+pub mod fields;
+pub mod scalar;
+pub(crate) mod schema_forms;
+pub(crate) mod shared_data;
+
+use crate::packet::Proto;
+use crate::time::Nanos;
+use crate::wire::Kind;
+use crate::yaml::diagnostic::Span;
+use crate::yaml::word::words;
+
+/// A value and where it was written.
+#[derive(Clone, Debug)]
+pub struct At<T> {
+    /// The value.
+    pub value: T,
+    /// Its position.
+    pub span: Span,
+}
+
+/// The entries of a map whose keys are names, in the order of the file.
+pub(super) type Named<T> = Vec<(At<String>, T)>;
+
+/// A duration, or the two bounds of a range from which one is drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Range {
+    pub(super) low: Nanos,
+    pub(super) high: Nanos,
+}
+
+impl Range {
+    /// The difference between the bounds.
+    pub(super) fn width(self) -> Nanos {
+        self.high.saturating_sub(self.low)
+    }
+
+    pub(super) fn is_drawn(self) -> bool {
+        self.high > self.low
+    }
+}
+
+/// Names of nodes and groups, `any`, or `rest`.
+#[derive(Clone, Debug)]
+pub(super) struct NodeSet {
+    pub(super) names: Vec<At<String>>,
+    pub(super) span: Span,
+}
+
+/// The number of activations of a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Times {
+    Number(u32),
+    Unlimited,
+}
+
+impl<T: Copy> Copy for At<T> {}
+
+/// A probability, as a fraction of 2^32.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Chance(pub(super) u64);
+
+/// Bits per second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Bits(pub(super) u64);
+
+/// A number of bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Size(pub(super) u64);
+
+words!(Proto: "tcp" => Tcp, "udp" => Udp);
+words!(Kind: "vote_request" => VoteRequest, "vote_answer" => VoteAnswer,
+    "pre_vote_request" => PreVoteRequest, "pre_vote_answer" => PreVoteAnswer,
+    "append_entries" => Append, "append_answer" => AppendAnswer, "heartbeat" => Heartbeat,
+    "heartbeat_answer" => HeartbeatAnswer, "snapshot" => Snapshot,
+    "snapshot_answer" => SnapshotAnswer, "timeout_now" => TimeoutNow, "other" => Other);

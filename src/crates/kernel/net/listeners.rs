@@ -1,0 +1,75 @@
+//! Finds the ports at which programs of this host listen, and their connections, without
+//! connecting to any.
+
+use super::netns::NetNs;
+use super::sock_diag::{Diag, StateFlags};
+use raftq_core::packet::{Endpoint, Proto};
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+/// An address at which a program listens on this TCP port, if there is one.
+#[must_use]
+pub fn at_port(port: u16) -> Option<SocketAddr> {
+    let mut found = None;
+    let note = |sock: super::sock_diag::Sock| {
+        found = found.or(Some(sock.local.socket_addr()).filter(|at| at.port() == port));
+    };
+    Diag::open().and_then(|mut diag| diag.all(Proto::Tcp, &StateFlags::LISTEN, note)).ok()?;
+    let at: SocketAddr = found?;
+    let any = at.ip().is_unspecified();
+    Some(SocketAddr::new(if any { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { at.ip() }, port))
+}
+
+/// Lists the TCP sockets of one network namespace, and keeps it alive.
+pub struct Sockets(Diag);
+
+impl Sockets {
+    /// For the sockets of this namespace.
+    pub fn open(ns: &NetNs) -> io::Result<Self> {
+        ns.enter(Diag::open)?.map(Self)
+    }
+
+    /// The inodes of the sockets that listen at one of these endpoints.
+    pub fn listening_at(&mut self, ends: &[Endpoint]) -> io::Result<BTreeSet<u32>> {
+        let mut inodes = BTreeSet::new();
+        self.0.all(Proto::Tcp, &StateFlags::LISTEN, |sock| {
+            if ends.iter().any(|end| sock.covers(*end).is_some()) {
+                inodes.insert(sock.inode);
+            }
+        })?;
+        Ok(inodes)
+    }
+
+    /// The own and the other end of each established connection that uses one of these ports.
+    pub fn connected(
+        &mut self,
+        ports: &BTreeSet<u16>,
+    ) -> io::Result<Vec<(SocketAddr, SocketAddr)>> {
+        let mut all = Vec::new();
+        self.0.all(Proto::Tcp, &StateFlags::ESTABLISHED, |sock| {
+            if ports.contains(&sock.local.port) || ports.contains(&sock.remote.port) {
+                all.push((sock.local.socket_addr(), sock.remote.socket_addr()));
+            }
+        })?;
+        Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_listener_is_found_at_an_address_to_connect_to() {
+        for address in ["127.0.0.1:0", "0.0.0.0:0"] {
+            let listener = TcpListener::bind(address).expect("a port");
+            let port = listener.local_addr().expect("bound").port();
+            let expected = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
+            assert_eq!(at_port(port), Some(expected));
+            drop(listener);
+            assert_eq!(at_port(port), None);
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! Processes and threads.
+//!
+//! ```text
+//! capabilities  the privileges of a thread; rootless: experiments of ordinary users
+//! sched         real-time priority; heap: the allocator's settings
+//! heartbeat     shows the guardian that the verdict loop runs
+//! signals       signals as a descriptor
+//! ptrace, vdso  tracing, and the clock functions of another process
+//! ```
+
+pub mod capabilities;
+pub mod heap;
+pub mod heartbeat;
+pub mod ptrace;
+pub mod rootless;
+pub mod sched;
+pub mod signals;
+pub mod vdso;

@@ -1,0 +1,236 @@
+//! Sends signals to processes that raftq did not start, and records those that it has stopped.
+//!
+//! A signal goes through a pidfd, which never refers to another process with the same number.
+//! Stopped processes are listed in a file next to raftq's record before SIGSTOP is sent, so that
+//! the guardian or `raftq clean` can continue them if raftq cannot.
+
+use super::undo::{self, Known};
+use crate::state_directory::folder;
+use nix::errno::Errno;
+use raftq_common::clock::Deadline;
+use raftq_common::process::{self, Stat};
+use raftq_core::time::Nanos;
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use raftq_common::process::Signal;
+
+/// A handle to one process.
+#[derive(Debug)]
+pub struct Pidfd {
+    fd: OwnedFd,
+    who: Known,
+}
+
+impl Pidfd {
+    /// The process that has this number now.
+    pub fn open(pid: u32) -> io::Result<Self> {
+        let fd = process::open(pid)?;
+        let who = Known::of(pid).filter(|_| Stat::of(pid).is_some_and(|stat| !stat.is_ending()));
+        Ok(Self { fd, who: who.ok_or(Errno::ESRCH)? })
+    }
+
+    /// Its process id.
+    #[must_use]
+    pub fn pid(&self) -> u32 {
+        self.who.pid
+    }
+
+    /// Sends a signal. It is no error if the process has ended.
+    pub fn send(&self, signal: Signal) -> io::Result<()> {
+        process::send(&self.fd, signal)
+    }
+
+    /// Waits for the process to end, up to `limit`; returns whether it did. Its sockets are closed
+    /// then.
+    #[must_use]
+    pub fn ends_within(&self, limit: Nanos) -> bool {
+        process::ends_before(&self.fd, Deadline::after(limit.into()))
+    }
+
+    /// Whether none of its threads runs any more.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        let tasks = fs::read_dir(format!("/proc/{}/task", self.who.pid));
+        let stopped = |task: fs::DirEntry| {
+            let stat = fs::read_to_string(task.path().join("stat")).unwrap_or_default();
+            // A thread that ended meanwhile does not run either.
+            stat.rsplit_once(')').is_none_or(|(_, rest)| {
+                matches!(rest.trim_start().chars().next(), Some('T' | 't' | 'Z' | 'X'))
+            })
+        };
+        tasks.is_ok_and(|tasks| tasks.flatten().all(stopped))
+    }
+}
+
+/// The processes that this raftq has stopped.
+#[derive(Debug)]
+pub struct Paused {
+    path: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The stopped processes, each with the node that it belongs to.
+    held: Vec<(usize, Pidfd)>,
+    /// Whether no process may be stopped, because raftq is detaching.
+    closed: bool,
+}
+
+impl Paused {
+    /// An empty list for the run with this id.
+    #[must_use]
+    pub fn new(run_id: &str) -> Self {
+        Self { path: path_of(run_id), state: Mutex::default() }
+    }
+
+    /// Records the processes of a node, then sends them SIGSTOP. They may still run for a moment.
+    pub fn stop(&self, node: usize, processes: Vec<Pidfd>) -> io::Result<()> {
+        let mut state = self.lock();
+        if state.closed {
+            return Err(io::Error::other("raftq detaches from the cluster"));
+        }
+        state.held.extend(processes.into_iter().map(|process| (node, process)));
+        let of_node = |held: &&(usize, Pidfd)| held.0 == node;
+        let stopped = write(&self.path, &state.held).and_then(|()| {
+            state.held.iter().filter(of_node).try_for_each(|p| p.1.send(Signal::STOP))
+        });
+        if stopped.is_err() {
+            let _ = self.go_on(&mut state, |of| of == node);
+        }
+        stopped
+    }
+
+    /// Whether all processes of a node that were sent SIGSTOP have stopped running.
+    #[must_use]
+    pub fn stand_still(&self, node: usize) -> bool {
+        let state = self.lock();
+        state.held.iter().filter(|held| held.0 == node).all(|held| held.1.is_stopped())
+    }
+
+    /// Whether processes of a node are stopped.
+    #[must_use]
+    pub fn has(&self, node: usize) -> bool {
+        self.lock().held.iter().any(|held| held.0 == node)
+    }
+
+    /// Continues the processes of a node; returns how many.
+    pub fn resume(&self, node: usize) -> io::Result<usize> {
+        self.go_on(&mut self.lock(), |of| of == node)
+    }
+
+    /// Continues all processes, and refuses to stop any until [`Paused::open`]; returns how many.
+    pub fn close(&self) -> io::Result<usize> {
+        let mut state = self.lock();
+        state.closed = true;
+        self.go_on(&mut state, |_| true)
+    }
+
+    /// Allows nodes to be stopped again.
+    pub fn open(&self) {
+        self.lock().closed = false;
+    }
+
+    /// Continues the processes of the nodes that `of` selects. A process that could not be sent the
+    /// signal stays in the list.
+    fn go_on(&self, state: &mut State, of: impl Fn(usize) -> bool) -> io::Result<usize> {
+        let before = state.held.len();
+        let mut failed = Ok(());
+        state.held.retain(|(node, process)| {
+            let sent = if of(*node) { process.send(Signal::CONT) } else { return true };
+            let keep = sent.is_err();
+            failed = std::mem::replace(&mut failed, Ok(())).and(sent);
+            keep
+        });
+        let count = before - state.held.len();
+        if count > 0 {
+            write(&self.path, &state.held)?;
+        }
+        failed.map(|()| count)
+    }
+
+    /// Ignores lock poisoning: the state is valid even if a thread panicked.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Continues the processes that the run with this id has stopped, for a raftq that cannot; returns
+/// how many. If a process id was reused, the new process is left alone. Also thaws the nodes whose
+/// helper was killed.
+pub fn resume_all(run_id: &str) -> io::Result<usize> {
+    undo::thaw();
+    let path = path_of(run_id);
+    let known: Vec<Known> = match fs::read(&path) {
+        Ok(text) => serde_json::from_slice(&text)?,
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return remove(&path).map(|()| 0),
+        Err(e) => return Err(e),
+    };
+    let mut count = 0;
+    for who in known {
+        let Ok(process) = Pidfd::open(who.pid) else { continue };
+        if process.who == who {
+            process.send(Signal::CONT)?;
+            count += 1;
+        }
+    }
+    remove(&path)?;
+    Ok(count)
+}
+
+/// Deletes the list of processes that the run with this id has stopped: a reboot has ended them.
+pub fn forget_all(run_id: &str) -> io::Result<()> {
+    remove(&path_of(run_id))
+}
+
+/// Deletes a list, unless the guardian has done so already. A `half` file was left by a raftq that
+/// died while writing it, before it stopped any process.
+fn remove(path: &Path) -> io::Result<()> {
+    let _ = fs::remove_file(path.with_extension("half"));
+    fs::remove_file(path).or_else(|e| match e.kind() {
+        io::ErrorKind::NotFound => Ok(()),
+        _ => Err(e),
+    })
+}
+
+fn path_of(run_id: &str) -> PathBuf {
+    folder().join(format!("{run_id}.paused"))
+}
+
+/// Writes the list, or deletes it if it is empty. The file is replaced by renaming, so that a
+/// reader never sees half of it.
+fn write(path: &Path, held: &[(usize, Pidfd)]) -> io::Result<()> {
+    if held.is_empty() {
+        return remove(path);
+    }
+    let half = path.with_extension("half");
+    let mut options = fs::File::options();
+    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&half)?;
+    let known: Vec<Known> = held.iter().map(|(_, process)| process.who).collect();
+    serde_json::to_writer(&mut file, &known)?;
+    file.write_all(b"\n")?;
+    fs::rename(&half, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    #[test]
+    fn a_process_is_met_for_as_long_as_it_lives_and_no_other_after_it() {
+        let mut child = Command::new("sleep").arg("60").spawn().expect("sleep runs");
+        let process = Pidfd::open(child.id()).expect("it lives");
+        assert!(!process.ends_within(Nanos::ZERO));
+        process.send(Signal::KILL).expect("sent");
+        assert!(process.ends_within(Nanos::from_secs(10)));
+        child.wait().expect("reaped");
+        process.send(Signal::KILL).expect("nobody is met");
+        assert!(Pidfd::open(child.id()).is_err());
+    }
+}

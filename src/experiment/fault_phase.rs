@@ -1,0 +1,131 @@
+//! The fault phase: an attached raftq, whose rules may also act on the nodes.
+
+use super::attaching::Attachment;
+use super::fast_clocks::FastClocks;
+use super::loads::Loads;
+use super::partitions::{Partition, Reachability};
+use super::progress::Standing;
+use super::{Course, Failure};
+use crate::attach::Options;
+use crate::control::after_rules::{Observing, RulesEnded};
+use crate::control::{self, Progress, Run};
+use crate::nemesis::allowed_faults::Reach;
+use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
+use crate::nemesis::{Happened, Hosted};
+use crate::rules::{Diagnostic, Report, Table};
+use crate::time::Nanos;
+use raftq_common::clock;
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+/// The most actions on nodes that the summary lists; `events.jsonl` has them all.
+pub const HAPPENED_MAX: usize = 200;
+
+/// How long the fault phase continues after the last start of a rule, if rules have no end.
+const LASTS: Nanos = Nanos::from_secs(10);
+
+/// The result of the fault phase, and what was done to nodes in it.
+pub(super) struct Disturbed {
+    pub(super) observing: Observing,
+    pub(super) partitions: Vec<Partition>,
+    pub(super) done: Vec<Happened>,
+    pub(super) fast_clocks: FastClocks,
+    /// Whether there were rules for packets.
+    pub(super) cuts: bool,
+}
+
+impl Course<'_> {
+    /// Runs the fault phase.
+    pub(super) fn disturb(
+        &self,
+        Attachment { attached, table, scenario, cluster_yaml: yaml }: Attachment,
+        host: &Arc<ClusterHost>,
+        loads: &Loads,
+    ) -> Result<Disturbed, Failure> {
+        let recorder = self.recorder.get().expect("everything that happens is recorded");
+        let lasts = self.run.scenario.lasts.or_else(|| {
+            control::end_of(&table, None)
+                .is_none_or(|end| end == Nanos::ZERO)
+                .then(|| last_start(&table) + LASTS)
+        });
+        let done = RefCell::new(Vec::new());
+        let reach = RefCell::new(Reachability::default());
+        if self.run.scenario.progress_within.is_some() {
+            reach.replace(Reachability::new(&table));
+        }
+        let fast_clocks = RefCell::new(FastClocks::new(&table));
+        let on_event = |happened: &Happened| {
+            fast_clocks.borrow_mut().see(happened);
+            reach.borrow_mut().see(happened);
+            if happened.was_done() && done.borrow().len() < HAPPENED_MAX {
+                done.borrow_mut().push(happened.clone());
+            }
+        };
+        let beside = |progress: &Progress| {
+            let writable = !recorder.has_failed() && loads.failure().is_none();
+            writable.then(|| {
+                Standing {
+                    phase: "faults",
+                    left: progress.left,
+                    share: progress.share,
+                    leader: progress.leader.clone(),
+                    rate: loads.rate(clock::now_ns()),
+                    active: &progress.active,
+                }
+                .line()
+            })
+        };
+        self.status.borrow_mut().clear();
+        let attached = Cell::new(Some(attached));
+        let start = |_: Arc<Table>, _: &Options<'_>| {
+            let mut attached = attached.take().expect("the rules start once");
+            attached.start_rules().map(|()| attached)
+        };
+        let run = Run {
+            options: self.attach_options(),
+            lasts,
+            quiet: self.run.quiet,
+            reload: Box::new(|| {
+                let mut compiled = scenario.compile(&yaml)?;
+                leave_out(&mut compiled.table, &self.run.adapter);
+                Ok(compiled)
+            }),
+            load: Box::new(|rules| {
+                let mut compiled = scenario.compile_other(rules, &yaml)?;
+                check_offered(&compiled.table, &self.run.adapter).map_err(|why| {
+                    let help = "leave the rule out, or mark it `optional: true`";
+                    Report::without_place(vec![Diagnostic::error(why).help(help)])
+                })?;
+                leave_out(&mut compiled.table, &self.run.adapter);
+                Ok(compiled)
+            }),
+            listen: self.run.listen,
+            host: Some(Hosted { host: Arc::<ClusterHost>::clone(host), reach: Reach::Everything }),
+            record: Some(recorder),
+            on_event: Some(&on_event),
+            beside: Some(&beside),
+            behind: None,
+            attach: Some(&start),
+            controller: None,
+        };
+        let cuts = !table.rules.is_empty();
+        let observing = control::apply(table, &run, RulesEnded::observe)?;
+        if recorder.has_failed() {
+            let path = recorder.path().display();
+            return Err(Failure::Environment(format!("{path} could not be written")));
+        }
+        if let Some(why) = loads.failure() {
+            return Err(why);
+        }
+        let start = recorder.timeline().rules_start_ns.unwrap_or_default();
+        let (done, partitions) = (done.take(), reach.take().partitions(start));
+        Ok(Disturbed { observing, partitions, done, fast_clocks: fast_clocks.take(), cuts })
+    }
+}
+
+fn last_start(table: &Table) -> Nanos {
+    let rules = table.rules.iter().map(|rule| &rule.window);
+    let windows = rules.chain(table.faults.iter().map(|fault| &fault.window));
+    let timed = windows.filter(|window| !window.by_switch());
+    timed.map(|window| window.at).max().unwrap_or(Nanos::ZERO)
+}

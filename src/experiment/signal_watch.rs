@@ -1,0 +1,42 @@
+//! Watches for Ctrl-C while the main thread waits for something else.
+
+use crate::experiment::Failure;
+use crate::kernel::poll;
+use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::time::Nanos;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A thread that watches for Ctrl-C while the main thread waits for something else, and then
+/// interrupts the waits of the harness. The fault phase reads signals itself.
+pub(crate) struct Listening {
+    stop: Arc<AtomicBool>,
+    thread: Option<std::thread::JoinHandle<()>>,
+}
+
+impl Listening {
+    pub(crate) fn start(signals: &Arc<Signals>) -> Result<Self, Failure> {
+        let stop = Arc::new(AtomicBool::new(false));
+        let (signals, stopped) = (Arc::clone(signals), Arc::clone(&stop));
+        let listen = move || {
+            while !stopped.load(Ordering::Relaxed) {
+                if let Some(SignalRequest::End | SignalRequest::Reload) = signals.next() {
+                    raftq_harness::clock::interrupt_waits();
+                }
+                poll::pause(Nanos::from_millis(20));
+            }
+        };
+        let thread = std::thread::Builder::new().name("raftq-signals".into()).spawn(listen);
+        let thread = thread.map_err(|e| Failure::Environment(format!("no thread: {e}")))?;
+        Ok(Self { stop, thread: Some(thread) })
+    }
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Whether a cluster or its host is to blame for a time over a limit. Pure.
+
+use crate::results::verdicts::CheckVerdict;
+use raftq_harness::starvation::Starved;
+
+/// A time over the limit is a violation, unless a starved host can explain it.
+pub(super) fn weigh(
+    sentence: String,
+    took: u64,
+    limit: u64,
+    starved: &Starved,
+) -> (CheckVerdict, String) {
+    if starved.starved_ns > 0 && starved.explains(took, limit) {
+        return (CheckVerdict::Undecided, format!("{sentence}, but {starved}"));
+    }
+    (CheckVerdict::Violated, sentence)
+}

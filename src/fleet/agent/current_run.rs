@@ -1,0 +1,136 @@
+//! The run that an agent takes part in: carries out its requests, and removes what it has made.
+
+use super::experiment::Experiment;
+use super::limits::Allowed;
+use super::uplink::{Inboxes, Uplink};
+use super::{answer, busy, invalid, left, part, remote_session};
+use crate::fleet::messages::{Asked, Attach, trouble};
+use crate::fleet::{lock, validate};
+use crate::nemesis::foreign_processes::Signalled;
+use crate::nemesis::host::Host;
+use crate::results::directory::PCAP;
+use crate::time::Nanos;
+use raftq_bus::{Bus, Reply};
+use raftq_common::{Error, clock};
+use raftq_harness::owner::{Scratch, clean_scratch};
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+
+/// The most requests that are carried out at a time.
+const REQUESTS_MAX: usize = 16_384;
+
+pub(super) struct Joined {
+    pub(super) uplink: Uplink,
+    /// Locked for as long as raftq is attached, and empty afterwards.
+    attachment: Mutex<Option<Inboxes>>,
+    processes: Arc<Signalled>,
+    experiment: OnceLock<Experiment>,
+    /// Captured packets, and the data and the log of a node.
+    folder: Scratch,
+}
+
+impl Joined {
+    pub(super) fn new(
+        bus: &Arc<Bus>,
+        agent: &str,
+        run: String,
+        patience: Nanos,
+        allowed: Allowed,
+    ) -> io::Result<Self> {
+        for removed in clean_scratch() {
+            log::info!("removed {removed} of a raftq that was killed");
+        }
+        let folder = Scratch::new("rqagent").map_err(io::Error::other)?;
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o700))?;
+        let (uplink, inboxes) = Uplink::new(bus, agent, run, patience, allowed)?;
+        Ok(Self {
+            uplink,
+            attachment: Mutex::new(Some(inboxes)),
+            processes: Arc::new(Signalled::new(None, &[])),
+            experiment: OnceLock::new(),
+            folder,
+        })
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Carries out a request without waiting: all but those about the clock get a thread.
+    pub(super) fn handle(self: Arc<Self>, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
+        if matches!(asked, Asked::Time | Asked::Start(_)) {
+            return self.carry_out(asked, reply);
+        }
+        // Each thread has a reference.
+        if Arc::strong_count(&self) > REQUESTS_MAX {
+            return Err(busy());
+        }
+        let work = move || {
+            if let Err(trouble) = self.carry_out(asked, reply.clone()) {
+                answer::<()>(reply, &Err(trouble));
+            }
+        };
+        let thread = std::thread::Builder::new().name("raftq-request".into()).spawn(work);
+        thread.map(drop).map_err(|e| trouble(format!("cannot start a thread ({e})")))
+    }
+
+    fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
+        match asked {
+            Asked::Find { .. } | Asked::Join { .. } | Asked::Leave => {
+                unreachable!("the main thread handles these")
+            }
+            Asked::Time => answer(reply, &Ok(clock::now_ns())),
+            Asked::Start(at) => {
+                self.uplink.start(at);
+                answer(reply, &Ok(clock::now_ns()));
+            }
+            Asked::Repeat(number) => self.uplink.repeat(number),
+            Asked::Attach(attach) => self.attach(&attach, reply)?,
+            Asked::Act { action, node, undo } => {
+                self.uplink.has_here(node)?;
+                let host = &self.processes;
+                let done = if undo { host.undo(action, node) } else { host.act(action, node) };
+                answer(reply, &done.map_err(trouble));
+            }
+            Asked::Capture(from) => answer(reply, &part(&self.folder().join(PCAP), from)),
+            Asked::Prepare { adapter, places, node } => {
+                let is_own = places[node].data.starts_with(self.folder());
+                validate::must(is_own, "the directory of the node").map_err(invalid)?;
+                let adapter = adapter.load().map_err(trouble)?;
+                self.experiment
+                    .get_or_init(|| Experiment::new(adapter, places, node, self.folder()));
+                answer(reply, &Ok(()));
+            }
+            Asked::Inject { fault, node, undo } => {
+                self.uplink.has_here(node)?;
+                answer(reply, &self.processes.inject(&fault, node, undo).map_err(trouble));
+            }
+            Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
+        }
+        Ok(())
+    }
+
+    /// Attaches, and returns after detaching.
+    fn attach(&self, attach: &Attach, reply: Option<Reply>) -> Result<(), Error> {
+        let mut attachment = lock(&self.attachment);
+        let inboxes = attachment.take().ok_or_else(left)?;
+        let (host, pcap) = (Arc::clone(&self.processes), self.folder().join(PCAP));
+        remote_session::run(&self.uplink, inboxes, attach, host, &pcap, reply)
+    }
+
+    /// Returns when the rules are removed, paused processes run, and started ones have ended.
+    pub(super) fn leave(&self) {
+        self.processes.give_up();
+        self.uplink.end();
+        lock(&self.attachment).take();
+        self.processes.close();
+        if let Some(experiment) = self.experiment.get() {
+            experiment.end();
+        }
+        // A client's call may keep the rest for a while.
+        let _ = fs::remove_dir_all(self.folder());
+    }
+}

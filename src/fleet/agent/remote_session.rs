@@ -1,0 +1,266 @@
+//! An attached raftq that follows a controller on another host, and reports to it.
+
+use super::answer;
+use super::uplink::{Inboxes, Uplink};
+use crate::attach::attached::address_changes::RESTART;
+use crate::attach::attached::{Attached, Detached};
+use crate::attach::outcome::Circumstances;
+use crate::attach::{Options, QueueKind};
+use crate::control::api::round_trips::RoundTrips;
+use crate::control::remote::{Command, Controller};
+use crate::control::signal_requests::Behind;
+use crate::control::{self, Run};
+use crate::datapath::capture::Pcap;
+use crate::datapath::mailbox::{Inbox, Report};
+use crate::datapath::monitor::{self, SendPart};
+use crate::engine::Silenced;
+use crate::fleet::counters::Counted;
+use crate::fleet::messages::{
+    Attach, AttachedThere, Capture, EndedThere, News, Said, TABLE, Versioned, decode, trouble,
+};
+use crate::fleet::signed::digest;
+use crate::fleet::wire::pack;
+use crate::kernel::process::sched::Urgency;
+use crate::kernel::queue::losses::Losses;
+use crate::nemesis::Hosted;
+use crate::nemesis::allowed_faults::Reach;
+use crate::nemesis::foreign_processes::Signalled;
+use crate::packet::NodeId;
+use crate::rules::{Report as RuleReport, Table};
+use crate::time::Nanos;
+use raftq_bus::Reply;
+use raftq_common::{Error, clock};
+use std::cell::RefCell;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// How often counters are sent, if they have changed.
+const COUNT: Nanos = Nanos::from_millis(250);
+
+/// The most starts and ends of rules, and warnings, that are sent in a second.
+const EVENTS_MAX: u64 = 2_000;
+
+struct Led<'a> {
+    uplink: &'a Uplink,
+    local: &'a [NodeId],
+    commands: Inbox<Command>,
+    state: RefCell<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Where to report whether attaching has succeeded.
+    reply: Option<Reply>,
+    /// The version of the table in force.
+    version: u64,
+    news: Vec<(u64, News)>,
+    /// A second of the clock, and the events in it.
+    second: (u64, u64),
+    dropped: u64,
+    /// What was counted last, and when.
+    counted: Counted,
+    looked: Nanos,
+    losses: Losses,
+    trips: RoundTrips,
+}
+
+/// Attaches, and returns after detaching.
+pub(super) fn run(
+    uplink: &Uplink,
+    (commands, wishes): Inboxes,
+    attach: &Attach,
+    host: Arc<Signalled>,
+    path: &Path,
+    reply: Option<Reply>,
+) -> Result<(), Error> {
+    let table = first_table(uplink, attach)?;
+    uplink.begin(&table, &attach.local)?;
+    let state = RefCell::new(State { reply, ..State::default() });
+    let led = Led { uplink, local: &attach.local, commands, state };
+    let nothing = || Err(RuleReport::default());
+    let send = sends_messages(uplink);
+    let pcap = attach.capture.as_ref().map(|Capture { all, max, title }| Pcap {
+        path,
+        all: *all,
+        max: *max,
+        title,
+    });
+    let run = Run {
+        options: Options {
+            queue: QueueKind::Raw,
+            urgent: attach.urgent,
+            flavour: attach.flavour,
+            trace: None,
+            pcap,
+            wire: table.protocol.map(|_| monitor::Copy::Host(&send)),
+            inline: attach.inline.then_some("--inline"),
+            local: Some(&attach.local),
+            observes: attach.observes,
+        },
+        lasts: None,
+        quiet: true,
+        reload: Box::new(nothing),
+        load: Box::new(|_| nothing()),
+        listen: None,
+        host: Some(Hosted { host, reach: Reach::Nothing }),
+        record: None,
+        on_event: None,
+        beside: None,
+        behind: Some(Behind { wishes, ready: Box::new(|_| ()) }),
+        attach: None,
+        controller: Some(&led),
+    };
+    control::run(table, &run).map(drop).inspect_err(|trouble| {
+        let troubles = vec![trouble.to_string()];
+        led.note(News::Ended(Box::new(EndedThere { troubles, ..EndedThere::default() })));
+        led.send(None);
+    })
+}
+
+/// Every client of the server can write to the bucket, so the signed request says what has to be
+/// there.
+fn first_table(uplink: &Uplink, attach: &Attach) -> Result<Table, Error> {
+    let stored = uplink.bus.bucket().and_then(|bucket| bucket.get(TABLE)).map_err(trouble)?;
+    let stored = stored.filter(|entry| digest(&entry.value) == attach.table).ok_or_else(|| {
+        trouble("the rules on the NATS server are not those that the controller has signed")
+    })?;
+    Ok(decode::<Versioned>(&stored.value)?.table)
+}
+
+/// Sends the Raft messages that were read here.
+fn sends_messages(uplink: &Uplink) -> SendPart {
+    let (bus, to) = (Arc::clone(&uplink.bus), format!("wire.{}.{}", uplink.run, uplink.agent));
+    let lines = AtomicU64::new(0);
+    Arc::new(move |until, part: &[u8]| {
+        let more = part.split_inclusive(|byte| *byte == b'\n').count();
+        let before = lines.fetch_add(more as u64, Ordering::Relaxed);
+        bus.send(&to, pack(until, before, part));
+    })
+}
+
+impl Led<'_> {
+    fn note(&self, news: News) {
+        let state = &mut *self.state.borrow_mut();
+        if matches!(news, News::Edge(_) | News::Warning(_)) {
+            let second = clock::now_ns().0 / 1_000_000_000;
+            state.second = (second, if second == state.second.0 { state.second.1 + 1 } else { 1 });
+            if state.second.1 > EVENTS_MAX {
+                state.dropped += 1;
+                return;
+            }
+        }
+        state.news.push((state.version, news));
+    }
+
+    /// Sends the news and the counters.
+    fn send(&self, attached: Option<&Attached>) {
+        let state = &mut *self.state.borrow_mut();
+        let State { version, losses, .. } = *state;
+        let dropped = Some(std::mem::take(&mut state.dropped)).filter(|n| *n > 0);
+        let dropped = dropped.map(|n| (version, News::Dropped(n)));
+        let news = dropped.into_iter().chain(state.news.drain(..)).collect();
+        let watched = attached.filter(|_| self.uplink.wants_trips());
+        let trips = watched.map(|to| state.trips.look(&to.table.nodes, &to.plan).trips);
+        let mut trips = trips.unwrap_or_default();
+        trips.retain(|trip| self.local.contains(&trip.from));
+        let counted = state.counted.clone();
+        self.uplink.send(|number| Said { number, news, version, counted, losses, trips });
+    }
+}
+
+impl Controller for Led<'_> {
+    fn bell(&self) -> BorrowedFd<'_> {
+        self.commands.bell.as_fd()
+    }
+
+    fn command(&self) -> Option<Command> {
+        self.commands.open();
+        self.commands.take()
+    }
+
+    fn attached(&self, to: &Attached) {
+        let there = AttachedThere {
+            reason: to.plan.reason.clone(),
+            is_urgent: to.urgency == Urgency::Fifo,
+            flavour: to.flavour,
+            queues_all: to.queues_all.clone(),
+            since_1970: clock::since_1970(),
+        };
+        answer(self.state.borrow_mut().reply.take(), &Ok(there));
+    }
+
+    fn report(&self, report: &Report, by: &Attached) {
+        self.note(match report {
+            // A node has ended by itself, which the attached raftq handles alone.
+            Report::Silenced(Silenced { fault: RESTART, .. })
+            | Report::SilenceOver(RESTART, ..)
+            | Report::Started(_)
+            | Report::Warned(_)
+            | Report::Unseen(_)
+            | Report::Noted(..) => return,
+            Report::Drained(_) => News::Observes,
+            Report::Edge(edge) => News::Edge(*edge),
+            Report::Turned(turned) => News::Turned(*turned),
+            Report::Silenced(silenced) => News::Silenced(*silenced),
+            Report::SilenceOver(fault, node, at) => News::SilenceOver(*fault, *node, *at),
+            Report::Adopted(at, active, _) => {
+                self.state.borrow_mut().version += 1;
+                News::Adopted { at: at.saturating_sub(by.start), active: active.clone() }
+            }
+        });
+    }
+
+    fn renew(&self, attached: &Attached) {
+        let now = clock::now_ns();
+        let mut state = self.state.borrow_mut();
+        let (has_news, is_due) = (!state.news.is_empty(), now >= state.looked + COUNT);
+        if !has_news && !is_due {
+            return;
+        }
+        if is_due {
+            (state.looked, state.losses) = (now, attached.losses());
+        }
+        let counted = Counted::of(&attached.counters, attached.arrived().as_deref());
+        let is_new = std::mem::replace(&mut state.counted, counted) != state.counted;
+        drop(state);
+        if has_news || is_new {
+            self.send(Some(attached));
+        }
+    }
+
+    fn warn(&self, what: &str) {
+        self.note(News::Warning(what.to_owned()));
+    }
+
+    fn ended(&self, run: &Circumstances, detached: &Detached) {
+        for warning in run.warnings.iter().skip(run.printed) {
+            self.warn(warning);
+        }
+        let broken = run.broken.then(|| "the verdict loop ended early".to_owned());
+        let ended = &detached.ended;
+        let there = EndedThere {
+            captured: detached.captured.clone(),
+            refused: ended.faults.refused,
+            garbled: ended.faults.garbled,
+            injected: ended.injected.sent,
+            not_injected: ended.injected.failed,
+            device_gone: detached.device_gone,
+            rules_removed: detached.rules_removed,
+            gaps: run.gaps.clone(),
+            troubles: detached
+                .troubles
+                .iter()
+                .cloned()
+                .chain(run.stuck.clone().or(broken))
+                .chain(self.uplink.refusal.get().map(Error::to_string))
+                .collect(),
+            lateness: ended.engine.lateness().recorded(),
+        };
+        self.note(News::Ended(Box::new(there)));
+        self.state.borrow_mut().counted = Counted::of(&run.counters, run.arrived.as_deref());
+        self.state.borrow_mut().losses = detached.losses;
+        self.send(None);
+    }
+}

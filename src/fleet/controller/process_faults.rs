@@ -1,0 +1,46 @@
+//! Faults of processes, done by the agent of each node's host.
+
+use super::link::{ACT, Link};
+use crate::fleet::messages::Asked;
+use crate::nemesis::discovered::Found;
+use crate::nemesis::host::{Done, Host};
+use crate::rules::host_faults::Activation;
+use crate::rules::table::ProcessAction;
+use std::sync::{Arc, OnceLock};
+
+/// The processes of a cluster on other hosts.
+pub(super) struct Acting {
+    /// The agent of each node, once raftq is attached.
+    pub(super) agents: Arc<OnceLock<Vec<Link>>>,
+    /// Knows the leader, if the cluster was found by asking it.
+    pub(super) found: Option<Arc<Found>>,
+}
+
+impl Acting {
+    fn ask(&self, node: usize, asked: Asked) -> Done {
+        let agents = self.agents.get().ok_or("raftq is not attached")?;
+        agents[node].ask(asked, ACT).map_err(|e| e.to_string())
+    }
+}
+
+impl Host for Acting {
+    fn leader(&self) -> Option<usize> {
+        self.found.as_ref().and_then(|found| found.leader())
+    }
+
+    fn knows_leader(&self) -> bool {
+        self.found.is_some()
+    }
+
+    fn act(&self, action: ProcessAction, node: usize) -> Done {
+        self.ask(node, Asked::Act { action, node, undo: false })
+    }
+
+    fn undo(&self, action: ProcessAction, node: usize) -> Done {
+        self.ask(node, Asked::Act { action, node, undo: true })
+    }
+
+    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+        self.ask(node, Asked::Inject { fault: fault.clone(), node, undo })
+    }
+}
