@@ -4,16 +4,13 @@
 //! as its guardian, this file is that program, the guardian and the test in one. Needs root; run it
 //! by `make test`.
 
-mod death_lab;
-mod etcd_lab;
-
-use death_lab::{DELAY, Lab, SOON, STEP};
 use nix::sys::signal::Signal;
 use raftq::attach::guardian;
 use raftq::attach::{Options, QueueKind, attach};
 use raftq::rules::Inputs;
 use raftq_harness::clock::wait_for;
 use raftq_harness::process::{Launch, Process, running};
+use raftq_testkit::shutdown::{DELAY, Lab, SOON, STEP};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -24,6 +21,12 @@ fn main() -> ExitCode {
         Some("guardian") => return guardian::main(),
         Some("panic") => attach_and_panic(Path::new(&args[2])),
         // The arguments of a test runner.
+        Some("--list") => {
+            if !args.iter().any(|arg| arg == "--ignored") {
+                println!("a_panic_detaches: test");
+            }
+            return ExitCode::SUCCESS;
+        }
         _ => a_panic_detaches(),
     }
     println!("test a_panic_detaches ... ok");

@@ -3,18 +3,14 @@
 //! Only the calls of the measuring thread are counted, not those of the test harness. Each test
 //! also checks that the code paths it claims to test were used.
 
-mod engine_support;
-mod no_alloc_lab;
-mod wire_support;
-
-use engine_support::packet::{Build, at, flags};
-use engine_support::words::TableLines;
-use no_alloc_lab::{Bench, prepared};
 use raftq::datapath::mailbox::{Order, post};
 use raftq::engine::{Limits, Question, Release, SocketOwner};
 use raftq::packet::{LinkId, NodeId, PacketView, Proto};
 use raftq::time::Nanos;
 use raftq::wire::{Entry, Kind, Message, Position, Reader};
+use raftq_testkit::allocations::{Bench, prepared};
+use raftq_testkit::engine::packet::{Build, at, flags};
+use raftq_testkit::engine::words::TableLines;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
@@ -401,7 +397,7 @@ fn long_lists_allocate_nothing() {
 
 #[test]
 fn letters_to_and_from_the_loop_allocate_nothing() {
-    let end = engine_support::packet::end("127.0.0.1:2381");
+    let end = engine::packet::end("127.0.0.1:2381");
     let flow = raftq::engine::flows::FlowId(0);
     let question =
         Question { flow, generation: 0, proto: Proto::Tcp, local: end, remote: end, queue: 0 };
@@ -430,10 +426,10 @@ fn letters_to_and_from_the_loop_allocate_nothing() {
 #[test]
 fn reading_messages_allocates_nothing() {
     for name in ["etcd34-2-writes", "hraft-2-writes", "nats29-2-writes", "raftrs-2-writes"] {
-        let capture = wire_support::capture(name);
+        let capture = captures::capture(name);
         let mut reader = Reader::new(capture.protocol, &capture.peers);
         let (mut messages, mut entries, mut kept) = (0, 0, 0);
-        let mut read = |segments: &[wire_support::Captured]| {
+        let mut read = |segments: &[captures::Captured]| {
             for (i, segment) in segments.iter().enumerate() {
                 let mut take = |from: usize, to: usize| {
                     let seq = segment.seq.wrapping_add(from as u32);
@@ -459,7 +455,7 @@ fn reading_messages_allocates_nothing() {
             }
         };
         // In the first two rounds directions are added, and buffers grow.
-        let rounds: Vec<_> = (0..18).map(|i| wire_support::continued(&capture, i)).collect();
+        let rounds: Vec<_> = (0..18).map(|i| captures::continued(&capture, i)).collect();
         rounds[..2].iter().for_each(|round| read(round));
         assert_eq!(calls(|| rounds[2..].iter().for_each(|round| read(round))), 0, "{name}");
         assert!(messages > 2_500 && entries > 500 && kept > 2_000, "{messages} {entries} {kept}");
@@ -472,7 +468,7 @@ fn reading_and_reporting_allocate_nothing() {
     let text = "cluster: { protocol: embedded, nodes: { n1: 10.77.0.1:7000, n2: 10.77.0.2:7000, \
                 n3: 10.77.0.3:7000 } }\nrules: []\n";
     let table = raftq::rules::compile("test", text, &[]).expect("a table").table;
-    let capture = wire_support::capture("raftrs-2-writes");
+    let capture = captures::capture("raftrs-2-writes");
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("wire");
     let copy = raftq::datapath::monitor::Copy::File(&file);
@@ -480,13 +476,13 @@ fn reading_and_reporting_allocate_nothing() {
     let (mut ear, watcher) = opened.expect("a protocol");
     ear.start(Nanos(1));
     let packets = |round| {
-        let build = |one: &wire_support::Captured| {
+        let build = |one: &captures::Captured| {
             let (src, dst) = (one.src.socket_addr(), one.dst.socket_addr());
             let mut packet = Build::new(src, dst, Proto::Tcp, one.flags, 0);
             (packet.seq, packet.payload) = (one.seq, one.payload.clone());
             (one.at, packet.bytes())
         };
-        wire_support::continued(&capture, round).iter().map(build).collect::<Vec<_>>()
+        captures::continued(&capture, round).iter().map(build).collect::<Vec<_>>()
     };
     let (mut messages, mut entries) = (0, 0);
     let mut receive = |packets: &[(Nanos, Vec<u8>)]| {

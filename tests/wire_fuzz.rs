@@ -3,19 +3,17 @@
 //! The allocator counts memory, which detects sizes that are only claimed in the data. Time is
 //! limited by counting: each step of a decoder makes progress, or reports what is missing.
 
-mod wire_support;
-
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::decoder::KEPT_MAX;
 use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way, protocols};
+use raftq_testkit::captures::recut::Dice;
+use raftq_testkit::captures::{Capture, Captured, capture, names};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::OnceLock;
-use wire_support::recut::Dice;
-use wire_support::{Capture, Captured, capture, names};
 
 struct Counting;
 

@@ -4,8 +4,6 @@
 //! modules, from the top layer down:
 //!
 //! ```text
-//! bin/          raftq-probe, harness-clean
-//! probe         request-response and one-way streams over TCP and UDP, logged as JSON lines
 //! clients       client threads, the history they write, and whether writes succeed
 //! workloads     what clients do, and how their history is judged
 //! check         what the checkers of workloads share
@@ -15,7 +13,6 @@
 //! system        types that adapters, clusters and clients share
 //! process       processes that end with their owner
 //! family        a node's process and all its descendants, handled as one
-//! firewall      compares firewall rules before and after a run
 //! netns         a bridge with a namespace per node, or one namespace with loopback
 //! starvation    how long threads waited for a processor
 //! owner         names that identify their owner process
@@ -29,12 +26,10 @@ pub mod adapter;
 pub mod check;
 pub mod clients;
 pub mod cluster;
-pub mod firewall;
 pub mod helper;
 pub mod history;
 pub mod netns;
 pub mod owner;
-pub mod probe;
 pub mod process;
 pub mod process_tree;
 pub mod starvation;

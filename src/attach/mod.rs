@@ -168,7 +168,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     heart: Arc<Heartbeat>,
 ) -> Result<Attached, Error> {
     let failed =
-        |e: io::Error| Error::with_hint(format!("cannot start the verdict loop ({e})"), "");
+        |e: io::Error| Error::new(format!("cannot start the verdict loop ({e})"));
     let shared = socket_lookup::shared_nodes(&plan);
     let prepared = Prepared::new(Arc::clone(&table), None, |node| shared.contains(&node));
     let counters = Arc::clone(prepared.counters());
@@ -209,15 +209,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         injectors,
         heart: Arc::clone(&heart),
     };
-    let asker = if shared.is_empty() {
-        None
-    } else {
-        let stacks = socket_lookup::open_stacks(&table, &plan)?;
-        Some(
-            socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent)
-                .map_err(failed)?,
-        )
-    };
+    let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan));
+    let ask = |stacks| socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent);
+    let asker = stacks.transpose()?.map(ask).transpose().map_err(failed)?;
     let urgent = options.urgent;
     let (sender, receiver) = crossbeam_channel::bounded(1);
     let thread = std::thread::Builder::new()
@@ -313,5 +307,5 @@ fn open_watch(
 }
 
 fn no_memory(e: &io::Error) -> Error {
-    Error::with_hint(format!("cannot allocate shared memory ({e})"), "")
+    Error::new(format!("cannot allocate shared memory ({e})"))
 }

@@ -66,7 +66,7 @@ impl Attached {
         let plan =
             Plan { topology: Topology::Namespaces, sites: Vec::new(), reason: remote.reason };
         let no_memory =
-            |e: io::Error| Error::with_hint(format!("cannot allocate shared memory ({e})"), "");
+            |e: io::Error| Error::new(format!("cannot allocate shared memory ({e})"));
         let heart = Arc::new(Heartbeat::new().map_err(no_memory)?);
         let record = Record::new(&remote.table.nodes, &plan)?;
         // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which

@@ -167,7 +167,7 @@ pub fn apply<T>(
             let early =
                 remote::start_with(controller, &mut attached, &wishes, run.options.observes)?;
             let ended =
-                || Error::with_hint("the run was ended before its rules' clock started", "");
+                || Error::new("the run was ended before its rules' clock started");
             (None, early.ok_or_else(ended)?)
         }
         None => (switching::serve(&mut attached, loopback, &mut status)?, Vec::new()),
@@ -266,7 +266,7 @@ struct Look {
 
 impl Control<'_> {
     fn go(&mut self) -> Result<(), Error> {
-        let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
+        let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.wishes.as_fd()).map_err(unable)?;
         poller.add(self.attached.reports.bell.as_fd()).map_err(unable)?;

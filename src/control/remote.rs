@@ -56,7 +56,7 @@ pub(super) fn start_with(
     observes: bool,
 ) -> Result<Option<Vec<Command>>, Error> {
     controller.attached(attached);
-    let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
+    let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(controller.bell()).map_err(unable)?;
     poller.add(wishes.as_fd()).map_err(unable)?;

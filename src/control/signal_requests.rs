@@ -30,7 +30,7 @@ impl<'a> Wishes<'a> {
             Some(behind) => Ok(Self::Mail(&behind.wishes)),
             None => Signals::block()
                 .map(Self::Signals)
-                .map_err(|e| Error::with_hint(format!("cannot set up signal handling ({e})"), "")),
+                .map_err(|e| Error::new(format!("cannot set up signal handling ({e})"))),
         }
     }
 

@@ -47,7 +47,7 @@ use crate::time::Nanos;
 use fault_phase::Disturbed;
 use interrupt::Hurry;
 use raftq_common::check::CheckName;
-use raftq_common::{Error, clock};
+use raftq_common::clock;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch};
 use raftq_harness::clients::{Probe, Sessions};

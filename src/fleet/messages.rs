@@ -332,7 +332,7 @@ fn not_understood(why: impl std::fmt::Display) -> Error {
 
 /// An error for which there is no advice.
 pub(super) fn trouble(why: impl std::fmt::Display) -> Error {
-    Error::with_hint(why.to_string(), "")
+    Error::new(why.to_string())
 }
 
 #[cfg(test)]

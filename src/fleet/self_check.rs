@@ -12,7 +12,7 @@ const NATS_PORT: u16 = 4222;
 /// Whether a fleet can be controlled through this server while its rules act on these nodes.
 /// `is_clustered` is what the server reports, if raftq is connected to it.
 pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Result<(), Error> {
-    let servers = access.servers().map_err(|e| Error::with_hint(e.to_string(), ""))?;
+    let servers = access.servers().map_err(|e| Error::new(e.to_string()))?;
     let refuse = |server: &ServerAddr, why: &str| {
         Error::with_hint(
             format!(

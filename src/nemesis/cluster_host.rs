@@ -40,7 +40,7 @@ impl ClusterHost {
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
         let calls = Calls::new()
-            .map_err(|e| Error::with_hint(format!("cannot open a channel ({e})"), ""))?;
+            .map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
         Ok(Self { cluster: Arc::clone(cluster), calls })
     }
 }
@@ -105,7 +105,7 @@ impl Host for ClusterHost {
             ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
             ProcessAction::Upgrade => cluster.upgrade(node, true),
             ProcessAction::Downgrade => cluster.upgrade(node, false),
-            _ => unreachable!("faults of hosts have settings, and go to `inject`"),
+            ProcessAction::Host(_) => unreachable!("faults of hosts have settings, and go to `inject`"),
         };
         done.map_err(|e| e.to_string())
     }

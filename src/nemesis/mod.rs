@@ -128,7 +128,7 @@ impl<'a> Disturb<'a> {
         {
             let worker = Worker::start(&hosted.host);
             let worker = worker.map_err(|e| {
-                Error::with_hint(format!("cannot start a thread for faults ({e})"), "")
+                Error::new(format!("cannot start a thread for faults ({e})"))
             })?;
             self.worker = Some(worker);
         }

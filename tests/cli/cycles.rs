@@ -18,7 +18,7 @@ const PACKAGES: [&str; 12] = [
     "src/crates/watch",
     "harness/src",
     "adapters/embedded/src",
-    "terminal/src",
+    "tests/kit",
     "bench/src",
 ];
 

@@ -1,10 +1,5 @@
 //! Tests of the program `raftq` that need no root.
 
-#![allow(dead_code, unreachable_pub, reason = "each group uses a part of the shared modules")]
-
-#[path = "../summary_lab/mod.rs"]
-mod summary_lab;
-
 mod check_cli;
 mod cycles;
 mod docs;

@@ -1,7 +1,7 @@
 //! Invalid scenarios and histories are reported without root, and before anything is started.
 
 use raftq_harness::clock::wait_for;
-use raftq_terminal::Terminal;
+use raftq_testkit::terminal::Terminal;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;

@@ -1,17 +1,16 @@
 //! The machine-readable results of a run: summaries of real runs are read again, checked against
 //! their schema, and converted to `JUnit` test suites.
 
-use crate::summary_lab;
 
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite, XmlString};
 use raftq::experiment::verdict::{SUMMARY, Summary};
 use raftq::results::junit::{self, JUNIT, Made};
 use raftq::results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_testkit::summary::{stored, strangers};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use summary_lab::{stored, strangers};
 use tempfile::TempDir;
 
 fn path(name: &str) -> PathBuf {

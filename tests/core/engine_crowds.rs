@@ -1,9 +1,7 @@
 //! Thousands of packets and rules at one moment: the engine looks at each of them once, and
 //! regularly lets its caller show that it is alive.
 
-use crate::engine_support;
 
-use engine_support::packet::Build;
 use raftq::engine::held::HELD_MAX;
 use raftq::engine::{
     Changes, Content, Engine, Limits, Outlet, Prepared, Question, Release, SocketOwner, Token,
@@ -12,6 +10,7 @@ use raftq::engine::{
 use raftq::packet::{NodeId, PacketView, tcp_flags};
 use raftq::rules;
 use raftq::time::Nanos;
+use raftq_testkit::engine::packet::Build;
 use std::fmt::Write as _;
 use std::sync::Arc;
 

@@ -1,13 +1,12 @@
 //! Which packets have to be queued again as single segments: only those of links whose rules need
 //! it, and those that follow them.
 
-use crate::engine_support;
 
-use engine_support::packet::Build;
 use raftq::engine::{Engine, Limits, Prepared, Release};
 use raftq::packet::{PacketView, tcp_flags};
 use raftq::rules;
 use raftq::time::Nanos;
+use raftq_testkit::engine::packet::Build;
 use std::sync::Arc;
 
 const N1: &str = "10.0.0.1:2380";

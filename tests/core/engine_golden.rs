@@ -4,9 +4,8 @@
 //! is described in `engine_support/script.rs`. `UPDATE_GOLDEN=1` writes the current results; check
 //! the difference before you commit it.
 
-use crate::engine_support;
 
-use engine_support::script;
+use raftq_testkit::engine::script;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,9 +1,7 @@
 //! The engine against its naive twin: random tables, packets, times and reloads must give
 //! the same verdicts, the same packets leaving in the same order, and the same counts.
 
-use crate::engine_support;
 
-use engine_support::naive::{Event, Fate, Naive};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 use raftq::engine::{Changes, Content, Engine, Keep, Limits, Prepared, Release, Token, Verdict};
@@ -15,6 +13,7 @@ use raftq::rules::table::{
 };
 use raftq::time::Nanos;
 use raftq::wire::{Kind, Message};
+use raftq_testkit::engine::naive::{Event, Fate, Naive};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

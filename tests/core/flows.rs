@@ -1,11 +1,10 @@
 //! The full flow table: which flow is removed, and what distinguishes two flows in one slot.
 
-use crate::engine_support;
 
-use engine_support::packet::{Build, flags};
 use raftq::engine::flows::{Dialler, FlowKey, Flows, Touched};
 use raftq::packet::{NodeId, PacketView, Proto};
 use raftq::time::Nanos;
+use raftq_testkit::engine::packet::{Build, flags};
 
 const SECOND: Nanos = Nanos::from_secs(1);
 

@@ -1,18 +1,5 @@
 //! Tests of the parts that have no I/O.
 
-#![allow(dead_code, unreachable_pub, reason = "each group uses a part of the shared modules")]
-
-#[path = "../api_lab/mod.rs"]
-mod api_lab;
-#[path = "../engine_support/mod.rs"]
-mod engine_support;
-#[path = "../metrics_lab/mod.rs"]
-mod metrics_lab;
-#[path = "../report_lab/mod.rs"]
-mod report_lab;
-#[path = "../wire_support/mod.rs"]
-mod wire_support;
-
 mod engine_crowds;
 mod engine_divert;
 mod engine_golden;

@@ -1,10 +1,9 @@
 //! Metrics as documents, and the dashboard for them.
 
-use crate::metrics_lab;
 
-use metrics_lab::{Exposition, dashboard, must_please_promtool, queries, read};
 use raftq::control::api::metrics::{Format, Metrics};
 use raftq::engine::lateness::BOUNDS;
+use raftq_testkit::metrics::{Exposition, dashboard, must_please_promtool, queries, read};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;

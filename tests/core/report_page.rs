@@ -1,7 +1,6 @@
 //! The report's page, opened in a browser: what a reader sees, can reach with keys and can print,
 //! and that hostile names have no effect.
 
-use crate::report_lab;
 
 use fantoccini::Client;
 use fantoccini::actions::{InputSource, WheelAction, WheelActions};
@@ -9,8 +8,8 @@ use fantoccini::key::Key;
 use fantoccini::wd::PrintConfiguration;
 use raftq::report::page::page;
 use raftq::report::story::Story;
-use report_lab::browser::{ask, browse, complaints, devtools, open, press, until};
-use report_lab::{big, holding, hostile, undecided, untraced, violated};
+use raftq_testkit::reports::browser::{ask, browse, complaints, devtools, open, press, until};
+use raftq_testkit::reports::{big, holding, hostile, undecided, untraced, violated};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;

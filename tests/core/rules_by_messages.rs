@@ -1,16 +1,15 @@
 //! Rules about Raft messages, from their text to the verdicts: the engine does what the words in a
 //! file mean.
 
-use crate::engine_support;
 
-use engine_support::asked::says;
-use engine_support::packet::{Build, flags};
 use raftq::engine::{Content, Edge, Engine, Limits, Prepared, Release, Silenced, Verdict};
 use raftq::packet::{NodeId, PacketView};
 use raftq::rules::table::{Action, Bounds, Event, OpenWord, Role, RoleWord};
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
 use raftq::wire::{Groups, Kind};
+use raftq_testkit::engine::asked::says;
+use raftq_testkit::engine::packet::{Build, flags};
 use std::sync::Arc;
 
 const CLUSTER: &str = "cluster: { protocol: etcd, nodes: { n1: 10.77.0.1:2380, \

@@ -1,10 +1,8 @@
 //! Both ends that read a cluster's messages, and the ring between them: the watcher gets the same
 //! result as an observer alone, and messages that do not fit are counted.
 
-use crate::{engine_support, wire_support};
 use raftq::wire::protocols;
 
-use engine_support::packet::{Build, at, end, flags};
 use raftq::datapath::monitor::{self, MessageReader, Restarted, Watcher, WatcherResults};
 use raftq::observe::file::{self, Header};
 use raftq::observe::{Event, Invariant, InvariantState, Observer, Seen};
@@ -13,10 +11,11 @@ use raftq::rules::{Table, compile};
 use raftq::time::Nanos;
 use raftq::wire::{Protocol, Reader};
 use raftq_harness::clock::wait_for;
+use raftq_testkit::captures::{Captured, capture, names};
+use raftq_testkit::engine::packet::{Build, at, end, flags};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
-use wire_support::{Captured, capture, names};
 
 /// The start of the rules' clock.
 const START: Nanos = Nanos::from_secs(5);

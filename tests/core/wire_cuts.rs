@@ -1,13 +1,12 @@
 //! The messages of a capture do not depend on how its bytes are split into segments, repeated and
 //! reordered.
 
-use crate::wire_support;
 
 use proptest::prelude::*;
 use raftq::wire::{Entry, Message};
+use raftq_testkit::captures::recut::{Dice, recut};
+use raftq_testkit::captures::{Decoded, capture, names, read};
 use std::collections::BTreeMap;
-use wire_support::recut::{Dice, recut};
-use wire_support::{Decoded, capture, names, read};
 
 type Direction = Vec<(Message, Vec<Entry>)>;
 

@@ -3,14 +3,13 @@
 //! message takes from others may be unknown: terms, members and positions that etcd's appends
 //! inherit, and the subject of an answer of hashicorp/raft or NATS if its request was lost.
 
-use crate::wire_support;
 
 use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::wire::{Group, Kind, Message};
+use raftq_testkit::captures::recut::Dice;
+use raftq_testkit::captures::{Capture, Captured, Decoded, capture, names, read};
 use std::collections::HashMap;
-use wire_support::recut::Dice;
-use wire_support::{Capture, Captured, Decoded, capture, names, read};
 
 /// Whether a message that was read with less information matches this one.
 fn is_part_of(decoded: &Decoded, whole: &Decoded) -> bool {

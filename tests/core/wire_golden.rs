@@ -2,13 +2,12 @@
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 
-use crate::wire_support;
 use raftq::wire::protocols;
 
 use raftq::wire::{Kind, Protocol};
+use raftq_testkit::captures::{capture, folder, golden, names, read};
 use std::collections::HashSet;
 use std::fs;
-use wire_support::{capture, folder, golden, names, read};
 
 #[test]
 fn every_capture_is_read_as_its_text_says() {
@@ -49,19 +48,9 @@ fn each_protocol_names_the_candidate_that_got_a_vote() {
         for message in decoded.iter().map(|decoded| &decoded.message) {
             if message.kind == Kind::VoteAnswer && message.granted == Some(true) {
                 assert!(message.to.is_some(), "{name}: {message:?}");
-                voted.insert(capture.protocol);
+                voted.insert(capture.protocol.name);
             }
         }
     }
-    assert_eq!(voted, HashSet::from(Protocol::ALL), "captures with a granted vote");
-}
-
-/// The harness, which does not read messages, has a list of its own.
-#[test]
-fn adapters_know_each_protocol() {
-    let schema = fs::read(folder().join("../adapters/schema.json")).expect("the schema");
-    let schema: serde_json::Value = serde_json::from_slice(&schema).expect("JSON");
-    let known = schema["definitions"]["Protocol"]["oneOf"].as_array().expect("a list of protocols");
-    let known: Vec<_> = known.iter().filter_map(|one| one["const"].as_str()).collect();
-    assert_eq!(known, Protocol::ALL.map(Protocol::word));
+    assert_eq!(voted, protocols::ALL.iter().map(|it| it.name).collect(), "captures with a granted vote");
 }

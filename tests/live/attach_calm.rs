@@ -2,12 +2,12 @@
 //! no election. `RAFTQ_ATTACHES=50` does it fifty times. Needs root and `make setup`; run it by
 //! `make test`.
 
-use crate::death_lab;
+use raftq_testkit::shutdown;
 
-use death_lab::load::Load;
-use death_lab::{Lab, Raftq, SOON};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::now;
+use raftq_testkit::shutdown::load::Load;
+use raftq_testkit::shutdown::{Lab, Raftq, SOON};
 
 /// Never active: it waits to be switched on.
 const IDLE: &str = "\
@@ -39,7 +39,7 @@ fn no_election() {
         load.await_write(now(), SOON);
         assert_eq!(etcd.term(leader), before, "an election in the {n}th round");
     }
-    let slowest = load.take().iter().map(death_lab::load::Write::took).max().expect("writes");
+    let slowest = load.take().iter().map(shutdown::load::Write::took).max().expect("writes");
     println!("{} rounds without an election, slowest write {slowest:?}", attaches());
     lab.await_nothing_left();
 }

@@ -4,11 +4,11 @@
 //! and the programs that install the rules have been started but have not done it yet. Needs root;
 //! run it by `make test`.
 
-use crate::death_lab;
+use raftq_testkit::shutdown;
 
-use death_lab::{DELAY, Gate, Lab, Raftq, SOON, STEP};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{pause, wait_for};
+use raftq_testkit::shutdown::{DELAY, Gate, Lab, Raftq, SOON, STEP};
 use std::path::Path;
 use std::time::Duration;
 
@@ -46,9 +46,9 @@ fn killed_with_its_guardian_while_the_rules_go_in_and_cleaned() {
     let (gate, mut raftq) = start_at_gate(&lab);
     raftq.signal(Signal::SIGSTOP);
     raftq.await_stop();
-    for pid in raftq_harness::process::running(&death_lab::exe()) {
+    for pid in raftq_harness::process::running(&shutdown::exe()) {
         if pid != raftq.process.pid() {
-            death_lab::end(i32::try_from(pid).expect("a pid"));
+            shutdown::end(i32::try_from(pid).expect("a pid"));
         }
     }
     raftq.signal(Signal::SIGKILL);
@@ -126,7 +126,7 @@ fn killed_at_any_moment_of_its_attach() {
         raftq.signal(Signal::SIGKILL);
         raftq.exit_code();
         lab.await_firewall_as_before();
-        let gone = || raftq_harness::process::running(&death_lab::exe()).is_empty().then_some(());
+        let gone = || raftq_harness::process::running(&shutdown::exe()).is_empty().then_some(());
         wait_for("the guardian's end", SOON, STEP, gone).expect("it ends");
         assert_eq!(lab.changes(), Vec::<String>::new(), "after {step}");
         // A raftq that was killed before it had a guardian may leave a record, but never a rule.

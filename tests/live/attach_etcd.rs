@@ -1,14 +1,14 @@
 //! A running etcd cluster is found by the URL of one node: its members, their addresses and the
 //! leader. Needs root and `make setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, NODES, name};
+use raftq_testkit::etcd::{Etcd, NODES, name};
 
 use nix::sys::signal::Signal;
 use raftq_harness::cluster::Topology;
-use raftq_harness::firewall::Rules;
 use raftq_harness::netns::{Namespace, Stack};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::firewall::Rules;
 use serde_json::Value;
 use std::ffi::OsString;
 use std::fs;

@@ -2,13 +2,12 @@
 //! gets them, and a paused process continues, whatever happens to raftq. Needs root; run it by
 //! `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::Probe;
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
+use raftq_testkit::probe::Probe;
 use std::fs;
 use std::process::Command;
 

@@ -1,13 +1,12 @@
 //! Whole experiments that fail or are interrupted: a clear message, the right exit code, and
 //! nothing left behind. Needs root; run it by `make test`.
 
-use crate::run_lab;
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
-use run_lab::{RAFTQ, STEP, no_orphans, root};
+use raftq_testkit::experiment::{RAFTQ, STEP, no_orphans, root};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt;

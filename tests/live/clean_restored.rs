@@ -1,11 +1,10 @@
 //! `raftq clean` finds rules of raftq that were restored from an old `iptables-save`, and does not
 //! touch those of a running raftq whose records are elsewhere. Needs root; run it by `make test`.
 
-use crate::death_lab;
 
-use death_lab::{DELAY, Lab, Raftq, exe};
 use nix::sys::signal::Signal;
 use raftq_harness::netns::Namespace;
+use raftq_testkit::shutdown::{DELAY, Lab, Raftq, exe};
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

@@ -1,11 +1,10 @@
 //! Actions of rules on nodes and on the cluster's members are carried out and reported. Needs root;
 //! run it by `make test`.
 
-use crate::run_lab;
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
-use run_lab::{run, run_lightly, run_text, start_text};
+use raftq_testkit::experiment::{run, run_lightly, run_text, start_text};
 use std::fs;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A node's processes are treated as one unit and end with the node, whatever happens to raftq.
 //! Needs root; run it by `make test`.
 
-use crate::run_lab;
+use raftq_testkit::experiment;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -10,7 +10,7 @@ use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::cluster::{Cluster, NodeState, Options, Topology};
 use raftq_harness::owner::{Scratch, unique};
 use raftq_harness::process::{Launch, Process};
-use run_lab::{LIMIT, RAFTQ, STEP, clean, marked, script_adapter, start_text};
+use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, clean, marked, script_adapter, start_text};
 use std::fs;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
@@ -209,14 +209,14 @@ fn after_a_sigkill_clean_ends_only_processes_of_the_run() {
 fn a_killed_shell_does_not_take_the_experiment_along() {
     let folder = Scratch::new("rqunit").expect("a folder");
     let path = folder.path().join("s.yaml");
-    fs::write(&path, run_lab::SHORT).expect("a scenario");
+    fs::write(&path, experiment::SHORT).expect("a scenario");
     let mark = unique("rqtest");
     let line =
         format!("'{RAFTQ}' run '{}' --out '{}/run'; exit", path.display(), folder.path().display());
     let mut shell = Command::new("sh")
         .args(["-c", &line])
         .env("RAFTQ_TEST_SHELL", &mark)
-        .current_dir(run_lab::root())
+        .current_dir(experiment::root())
         .stderr(Stdio::null())
         .stdout(Stdio::null())
         .spawn()

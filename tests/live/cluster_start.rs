@@ -1,10 +1,9 @@
 //! Clusters that cannot start: raftq reports the node, the cause and the end of its log, the exit
 //! code shows the kind of problem, and nothing is left running. Needs root; run it by `make test`.
 
-use crate::run_lab;
 
 use raftq_harness::owner::Scratch;
-use run_lab::{Ran, SHORT, root, run_text};
+use raftq_testkit::experiment::{Ran, SHORT, root, run_text};
 use std::fs;
 
 /// Runs a short experiment with this text as its adapter.

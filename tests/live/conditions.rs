@@ -2,13 +2,12 @@
 //! namespaces: matching packets are affected, and others are not. Needs root; run it by `make
 //! test`.
 
-use crate::fault_lab;
-use crate::live_lab;
+use raftq_testkit::sockets;
 
-use fault_lab::{RESET, any_port, pair, pair_at, read_all, udp};
-use live_lab::{Family, LIMIT, Net, Raftq, Shape, await_more};
 use nix::sys::socket::{setsockopt, sockopt};
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, Shape, await_more};
+use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets::{RESET, any_port, pair, pair_at, read_all, udp};
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, UdpSocket};
 
@@ -168,7 +167,7 @@ fn offset_cuts_a_stream_after_so_many_bytes() {
         let mut pair = pair(&net, (0, 1), family);
         let writer = std::thread::spawn(move || {
             let wrote = pair.client.write_all(&vec![3; 64 << 20]);
-            (fault_lab::errno(&wrote), pair.client)
+            (sockets::errno(&wrote), pair.client)
         });
         let (got, ended) = read_all(&mut pair.server);
         assert_eq!(ended, Some(RESET));
@@ -236,7 +235,7 @@ fn a_syn_alone_can_be_refused() {
     let mut before = pair_at(&net, 0, &listener);
     let raftq = attach(&net, "flags: [syn, \"!ack\"]", "{ reject: tcp_reset }");
     let dialled = net.node(0).inside(|| std::net::TcpStream::connect(at)).expect("inside");
-    assert_eq!(fault_lab::errno(&dialled), Some(fault_lab::REFUSED));
+    assert_eq!(sockets::errno(&dialled), Some(sockets::REFUSED));
     before.client.write_all(b"still here").expect("it lives");
     before.server.read_exact(&mut [0; 10]).expect("it lives");
     must_have_hit(raftq, 1);

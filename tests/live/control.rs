@@ -2,16 +2,15 @@
 //! trace, a second raftq, other programs that change the firewall, and refusals. Needs root; run it
 //! by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{
-    Before, Family, LIMIT, NOTHING, Net, RAFTQ, Raftq, Shape, await_more, between, now_us,
-};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
 use raftq_harness::netns::Namespace;
 use raftq_harness::owner::Scratch;
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{
+    Before, Family, LIMIT, NOTHING, Net, RAFTQ, Raftq, Shape, await_more, between, now_us,
+};
+use raftq_testkit::probe::{Probe, What, numbers};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

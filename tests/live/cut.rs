@@ -1,13 +1,13 @@
 //! Cuts, as observed by the sockets on both sides: in one direction and in both, of data and of
 //! packets, of old and new connections. Needs root; run it by `make test`.
 
-use crate::fault_lab;
-use crate::live_lab;
 
-use fault_lab::counter;
-use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, now_us};
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::{Event, Probe, What, numbers};
+use raftq_testkit::network::{
+    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, now_us,
+};
+use raftq_testkit::probe::{Event, Probe, What, numbers};
+use raftq_testkit::sockets::counter;
 
 const TCP: (&str, Family) = ("tcp", Family::V4);
 

@@ -1,9 +1,8 @@
 //! If `raftq doctor` reports that raftq can work, attaching works: for a user with exactly the
 //! capabilities that it names, and for root of a user namespace. Needs root; run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, Net, RAFTQ, Shape};
+use raftq_testkit::network::{Family, Net, RAFTQ, Shape};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;

@@ -1,12 +1,14 @@
 //! What other programs do to the host's firewall while raftq is attached: reported when it happens,
 //! and the result is undecided. Needs root; run it by `make test`.
 
-use crate::live_lab;
+use raftq_testkit::network;
 
-use live_lab::{Ending, Family, LIMIT, NOTHING, Net, Raftq, Shape, await_more, now_us};
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;
-use raftq_harness::probe::{Probe, What};
+use raftq_testkit::network::{
+    Ending, Family, LIMIT, NOTHING, Net, Raftq, Shape, await_more, now_us,
+};
+use raftq_testkit::probe::{Probe, What};
 
 const FLAVOURS: [&str; 2] = ["nft", "legacy"];
 
@@ -150,7 +152,7 @@ fn a_bridge_that_floods_has_each_packet_judged_once() {
     hub.run("ip", &["link", "set", "br0", "type", "bridge", "fdb_flush"]).expect("ip runs");
     let raftq = Raftq::attach(&net, NOTHING, &["--json"]);
     let asker = net.talk("ask", ("udp", Family::V4), (0, 1), "--count 50 --every 1ms");
-    asker.finish(live_lab::LIMIT).expect("it asks");
+    asker.finish(network::LIMIT).expect("it asks");
     let ending = raftq.interrupt();
     ending.must_be_clean(0);
     assert_eq!(ending.total("packets"), 100, "{ending}");
@@ -184,7 +186,7 @@ fn await_held(space: &Namespace, packets: u64) {
         let waiting = |line: &str| line.split_whitespace().nth(2)?.parse::<u64>().ok();
         (queues.lines().filter_map(waiting).sum::<u64>() >= packets).then_some(())
     };
-    wait_for("packets to be held", live_lab::LIMIT, live_lab::STEP, held).expect("they are");
+    wait_for("packets to be held", network::LIMIT, network::STEP, held).expect("they are");
 }
 
 /// Its hook comes before raftq's.

@@ -1,21 +1,18 @@
 //! Cuts that end with resets: connections that lost data are reset when the rule ends, where TCP
 //! alone would wait for its timer; others continue. Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::fault_lab;
-use crate::live_lab;
-use crate::switch_lab;
+use raftq_testkit::{api, network, sockets};
 
-use fault_lab::{Pair, RESET, counters, errno, pair, pair_at};
-use live_lab::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
 use raftq_harness::clock::{now, since, wait_for};
-use raftq_harness::probe::What;
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
+use raftq_testkit::probe::What;
+use raftq_testkit::sockets::{Pair, RESET, counters, errno, pair, pair_at};
+use raftq_testkit::switching::{must_switch, socket};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use switch_lab::{must_switch, socket};
 
 /// TCP retransmits 0.2, 0.6, 1.4, 3.0 and 6.2 seconds after the loss.
 const CUT: Duration = Duration::from_millis(3_400);
@@ -64,7 +61,7 @@ fn talk(stream: &mut TcpStream, over: &AtomicBool) -> Outcome {
 fn cut_while_they_talk(
     net: &Net,
     (heal, family): (&str, Family),
-    check: impl FnOnce(&live_lab::Ending),
+    check: impl FnOnce(&network::Ending),
 ) -> [(Option<i32>, Duration); 2] {
     let raftq = Raftq::attach(net, &rules(heal), &["--json"]);
     let socket = socket(&raftq);
@@ -146,13 +143,13 @@ fn both_ends_get_a_reset_in_every_topology() {
             await_more(&mut asker, What::Answered, 5, 0);
             must_switch(&socket, "cut", &json!({ "switch": "on" }));
             let acted = || {
-                let (_, rule) = api_lab::call(&socket, "GET", "/v1/rules/cut", None);
+                let (_, rule) = api::call(&socket, "GET", "/v1/rules/cut", None);
                 rule["acted"].as_u64() >= Some(2)
             };
             wait_for("it to be cut", LIMIT, STEP, || acted().then_some(())).expect("it is");
             must_switch(&socket, "cut", &json!({ "switch": "off" }));
-            fault_lab::await_errno(&mut asker, RESET);
-            fault_lab::await_errno(&mut server, RESET);
+            sockets::await_errno(&mut asker, RESET);
+            sockets::await_errno(&mut server, RESET);
             let ending = raftq.interrupt();
             ending.must_be_clean(0);
             assert_eq!(ending.total("resets"), 1, "{shape:?} {family:?}\n{ending}");
@@ -172,12 +169,12 @@ fn what_was_held_when_it_began_is_reset_too() {
         let socket = socket(&raftq);
         let mut pair = pair(&net, (0, 1), Family::V4);
         pair.client.write_all(b"held").expect("it may");
-        let held = || api_lab::call(&socket, "GET", "/v1/status", None).1["held"].as_u64();
+        let held = || api::call(&socket, "GET", "/v1/status", None).1["held"].as_u64();
         wait_for("it is held", LIMIT, STEP, || (held() >= Some(1)).then_some(())).expect("held");
         must_switch(&socket, "cut", &json!({ "switch": "on" }));
         must_switch(&socket, "cut", &json!({ "switch": "off" }));
-        assert_eq!(fault_lab::read_all(&mut pair.server), (vec![], Some(RESET)), "{shape:?}");
-        assert_eq!(fault_lab::read_all(&mut pair.client), (vec![], Some(RESET)), "{shape:?}");
+        assert_eq!(sockets::read_all(&mut pair.server), (vec![], Some(RESET)), "{shape:?}");
+        assert_eq!(sockets::read_all(&mut pair.client), (vec![], Some(RESET)), "{shape:?}");
         let ending = raftq.interrupt();
         ending.must_be_clean(0);
         assert_eq!(ending.total("resets"), 1, "{ending}");
@@ -196,13 +193,13 @@ fn ctrl_c_resets_what_lost_something() {
         let mut pair = pair(&net, (0, 1), Family::V4);
         pair.client.write_all(b"lost").expect("it may");
         let dropped = || {
-            let (_, rule) = api_lab::call(&socket, "GET", "/v1/rules/cut", None);
+            let (_, rule) = api::call(&socket, "GET", "/v1/rules/cut", None);
             rule["acted"].as_u64() >= Some(1)
         };
         wait_for("it is lost", LIMIT, STEP, || dropped().then_some(())).expect("dropped");
         let ending = raftq.interrupt();
-        assert_eq!(fault_lab::read_all(&mut pair.server), (vec![], Some(RESET)), "{shape:?}");
-        assert_eq!(fault_lab::read_all(&mut pair.client), (vec![], Some(RESET)), "{shape:?}");
+        assert_eq!(sockets::read_all(&mut pair.server), (vec![], Some(RESET)), "{shape:?}");
+        assert_eq!(sockets::read_all(&mut pair.client), (vec![], Some(RESET)), "{shape:?}");
         ending.must_be_clean(0);
         assert_eq!(ending.total("resets"), 1, "{ending}");
     }

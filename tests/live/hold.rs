@@ -1,22 +1,18 @@
 //! Packets that a rule holds until an event: nothing arrives before it, everything after it, in the
 //! specified order. Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::bulk_lab;
-use crate::fault_lab;
-use crate::live_lab;
-use crate::switch_lab;
+use raftq_testkit::bulk;
 
-use api_lab::call;
-use fault_lab::{counters, is_silent, pair};
-use live_lab::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::api::call;
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
+use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets::{counters, is_silent, pair};
+use raftq_testkit::switching::{must_switch, socket};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use switch_lab::{must_switch, socket};
 
 const MANY: u32 = 60;
 
@@ -159,7 +155,7 @@ fn a_time_lets_them_go() {
 fn tcp_comes_out_of_it_whole() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 2);
-        bulk_lab::one_processor(&net, 2);
+        bulk::one_processor(&net, 2);
         for &family in net.families() {
             for (where_, release) in [
                 ("where: { payload: \">0\" }, ", "in_order"),

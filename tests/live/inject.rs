@@ -4,9 +4,7 @@
 //! The queues here are bound, but read only when a test does so: an injected packet that is queued
 //! by mistake would remain there. Reverse path filters are as strict as possible.
 
-use crate::live_lab;
 
-use live_lab::{Family, LIMIT, Net, STEP, Shape};
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour};
 use raftq::kernel::net::topology::{self, Plan};
@@ -16,6 +14,7 @@ use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::packet::{PacketView, Proto, tcp_flags};
 use raftq::rules;
 use raftq_harness::clock::wait_for;
+use raftq_testkit::network::{Family, LIMIT, Net, STEP, Shape};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 

@@ -2,9 +2,9 @@
 //! raftq tries again, and does not report that its rules were removed. Needs root; run it by `make
 //! test`.
 
-use crate::live_lab;
+use raftq_testkit::network;
 
-use live_lab::{Net, Raftq, Shape};
+use raftq_testkit::network::{Net, Raftq, Shape};
 use std::fs::File;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const HELD: Duration = Duration::from_secs(8);
 fn at_the_end_of_a_run() {
     let net = Net::new(Shape::Namespaces, 3);
     let args = ["--json", "--iptables", "legacy"];
-    let raftq = Raftq::attach(&net, live_lab::NOTHING, &args);
+    let raftq = Raftq::attach(&net, network::NOTHING, &args);
     let lock = File::create("/run/xtables.lock").expect("a file");
     lock.lock().expect("nobody else has it");
     let ending = std::thread::scope(|scope| {

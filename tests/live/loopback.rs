@@ -1,12 +1,11 @@
 //! Finding the sender of a packet on one loopback: nodes that restart with other process ids, and
 //! strangers. Needs root and `make setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, QUICK, name};
-use crate::live_lab;
+use raftq_testkit::etcd::{Etcd, QUICK, name};
 
-use live_lab::{LIMIT, NOTHING, Raftq, STEP};
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::Topology;
+use raftq_testkit::network::{LIMIT, NOTHING, Raftq, STEP};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;

@@ -2,13 +2,12 @@
 //! that were held or that waited for their sender. Bits outside the mask are kept. Needs root; run
 //! it by `make test`.
 
-use crate::fault_lab;
-use crate::live_lab;
+use raftq_testkit::network;
 
-use fault_lab::{REFUSED, await_errno};
-use live_lab::{Ending, Family, LIMIT, Net, Raftq, Shape};
 use raftq_harness::netns::Namespace;
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
+use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets::{REFUSED, await_errno};
 
 const MANY: u64 = 20;
 
@@ -64,7 +63,7 @@ fn marked(net: &Net, family: Family, rule: &str) -> Ending {
     let args = format!("--count {MANY} --every 1ms");
     let _sender = net.send(family, (0, 1), &args);
     let mut sink = sink;
-    let got = live_lab::await_more(&mut sink, What::Got, MANY as usize, 0);
+    let got = network::await_more(&mut sink, What::Got, MANY as usize, 0);
     assert_eq!(numbers(&got, What::Got), (0..MANY as u32).collect::<Vec<_>>());
     let ending = raftq.interrupt();
     ending.must_be_clean(0);
@@ -113,10 +112,10 @@ fn a_rule_behind_acts_on_what_is_marked() {
             let mut sink = sink.expect("it listens");
             iptables(net.node(1), family, "-A INPUT -p tcp -m mark --mark 0x10 -j REJECT");
             let rules = "rules: [{ name: mark, from: n1, to: n2, do: { mark: 0x10 } }]\n";
-            let mut raftq = Raftq::attach(&net, live_lab::NOTHING, &["--json"]);
+            let mut raftq = Raftq::attach(&net, network::NOTHING, &["--json"]);
             // Without a mark the packet is accepted.
             net.talk("send", ("tcp", family), (0, 1), "--count 1").finish(LIMIT).expect("it sends");
-            live_lab::await_more(&mut sink, What::Got, 1, 0);
+            network::await_more(&mut sink, What::Got, 1, 0);
             raftq.reload(rules);
             let args = "--count 1 --dial-timeout 20s";
             await_errno(&mut net.talk("send", ("tcp", family), (0, 1), args), REFUSED);

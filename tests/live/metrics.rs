@@ -1,24 +1,20 @@
 //! Metrics of a running raftq, compared with its API and its final result; and the stored
 //! exposition with which the dashboard is checked. Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::live_lab;
-use crate::metrics_lab;
-use crate::run_lab;
-use crate::switch_lab;
+use raftq_testkit::experiment;
 
-use api_lab::call;
-use live_lab::{Raftq, await_more};
-use metrics_lab::{Exposition, Prometheus, free, must_please_promtool, queries};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::What;
-use run_lab::{LIMIT, STEP, start_text};
+use raftq_testkit::api::call;
+use raftq_testkit::experiment::{LIMIT, STEP, start_text};
+use raftq_testkit::metrics::{Exposition, Prometheus, free, must_please_promtool, queries};
+use raftq_testkit::network::{Raftq, await_more};
+use raftq_testkit::probe::What;
+use raftq_testkit::switching::{UDP, must_switch, pair, socket};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use switch_lab::{UDP, must_switch, pair, socket};
 
 fn metrics(socket: &Path) -> Exposition {
     let (status, answer) = call(socket, "GET", "/metrics", None);
@@ -220,7 +216,7 @@ fn shows(prometheus: &Prometheus) {
 /// Checks that `tests/metrics/run.prom` has the same metrics and labels; with `UPDATE_GOLDEN`,
 /// replaces it.
 fn is_as_stored(all: &Exposition) {
-    let path = run_lab::root().join("tests/metrics/run.prom");
+    let path = experiment::root().join("tests/metrics/run.prom");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&path, &all.text).expect("it can be written");
     }

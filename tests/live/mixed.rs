@@ -1,11 +1,10 @@
 //! Two nodes on one network stack and a third with its own: each sender is identified correctly,
 //! whichever queue receives its packets. Needs root and `make setup`; run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, Net, Raftq, Shape, await_more, now_us};
 use raftq_harness::netns::Bridged;
-use raftq_harness::probe::{Probe, What};
+use raftq_testkit::network::{Family, Net, Raftq, Shape, await_more, now_us};
+use raftq_testkit::probe::{Probe, What};
 
 /// A node of the shared stack that sends requests to the third node.
 fn ask(net: &Net, listens: &str, to: &str) -> Probe {

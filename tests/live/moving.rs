@@ -1,14 +1,14 @@
 //! Nodes that leave their addresses, and strangers that take them: raftq acts on no wrong node, and
 //! the result is undecided if a node may have escaped a rule. Needs root; run it by `make test`.
 
-use crate::fault_lab::pair_at;
-use crate::fleet_lab::Fleet;
-use crate::live_lab::{Ending, Family, LIMIT, Net, Raftq, STEP, Shape};
-use crate::switch_lab::{ASK, UDP, must_be_cut, must_be_healed, must_switch, socket};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;
-use raftq_harness::probe::Probe;
+use raftq_testkit::fleet::Fleet;
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, STEP, Shape};
+use raftq_testkit::probe::Probe;
+use raftq_testkit::sockets::pair_at;
+use raftq_testkit::switching::{ASK, UDP, must_be_cut, must_be_healed, must_switch, socket};
 use serde_json::json;
 use std::net::TcpListener;
 

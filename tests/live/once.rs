@@ -2,12 +2,11 @@
 //! raftq's totals with known numbers of datagrams, and with separate counting rules. Needs root;
 //! run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;
-use raftq_harness::probe::{Probe, What};
+use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};
+use raftq_testkit::probe::{Probe, What};
 use std::net::SocketAddr;
 
 /// Sends datagrams from n1 to n2, some from n2 to n3, and some that are not between peers.

@@ -2,13 +2,12 @@
 //! the isolated node fail while those at the majority succeed, and afterwards all nodes agree.
 //! Needs root and `make setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, name};
-use crate::live_lab;
-use crate::wire_lab::others;
+use raftq_testkit::etcd::{Etcd, name};
+use raftq_testkit::etcd_wire::others;
 
-use live_lab::{Ending, Raftq};
 use raftq_harness::cluster::Topology;
 use raftq_harness::netns::Namespace;
+use raftq_testkit::network::{Ending, Raftq};
 use std::time::Duration;
 
 /// Long enough for an election that a split vote prolongs.

@@ -2,15 +2,12 @@
 //! a comment that names the rule; delays that match the trace; the reaction of TCP; and the size
 //! limits. Needs root and tshark; run it by `make test`.
 
-use crate::fault_lab;
-use crate::live_lab;
-use crate::measure_lab;
-use crate::run_lab;
+use raftq_testkit::experiment;
 
-use fault_lab::{Pair, RESET, pair, read_all};
-use live_lab::{Ending, Family, LIMIT, Net, Raftq, Shape, await_more, now_us};
-use measure_lab::await_nothing_held;
-use raftq_harness::probe::{Probe, What};
+use raftq_testkit::measure::await_nothing_held;
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape, await_more, now_us};
+use raftq_testkit::probe::{Probe, What};
+use raftq_testkit::sockets::{Pair, RESET, pair, read_all};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs;
@@ -381,7 +378,7 @@ rules:
 /// The folder of a run contains the packets of its fault phase, unless that is turned off.
 #[test]
 fn a_run_leaves_its_disturbed_packets() {
-    let ran = run_lab::run_text(SLOW_RUN, &[]);
+    let ran = experiment::run_text(SLOW_RUN, &[]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
     let network = &ran.summary()["network"];
     let frames = frames(&ran.out.join("wire.pcapng"));
@@ -389,7 +386,7 @@ fn a_run_leaves_its_disturbed_packets() {
     assert!(slow > 20, "{network}");
     assert!(Some(slow) <= network["rules"][0]["acted"].as_u64(), "{network}");
     assert_eq!(network["capture"]["packets"], frames.len(), "{network}");
-    let ran = run_lab::run_text(SLOW_RUN, &["--capture", "none"]);
+    let ran = experiment::run_text(SLOW_RUN, &["--capture", "none"]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
     assert!(!ran.out.join("wire.pcapng").exists());
 }

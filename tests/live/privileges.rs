@@ -1,11 +1,10 @@
 //! Privileges of an attached raftq: each thread keeps only the capabilities that it still needs,
 //! and everything works with them. Needs root; run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::What;
+use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};
+use raftq_testkit::probe::What;
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;

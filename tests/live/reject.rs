@@ -1,13 +1,12 @@
 //! Rejected packets: their senders get an error at once, as from a host or a router on the way, in
 //! every shape and family. Needs root; run it by `make test`.
 
-use crate::fault_lab;
-use crate::live_lab;
+use raftq_testkit::{network, sockets};
 
-use fault_lab::{REFUSED, await_errno, counters};
-use live_lab::{Ending, Family, LIMIT, Net, Raftq, Shape};
 use nix::libc::{EACCES, EHOSTUNREACH, ENETUNREACH};
-use raftq_harness::probe::{Event, Probe, What, numbers};
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
+use raftq_testkit::probe::{Event, Probe, What, numbers};
+use raftq_testkit::sockets::{REFUSED, await_errno, counters};
 
 /// The options of `reject`, and the resulting socket errors for IPv4 and IPv6.
 const WORDS: [(&str, [i32; 2]); 5] = [
@@ -121,10 +120,10 @@ fn an_open_connection_is_ended_only_by_a_rst() {
             let args = "--count 1000 --every 20ms --timeout 100ms";
             let mut asker = net.talk("ask", ("tcp", family), (0, 1), args);
             raftq.await_active("no");
-            live_lab::await_more(&mut asker, What::TimedOut, 2, live_lab::now_us());
+            network::await_more(&mut asker, What::TimedOut, 2, network::now_us());
             assert!(numbers(&asker.events(), What::Failed).is_empty());
             raftq.reload(&rules("tcp_reset"));
-            await_errno(&mut asker, fault_lab::RESET);
+            await_errno(&mut asker, sockets::RESET);
             let ending = raftq.interrupt();
             ending.must_be_clean(0);
             assert!(ending.of_rule("no", "acted") >= 3, "{ending}");

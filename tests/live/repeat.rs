@@ -1,17 +1,15 @@
 //! Repeats a scenario with real clusters: a deliberate bug is found and its rate is bounded, each
 //! run is independent, runs are compared, and an interrupted repetition gives the results so far.
 
-use crate::run_lab;
-use crate::summary_lab;
 
 use nix::sys::signal::Signal;
 use raftq::experiment::repeat::{self, Repeat};
 use raftq::results::verdicts::RunVerdict;
-use run_lab::{RAFTQ, Ran, SHORT, run_text, start_text};
+use raftq_testkit::experiment::{RAFTQ, Ran, SHORT, run_text, start_text};
+use raftq_testkit::summary::stored;
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
-use summary_lab::stored;
 
 /// A leader that is cut off and answers from its own map, while its clients stay connected to it.
 const LONELY: &str = "\

@@ -2,15 +2,14 @@
 //! events, the summary, the histories and the logs in the same folder. Needs root and `make setup`;
 //! run it by `make test`.
 
-use crate::etcd_lab::{Etcd, name};
-use crate::run_lab;
+use raftq_testkit::etcd::{Etcd, name};
 
 use nix::sys::signal::Signal;
 use raftq::report::REPORT;
 use raftq_harness::cluster::Topology;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
-use run_lab::{LIMIT, RAFTQ, Ran, run_text};
+use raftq_testkit::experiment::{LIMIT, RAFTQ, Ran, run_text};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;

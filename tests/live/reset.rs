@@ -1,12 +1,10 @@
 //! Resets of connections: both ends receive at once a RST that they accept, in every shape and
 //! family. Needs root; run it by `make test`.
 
-use crate::fault_lab;
-use crate::live_lab;
 
-use fault_lab::{RESET, await_errno, counters, errno, pair, read_all};
-use live_lab::{Family, Net, Raftq, Shape};
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
+use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets::{RESET, await_errno, counters, errno, pair, read_all};
 use std::io::Write as _;
 
 /// Runs a test in every shape, with every family, and a sink on n2.

@@ -1,16 +1,16 @@
 //! Whole experiments with the real program: runs that pass, violations that are detected, and that
 //! nothing is left behind after errors.
 
-use crate::run_lab;
-use crate::summary_lab;
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
-use run_lab::{LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_lightly, run_text};
+use raftq_testkit::experiment::{
+    LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_lightly, run_text,
+};
+use raftq_testkit::summary::stored;
 use std::fs;
 use std::process::Command;
-use summary_lab::stored;
 
 #[test]
 fn a_healthy_cluster_holds_and_its_folder_has_everything() {

@@ -1,9 +1,9 @@
 //! `raftq hunt` and `raftq shrink` on real clusters.
 
-use crate::run_lab::{LIMIT, RAFTQ, STEP, marked};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
+use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, marked};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

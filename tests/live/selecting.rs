@@ -1,18 +1,16 @@
 //! Only packets that a rule can affect are queued, and each packet after a rule's start is judged:
 //! also on links that were not queued before, under load. Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::live_lab;
-use crate::switch_lab;
+use raftq_testkit::{api, network, switching};
 
-use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape};
 use raftq::kernel::control_socket::client::{Question, ask};
 use raftq_harness::clock::{now_ns, pause, wait_for};
+use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape};
+use raftq_testkit::switching::socket;
 use serde_json::Value;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use switch_lab::socket;
 
 /// Time between two datagrams.
 const EVERY: Duration = Duration::from_micros(200);
@@ -86,7 +84,7 @@ fn start_of(raftq: &Raftq<'_>) -> (u64, u64) {
     let question = Question { method: "GET", target: "/v1/status", body: None };
     for _ in 0..20 {
         let before = now_ns();
-        let (_, answer) = ask(&socket, &question, api_lab::LIMIT).expect("an answer");
+        let (_, answer) = ask(&socket, &question, api::LIMIT).expect("an answer");
         let after = now_ns();
         let status: Value = serde_json::from_slice(&answer).expect("a document");
         let t = Duration::from_secs_f64(status["t_s"].as_f64().expect("a time"));
@@ -236,7 +234,7 @@ fn a_rule_is_in_force_on_new_links_when_the_answer_says_so() {
             let running = scope.spawn(|| stream.run(&is_over));
             let switch = |to: &str| {
                 let body = serde_json::json!({ "switch": to });
-                let answer = switch_lab::must_switch(&control, "cut", &body);
+                let answer = switching::must_switch(&control, "cut", &body);
                 start + answer["in_force_ns"].as_u64().expect("a time")
             };
             let on = switch("on");
@@ -275,10 +273,10 @@ fn links_that_other_rules_need_later_are_selected_when_these_are_loaded() {
     let mut raftq = Raftq::attach(&net, NOTHING, &["--json"]);
     raftq.reload(rules);
     let mut asker = net.talk("ask", ("udp", Family::V4), (0, 1), "--count 20 --every 1ms");
-    live_lab::await_more(&mut asker, raftq_harness::probe::What::Answered, 20, 0);
-    live_lab::await_more(&mut server, raftq_harness::probe::What::Asked, 20, 0);
+    network::await_more(&mut asker, raftq_testkit::probe::What::Answered, 20, 0);
+    network::await_more(&mut server, raftq_testkit::probe::What::Asked, 20, 0);
     wait_for("them to be counted", LIMIT, STEP, || {
-        let (_, rule) = api_lab::call(&socket(&raftq), "GET", "/v1/rules/late", None);
+        let (_, rule) = api::call(&socket(&raftq), "GET", "/v1/rules/late", None);
         (rule["acted"] == 20).then_some(())
     })
     .expect("all were delayed");

@@ -3,12 +3,10 @@
 //!
 //! n1 is a probe, n2 this process.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Ending, Family, LIMIT, Net, Raftq, Shape};
-use measure_lab::{Got, Sink, await_matched, await_nothing_held, count};
-use raftq_harness::probe::wire::{Frame, Kind};
+use raftq_testkit::measure::{Got, Sink, await_matched, await_nothing_held, count};
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
+use raftq_testkit::probe::wire::{Frame, Kind};
 use std::io::Read as _;
 use std::net::TcpListener;
 

@@ -1,13 +1,12 @@
 //! Installing and removing rules leaves the firewall as before, whatever rules other programs have
 //! there or change meanwhile: saves and the nft ruleset are equal, with both flavours.
 
-use crate::live_site_lab;
 
-use live_site_lab::{FLAVOURS, Lab, node, tables};
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour, Installed, Removal};
 use raftq::kernel::net::topology::{self, Family};
 use raftq::rules::table::{Node, Place};
+use raftq_testkit::sites::{FLAVOURS, Lab, node, tables};
 
 /// Installs rules for both families in a namespace with two nodes.
 fn install(lab: &Lab, chain: &str, flavour: Flavour) -> Vec<Installed> {

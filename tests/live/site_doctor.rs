@@ -1,14 +1,13 @@
 //! The findings of doctor on a machine that can run these tests, and without privileges; and its
 //! findings about other programs' rules.
 
-use crate::live_site_lab;
 
-use live_site_lab::{FLAVOURS, Lab, need_root, node};
 use raftq::kernel::doctor::{self, Finding, State};
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::{foreign_rules, iptables};
 use raftq::kernel::net::topology;
 use raftq::rules::table::Place;
+use raftq_testkit::sites::{FLAVOURS, Lab, need_root, node};
 use std::process::{Command, Stdio};
 
 fn look(findings: &[Finding], what: &str) -> Finding {

@@ -1,14 +1,13 @@
 //! Finding nodes: if packets would pass no hook, or the path to a node is ambiguous, attaching is
 //! refused with the reason and a solution.
 
-use crate::live_site_lab;
 
-use live_site_lab::{Lab, Star, at, need_root, node, run, until};
 use raftq::kernel::net::links;
 use raftq::kernel::net::netns::{NetNs, free_queue};
 use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use raftq_common::Error;
+use raftq_testkit::sites::{Lab, Star, at, need_root, node, run, until};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
 

@@ -2,13 +2,13 @@
 //! with both flavours and both families. No process reads the queues, so packets pass by
 //! `--queue-bypass`, and only the rules' counters show them.
 
-use crate::live_site_lab;
+use raftq_testkit::sites;
 
-use live_site_lab::{FLAVOURS, Lab, Star, at, node, send, send_to};
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour, Installed};
 use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
+use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, node, send, send_to};
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
@@ -133,7 +133,7 @@ fn tcp_over_a_star_is_counted_as_the_peers_see_it() {
         let arrived = || {
             [a, b].map(|lab| counted(&lab.run("iptables-save -c -t security"))).iter().sum::<u64>()
         };
-        live_site_lab::until("the counters agree", || queued(&star) == arrived());
+        sites::until("the counters agree", || queued(&star) == arrived());
         assert!(arrived() > 6);
         for lab in [a, b] {
             lab.run("iptables -t security -F INPUT");

@@ -3,9 +3,7 @@
 //!
 //! All tests share this process and its run folder, so each checks only its own runs.
 
-use crate::live_site_lab;
 
-use live_site_lab::{FLAVOURS, Lab, Star, at, need_root, node, until};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use raftq::kernel::firewall::chains::Spec;
@@ -14,6 +12,7 @@ use raftq::kernel::net::topology::{self, Family};
 use raftq::kernel::recovery::clean::{Report, clean};
 use raftq::kernel::recovery::record::{self, Record};
 use raftq::rules::table::{Node, Place};
+use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, need_root, node, until};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,22 +1,19 @@
 //! Rules that are switched by name while raftq runs, and the effect on packets. Needs root; run it
 //! by `make test`.
 
-use crate::api_lab;
-use crate::live_lab;
-use crate::switch_lab;
 
-use api_lab::call;
-use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::{Probe, What};
-use serde_json::{Value, json};
-use std::fs;
-use switch_lab::{
+use raftq_testkit::api::call;
+use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};
+use raftq_testkit::probe::{Probe, What};
+use raftq_testkit::switching::{
     UDP, WAITS, asker, must_be_cut, must_be_healed, must_switch, pair, socket, switch,
 };
+use serde_json::{Value, json};
+use std::fs;
 
 #[test]
 fn a_switched_rule_cuts_from_the_reported_time_until_it_is_switched_off() {

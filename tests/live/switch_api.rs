@@ -1,15 +1,15 @@
 //! Who may switch rules, the ways to do it, and what happens to clients that send errors, hang, or
 //! call at the last moment. Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::live_lab;
-use crate::switch_lab;
 
-use api_lab::{call, must_be_described};
-use live_lab::{LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
+use raftq_testkit::api::{call, must_be_described};
+use raftq_testkit::network::{LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
+use raftq_testkit::switching::{
+    WAITS, asker, must_be_cut, must_be_healed, must_switch, pair, socket, sockets,
+};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::io::{Read, Write};
@@ -20,7 +20,6 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
-use switch_lab::{WAITS, asker, must_be_cut, must_be_healed, must_switch, pair, socket, sockets};
 
 /// Runs `raftq rules ...` with the run folder of that raftq.
 fn command(raftq: &Raftq<'_>, args: &[&str]) -> Output {

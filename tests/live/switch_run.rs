@@ -1,14 +1,12 @@
 //! Rules that are switched by name in a run: rules that depend on roles, and actions on nodes.
 //! Needs root; run it by `make test`.
 
-use crate::api_lab;
-use crate::run_lab;
 
-use api_lab::call;
 use raftq::kernel::control_socket::listener;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
-use run_lab::{LIMIT, Run, STEP};
+use raftq_testkit::api::call;
+use raftq_testkit::experiment::{LIMIT, Run, STEP};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};

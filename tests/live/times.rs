@@ -1,10 +1,9 @@
 //! Phases and random times: packets are affected at the times that `raftq lint` prints, to the
 //! millisecond, and raftq reports the same times. Needs root; run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more};
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more};
+use raftq_testkit::probe::{Probe, What, numbers};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs;

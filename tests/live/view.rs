@@ -2,25 +2,22 @@
 //! keys switch rules, and the terminal is restored however the program ends. Needs root; run it by
 //! `make test`.
 
-use crate::api_lab;
-use crate::etcd_lab::{Etcd, name};
-use crate::live_lab;
-use crate::switch_lab;
-use crate::wire_lab;
+use raftq_testkit::etcd::{Etcd, name};
+use raftq_testkit::{etcd_wire, switching};
 
-use api_lab::call;
-use live_lab::{Before, RAFTQ, Raftq};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::{Scratch, runs};
-use raftq_terminal::{Size, Terminal};
+use raftq_testkit::api::call;
+use raftq_testkit::etcd_wire::{LIMIT, STEP, others};
+use raftq_testkit::network::{Before, RAFTQ, Raftq};
+use raftq_testkit::terminal::{Size, Terminal};
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use wire_lab::{LIMIT, STEP, others};
 
 const LARGE: Size = (100, 30);
 const SMALL: Size = (60, 15);
@@ -156,7 +153,7 @@ fn rules(leads: usize) -> String {
 
 #[test]
 fn a_cluster_is_watched_and_its_rules_are_switched_by_key() {
-    let (etcd, leads) = wire_lab::etcd();
+    let (etcd, leads) = etcd_wire::etcd();
     watched(&etcd, leads);
     by_itself(&etcd, leads);
 }
@@ -167,7 +164,7 @@ fn watched(etcd: &Etcd, leads: usize) {
     let mut raftq =
         Raftq::start_with(&cluster, etcd.cluster.namespaces(), None, &rules(leads), &["--json"]);
     raftq.await_line("attached to ");
-    let (run_dir, socket) = (raftq.file("run"), switch_lab::socket(&raftq));
+    let (run_dir, socket) = (raftq.file("run"), switching::socket(&raftq));
     let (leader, term) = leader(&socket);
     assert_eq!(leader, name(leads));
     let [follower, other] = others(leads).map(name);

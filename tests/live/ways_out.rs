@@ -4,13 +4,12 @@
 //! No node runs here: the firewall rules are the same without packets. Needs root; run it by `make
 //! test`.
 
-use crate::death_lab;
 
-use death_lab::{DELAY, Gate, Lab, Raftq, SOON, STEP, exe, kill, state, stop};
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::pty::openpty;
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{pause, wait_for};
+use raftq_testkit::shutdown::{DELAY, Gate, Lab, Raftq, SOON, STEP, exe, kill, state, stop};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};

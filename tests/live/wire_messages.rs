@@ -1,12 +1,11 @@
 //! Rules about single Raft messages, with a real etcd cluster: they act only on these messages.
 //! Needs root and `make setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, name};
-use crate::wire_lab;
+use raftq_testkit::etcd::{Etcd, name};
 
 use raftq_harness::clock::{now, since, wait_for};
+use raftq_testkit::etcd_wire::{CALL, LIMIT, Left, Line, STEP, Wired, etcd, others};
 use std::time::Duration;
-use wire_lab::{CALL, LIMIT, Left, Line, STEP, Wired, etcd, others};
 
 const LATE: Duration = Duration::from_millis(700);
 

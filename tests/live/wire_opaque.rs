@@ -2,17 +2,16 @@
 //! reports this, and asks the nodes for the leader if that is possible. Needs root and `make
 //! setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, name};
-use crate::live_lab;
-use crate::wire_lab;
+use raftq_testkit::etcd::{Etcd, name};
+use raftq_testkit::network;
 
 use nix::sys::signal::Signal;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::etcd_wire::{CALL, LIMIT, Wired, etcd};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
-use wire_lab::{CALL, LIMIT, Wired, etcd};
 
 /// Checks that no message was parsed, and that nothing else is reported.
 fn nothing_was_read(wire: &Value) {
@@ -79,7 +78,7 @@ fn the_nodes_are_asked(etcd: &Etcd) {
     let args = ["--json", "--rules", &rules, "--adapter", &adapter, "--attach", &url];
     let mut raftq = Process::spawn(Launch {
         name: "raftq".into(),
-        program: live_lab::RAFTQ.into(),
+        program: network::RAFTQ.into(),
         args: args.into_iter().map(Into::into).collect(),
         env: Vec::new(),
         netns: Some(etcd.cluster.clients().path()),

@@ -1,14 +1,13 @@
 //! Rules about the current leader, with a real etcd cluster of which raftq sees only the packets:
 //! it finds the leader by reading them. Needs root and `make setup`; run it by `make test`.
 
-use crate::etcd_lab::{Etcd, name};
-use crate::wire_lab;
+use raftq_testkit::etcd::{Etcd, name};
 
+use raftq_testkit::etcd_wire::{CALL, Left, Line, Wired, etcd, others};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use wire_lab::{CALL, Left, Line, Wired, etcd, others};
 
 /// The time limit for a write that cannot succeed.
 const LOST: Duration = Duration::from_secs(1);

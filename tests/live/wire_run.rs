@@ -1,15 +1,13 @@
 //! The messages read in whole experiments are recorded in the run's folder, and checking the record
 //! again gives the same result. Needs root and `make setup`; run it by `make test`.
 
-use crate::run_lab;
-use crate::summary_lab;
 
-use run_lab::{RAFTQ, Ran, run, run_text};
+use raftq_testkit::experiment::{RAFTQ, Ran, run, run_text};
+use raftq_testkit::summary::stored;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use summary_lab::stored;
 
 const CUT: &str = "\
 cluster: { adapter: embedded }

@@ -1,6 +1,6 @@
 //! Transactions, watches, locks, queues, replicas, upgrades, and rules that follow clients.
 
-use crate::run_lab::{SHORT, run_text};
+use raftq_testkit::experiment::{SHORT, run_text};
 use std::fs;
 
 const BRIEF: &str = "warm_up: 200ms\nsettle: 200ms\nrecovers_within: 30s\n";

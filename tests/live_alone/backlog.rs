@@ -1,6 +1,6 @@
 //! raftq is ended while many packets wait in its queue: each of them still gets its verdict.
 
-use crate::live_lab::{Family, Net, Raftq, Shape};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::net::UdpSocket;
 
 /// They are sent faster than they are judged. The rest takes longer than removing the rules.

@@ -1,12 +1,10 @@
 //! Packets that arrive twice, and packets that overtake others. Needs root; run it by `make test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Family, Net, Raftq, Shape};
-use measure_lab::{
+use raftq_testkit::measure::{
     FROM, Got, Sink, await_matched, await_nothing_held, count, greet, numbers, send, transfer,
 };
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::collections::HashMap;
 use std::time::Duration;
 

@@ -1,13 +1,11 @@
 //! Damage: the kernel detects a wrong checksum; with a right one the program gets the damaged data.
 //! Needs root; run it by `make test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Ending, Family, Net, Raftq, Shape};
-use measure_lab::{
+use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, Stats, await_nothing_held, be_patient, count, pattern, send, transfer,
 };
+use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use std::time::Duration;
 
 const BULK: usize = 8 << 20;

@@ -4,12 +4,12 @@
 //! Each kind of death is tested a few times; `make test-deaths` does it twenty times each and
 //! prints the measured gaps. Needs root; run it by `make test`.
 
-use crate::death_lab;
+use raftq_testkit::shutdown;
 
-use death_lab::load::Load;
-use death_lab::{DELAY, Lab, Raftq, SOON, STEP, end, state};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
+use raftq_testkit::shutdown::load::Load;
+use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP, end, state};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ impl<'p> Scene<'p> {
         self.load.await_write(since, SOON);
         let writes = self.load.take();
         let shortest =
-            writes.iter().filter(|w| w.started >= since).map(death_lab::load::Write::took);
+            writes.iter().filter(|w| w.started >= since).map(shutdown::load::Write::took);
         let shortest = shortest.min().expect("there is one");
         assert!(shortest >= Duration::from_millis(10), "a write took {shortest:?} only");
     }
@@ -173,7 +173,7 @@ fn stopped_from_the_terminal_and_continued() {
         let since = now();
         let undisturbed = || {
             let writes = scene.load.take();
-            let fast = |w: &&death_lab::load::Write| {
+            let fast = |w: &&shutdown::load::Write| {
                 w.started >= since && w.took() < Duration::from_millis(10)
             };
             writes.iter().find(fast).map(drop)

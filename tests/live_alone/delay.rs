@@ -2,11 +2,12 @@
 //! none on the others, in order unless `order: free` is set. Every number is a median and is
 //! compared with undisturbed links of the same run. Needs root; run it by `make test`.
 
-use crate::live_lab;
 
-use live_lab::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, median_after, now_us};
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::network::{
+    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, median_after, now_us,
+};
+use raftq_testkit::probe::{Probe, What, numbers};
 
 /// The number of exchanges for a median.
 const MANY: usize = 40;

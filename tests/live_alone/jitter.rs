@@ -2,11 +2,9 @@
 //! free` packets overtake each other, and the delays have the specified distribution. Needs root;
 //! run it by `make test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Family, Net, Raftq, Shape};
-use measure_lab::{FROM, Got, Sink, be_patient, count, numbers, send, transfer};
+use raftq_testkit::measure::{FROM, Got, Sink, be_patient, count, numbers, send, transfer};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::fs;
 use std::time::Duration;
 

@@ -1,11 +1,9 @@
 //! Loss, measured by TCP's own statistics and by numbered datagrams. Needs root; run it by `make
 //! test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Ending, Family, Net, Raftq, Shape};
-use measure_lab::{FROM, Sink, count, numbers, send, transfer};
+use raftq_testkit::measure::{FROM, Sink, count, numbers, send, transfer};
+use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use std::time::Duration;
 
 const BULK: usize = 8 << 20;

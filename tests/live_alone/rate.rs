@@ -1,14 +1,12 @@
 //! Bottlenecks and slots: the rate that passes, the packets that wait or are dropped, and how
 //! packets that are delivered in bunches arrive. Needs root; run it by `make test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Family, Net, Raftq, Shape};
-use measure_lab::{
+use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, await_nothing_held, be_patient, count, numbers, send, transfer,
     transfers,
 };
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::time::Duration;
 
 /// Bulk data that takes more than two seconds at 100 Mbit/s.

@@ -1,10 +1,9 @@
 //! A run is repeated from its folder: the same schedule with the same random choices, and the same
 //! calls of the same clients, however the system reacts.
 
-use crate::run_lab;
 
 use raftq_harness::owner::Scratch;
-use run_lab::{RAFTQ, Ran, root, run_text};
+use raftq_testkit::experiment::{RAFTQ, Ran, root, run_text};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;

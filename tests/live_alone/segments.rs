@@ -1,11 +1,9 @@
 //! A rule that needs single segments does not slow down other links: bulk transfers between
 //! namespaces and over a bridge, with the whole raftq. Needs root; run it by `make test`.
 
-use crate::bulk_lab;
-use crate::live_lab;
 
-use bulk_lab::{be_patient, disorder, transfer};
-use live_lab::{Family, Net, Raftq, Shape};
+use raftq_testkit::bulk::{be_patient, disorder, transfer};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use serde_json::Value;
 use std::fs;
 

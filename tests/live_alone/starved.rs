@@ -3,11 +3,10 @@
 //!
 //! Needs root; run it by `make test`.
 
-use crate::death_lab;
 
-use death_lab::{DELAY, Lab, Raftq, SOON, STEP};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
+use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP};
 use std::process::{Child, Command};
 use std::time::Duration;
 

@@ -1,14 +1,11 @@
 //! Rules that need single segments, or all bytes, are switched by name during a bulk transfer: TCP
 //! sees no reordering, and all data arrives unchanged. Needs root; run it by `make test`.
 
-use crate::bulk_lab;
-use crate::live_lab;
-use crate::switch_lab;
 
-use bulk_lab::{be_patient, disorder, transfer};
-use live_lab::{Family, Net, Raftq, Shape};
+use raftq_testkit::bulk::{be_patient, disorder, transfer};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
+use raftq_testkit::switching::{must_switch, socket};
 use serde_json::json;
-use switch_lab::{must_switch, socket};
 
 const BULK: usize = 128 << 20;
 

@@ -1,13 +1,11 @@
 //! All impairments at once, in both directions: data over TCP arrives unchanged, and each action
 //! has an effect. Needs root; run it by `make test`.
 
-use crate::live_lab;
-use crate::measure_lab;
 
-use live_lab::{Ending, Family, Net, Raftq, Shape};
-use measure_lab::{
+use raftq_testkit::measure::{
     FROM, Sink, Stats, await_matched, await_nothing_held, count, greet, send, transfer,
 };
+use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use std::collections::HashSet;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Starts, disturbs and ends a cluster of real processes that an adapter describes.
 //!
 //! Dropping a [`Cluster`] ends its processes and then removes its namespaces. If the owner is
-//! killed by SIGKILL, the processes end by their death signal, and `harness-clean` or `raftq clean`
+//! killed by SIGKILL, the processes end by their death signal, and `raftq clean`
 //! removes the rest. This module does not handle packets, including those of dead or paused nodes.
 //!
 //! ```text

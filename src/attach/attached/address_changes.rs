@@ -208,7 +208,7 @@ impl Attached {
             let result = match self.plan.sites[i].hook {
                 Hook::Bridge => Ok(false),
                 Hook::Input if self.following.has(i) => self.move_to(i, ns, moved),
-                Hook::Input => Err(Error::with_hint("raftq cannot move its rules there", "")),
+                Hook::Input => Err(Error::new("raftq cannot move its rules there")),
             };
             if let Err(trouble) = &result {
                 let why = format!("it has started again in {place}: {trouble}");

@@ -337,7 +337,7 @@ impl Attached {
         }
         let guardian = Guardian::start(&self.heart, &self.record.run_id, &self.record.installed)
             .map_err(|e| {
-                Error::with_hint(format!("cannot start the guardian process ({e})"), "")
+                Error::new(format!("cannot start the guardian process ({e})"))
             })?;
         self.record.guardian = Some(guardian.pid());
         self.guardian = Some(guardian);
@@ -349,7 +349,7 @@ impl Attached {
     /// if the guardian has removed the rules first.
     pub fn step_aside(&mut self) -> Result<bool, Error> {
         self.paused.close().map_err(|e| {
-            Error::with_hint(format!("stopped processes could not be resumed ({e})"), "")
+            Error::new(format!("stopped processes could not be resumed ({e})"))
         })?;
         self.order(Order::Drain)?;
         self.await_report(|report| matches!(report, Report::Drained(_)))?;
@@ -426,7 +426,7 @@ impl Attached {
 
     /// Waits for a certain report. Others that come before it are kept in `early`.
     fn await_report(&mut self, wanted: impl Fn(&Report) -> bool) -> Result<Report, Error> {
-        let unable = |e: io::Error| Error::with_hint(format!("cannot wait ({e})"), "");
+        let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.reports.bell.as_fd()).map_err(unable)?;
         let limit = clock::now_ns() + self.patience;
@@ -440,7 +440,7 @@ impl Attached {
             }
             let left = limit.saturating_sub(clock::now_ns());
             if self.thread.as_ref().is_some_and(JoinHandle::is_finished) {
-                return Err(Error::with_hint("the verdict loop has ended", ""));
+                return Err(Error::new("the verdict loop has ended"));
             }
             if left == Nanos::ZERO {
                 return Err(Error::with_hint(
@@ -461,7 +461,7 @@ impl Attached {
 /// Why an order was not accepted: the loop's mailbox is full, or the loop has ended.
 fn untaken(ended: bool) -> Error {
     if ended {
-        return Error::with_hint("the verdict loop has ended", "");
+        return Error::new("the verdict loop has ended");
     }
     Error::with_hint(
         "the verdict loop is too slow: its mailbox is full",

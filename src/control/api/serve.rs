@@ -62,7 +62,7 @@ impl Server {
     /// Starts the server thread.
     pub fn start(doors: Vec<Door>) -> Result<Self, Error> {
         let failed =
-            |e: io::Error| Error::with_hint(format!("cannot start the API thread ({e})"), "");
+            |e: io::Error| Error::new(format!("cannot start the API thread ({e})"));
         let places = PLACES * doors.len().max(1);
         let (calls_out, calls) = post(places).map_err(failed)?;
         // Some answers are for clients that have stopped waiting.

@@ -205,7 +205,7 @@ impl Bus {
     ) -> Vec<(Answered, u64)> {
         let all = questions
             .into_iter()
-            .map(|(to, body)| async move { (self.asking(&to, body, limit).await, now_ns()) });
+            .map(|(to, body)| async move { (self.asking(&to, body, limit).await, now_ns().0) });
         self.handle.block_on(join_all(all))
     }
 

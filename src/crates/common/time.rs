@@ -84,6 +84,15 @@ impl From<std::time::Duration> for Nanos {
     }
 }
 
+/// A duration, as a regular expression.
+pub const DURATION_PATTERN: &str = concat!(
+    r"( *[0-9]+(\.[0-9]+)? *(",
+    "([nN]([aA][nN][oO])?|[uUµμ]|[mM]([iI][cC][rR][oO]|[iI][lL][lL][iI])?)?",
+    "[sS]([eE][cC]([oO][nN][dD])?[sS]?)?",
+    "|m|[mM][iI][nN]([uU][tT][eE])?[sS]?",
+    "|[hH]([oO][uU])?([rR][sS]?)?))+ *"
+);
+
 impl schemars::JsonSchema for Nanos {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         "Duration".into()
@@ -94,7 +103,7 @@ impl schemars::JsonSchema for Nanos {
             "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, `1.5s` \
                             or `1m30s`. `20 ms`, `5S` and `5 minutes` work as well.",
             "type": "string",
-            "pattern": format!("^{LENGTH}$"),
+            "pattern": format!("^{DURATION_PATTERN}$"),
         })
     }
 }

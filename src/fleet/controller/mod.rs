@@ -95,7 +95,7 @@ impl Fleet {
         let run = new_id().map_err(trouble)?;
         let signer = Arc::new(Signer::new(settings.access.signer().map_err(trouble)?));
         let bus = Bus::connect(&settings.access, "raftq").map_err(|e| {
-            Error::new(e.to_string(), "check --fleet and the login, and that the server runs")
+            Error::with_hint(e.to_string(), "check --fleet and the login, and that the server runs")
         })?;
         let bucket = bus.bucket().map_err(trouble)?;
         let incoming = listen(&bus, &run)?;
@@ -136,22 +136,21 @@ impl Fleet {
         adapter: &Adapter,
         options: &cluster::Options,
     ) -> raftq_harness::Result<Cluster> {
-        let failed = |trouble: Error| raftq_harness::Error::new(trouble.to_string());
-        let present = self.greet(options.nodes).map_err(failed)?;
-        let hosts = placement::for_nodes(present, options.nodes).map_err(failed)?;
-        let folders = self.join(hosts.iter().map(|(agent, _)| agent)).map_err(failed)?;
+        let present = self.greet(options.nodes)?;
+        let hosts = placement::for_nodes(present, options.nodes)?;
+        let folders = self.join(hosts.iter().map(|(agent, _)| agent))?;
         for ((agent, _), folder) in hosts.iter().zip(&folders) {
             validate::directory(folder).map_err(|_| {
                 let (host, folder) = (&agent.host, folder.display());
                 let hint = "give its agent a TMPDIR without spaces or special characters";
-                failed(Error::new(format!("{host}: {folder} cannot be used for a node"), hint))
+                Error::with_hint(format!("{host}: {folder} cannot be used for a node"), hint)
             })?;
         }
         let homes = hosts.iter().zip(folders).map(|((_, ip), folder)| (*ip, folder.join("data")));
         let machine = |places: &[NodePlace], node: usize| {
             let link = self.joined.borrow()[node].clone();
             let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
-            link.ask::<()>(Asked::Prepare { adapter, places, node }, ACT).map_err(failed)?;
+            link.ask::<()>(Asked::Prepare { adapter, places, node }, ACT)?;
             Ok(Box::new(machine::Remote::new(link)?) as Box<dyn Machine>)
         };
         Cluster::prepare_on(homes.collect(), &machine, adapter, options)

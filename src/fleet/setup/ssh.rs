@@ -46,7 +46,7 @@ impl Ssh {
 
     /// Copies a file into the fleet's folder there.
     pub(super) fn put(&self, file: &Path, name: &str) -> Result<(), Error> {
-        let unread = |e| Error::with_hint(format!("cannot read {} ({e})", file.display()), "");
+        let unread = |e| Error::new(format!("cannot read {} ({e})", file.display()));
         self.step_with(&["put", name], File::open(file).map_err(unread)?.into())
     }
 

@@ -56,7 +56,7 @@ impl Found {
     /// Asks one URL after the other until a member answers. The nodes of `table` are used if all
     /// members are among them.
     pub fn ask(adapter: &Adapter, urls: &[String], table: Option<&Table>) -> Result<Self, Error> {
-        let failed = |why: String| Error::with_hint(why, "");
+        let failed = |why: String| Error::new(why);
         let (reported, by) = match ask_members(adapter, urls) {
             Ok(found) => found,
             Err(trouble) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {

@@ -7,8 +7,8 @@
 use super::chain::Chain;
 use super::doc::Line;
 use super::measure::{SIGMAS, autocorrelation, critical, deviation, distance};
-use crate::engine_support::lab::{End, Fate, Lab, checksum_is_right, udp};
 use raftq::time::Nanos;
+use raftq_testkit::engine::lab::{End, Fate, Lab, checksum_is_right, udp};
 
 pub(crate) type Check = Box<dyn Fn(&Line)>;
 

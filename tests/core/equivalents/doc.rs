@@ -1,7 +1,7 @@
 //! Parses the tables of `docs/equivalents.md`: the option of each line, and the rules in it.
 
-use crate::engine_support::lab::{Lab, Led, compile};
 use raftq::rules::Table;
+use raftq_testkit::engine::lab::{Lab, Led, compile};
 
 /// A line of a table.
 #[derive(Clone, Debug)]

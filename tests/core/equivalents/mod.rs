@@ -20,10 +20,8 @@ mod netem;
 mod pumba;
 mod toxiproxy;
 
-use crate::engine_support;
-use crate::statistics::chain;
-use crate::statistics::measure;
-use crate::statistics::shapes;
+use crate::statistics::{chain, measure, shapes};
+use raftq_testkit::engine;
 
 use checks::Check;
 use doc::Line;
@@ -96,8 +94,8 @@ fn every_line_has_its_check_and_every_check_its_line() {
 fn every_rule_compiles_without_a_warning() {
     let mut wrong = Vec::new();
     for line in document() {
-        let roles = Some(engine_support::lab::led_by(1, 0));
-        if let Err(why) = engine_support::lab::compile(&line.rules, &line.top, roles) {
+        let roles = Some(engine::lab::led_by(1, 0));
+        if let Err(why) = engine::lab::compile(&line.rules, &line.top, roles) {
             wrong.push(format!("{}, {}:\n{why}", line.tool, line.option));
         }
     }
@@ -117,8 +115,8 @@ fn a_figure_that_is_another_is_found_out() {
         for (rule, other) in figures::altered(&line.rules) {
             let mut rules = line.rules.clone();
             rules[rule].clone_from(&other);
-            let led = Some(engine_support::lab::led_by(1, 0));
-            if engine_support::lab::compile(&rules, &line.top, led).is_err() {
+            let led = Some(engine::lab::led_by(1, 0));
+            if engine::lab::compile(&rules, &line.top, led).is_err() {
                 continue;
             }
             let altered = Line { rules, ..line.clone() };

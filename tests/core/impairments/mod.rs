@@ -22,14 +22,11 @@ mod loss;
 mod turns;
 mod twins;
 
-use crate::engine_support;
-use crate::statistics::chain;
-use crate::statistics::measure;
-use crate::statistics::shapes;
+use crate::statistics::{chain, measure, shapes};
 
-use engine_support::lab::{End, Fate, Lab, Packet, udp};
 use measure::{SIGMAS, autocorrelation, deviation};
 use raftq::time::Nanos;
+use raftq_testkit::engine::lab::{End, Fate, Lab, Packet, udp};
 
 /// The number of connections, and of the packets of each.
 const CONNECTIONS: usize = 4;

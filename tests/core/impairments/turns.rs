@@ -4,10 +4,10 @@
 use super::measure::{critical, distance};
 use super::ms;
 use super::shapes::{normal_below, uniform_below};
-use crate::engine_support::lab::{End, Fate, Lab, Packet, node, tcp, udp};
-use crate::engine_support::packet::{Build, flags};
 use raftq::packet::Proto;
 use raftq::time::Nanos;
+use raftq_testkit::engine::lab::{End, Fate, Lab, Packet, node, tcp, udp};
+use raftq_testkit::engine::packet::{Build, flags};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -1,12 +1,12 @@
 //! Naive twins of the impairments with state: a bottleneck, slots and a gap. For every packet they
 //! compute the result from the list of all packets before it. Both results have to be equal.
 
-use crate::engine_support::lab::{End, Fate, Lab, udp};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use raftq::engine::random::{Draw, rule_key};
 use raftq::packet::{LinkId, NodeId};
 use raftq::time::Nanos;
+use raftq_testkit::engine::lab::{End, Fate, Lab, udp};
 use std::fmt::Write;
 
 /// A packet of the list: its time, its port on n1 or n2 (it is sent to n3), and its length.

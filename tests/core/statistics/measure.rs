@@ -1,8 +1,6 @@
 //! Measures how far a sample is from its expected values, and how far it may be. This file makes no
 //! random draws; other test binaries include it by its path.
 
-#![allow(dead_code, reason = "every test binary compiles all of it and uses a part")]
-
 /// The number of standard deviations by which an estimate may be off. A normal one is further off
 /// in 6 of 100,000 cases.
 pub(crate) const SIGMAS: f64 = 4.0;

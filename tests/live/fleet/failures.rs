@@ -2,12 +2,12 @@
 //! of each host is compared with what it was before.
 
 use super::{CUT, Etcd, asker, cluster, pair};
-use crate::fleet_lab::{Fleet, Server, child};
-use crate::live_lab::{Family, LIMIT, Raftq, STEP};
-use crate::switch_lab::{must_be_cut, must_be_healed, must_switch, socket, switch};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
+use raftq_testkit::fleet::{Fleet, Server, child};
+use raftq_testkit::network::{Family, LIMIT, Raftq, STEP};
+use raftq_testkit::switching::{must_be_cut, must_be_healed, must_switch, socket, switch};
 use serde_json::json;
 use std::fs;
 

@@ -1,9 +1,9 @@
 //! Agents that are limited to ports and kinds of faults, and what no agent accepts.
 
 use super::{CUT, Etcd, cluster};
-use crate::fleet_lab::Fleet;
-use crate::live_lab::NOTHING;
-use crate::run_lab::SHORT;
+use raftq_testkit::experiment::SHORT;
+use raftq_testkit::fleet::Fleet;
+use raftq_testkit::network::NOTHING;
 
 fn limited(hosts: usize, limits: &[&str]) -> Fleet {
     Fleet::bare(hosts).with_servers(1, "").with_agents(limits)

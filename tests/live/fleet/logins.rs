@@ -1,9 +1,9 @@
 //! Servers that ask for a login, and fleets that share a server.
 
-use crate::fleet_lab::{Fleet, SERVER};
-use crate::live_lab::{Ending, NOTHING, Raftq};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine as _};
 use nkeys::KeyPair;
+use raftq_testkit::fleet::{Fleet, SERVER};
+use raftq_testkit::network::{Ending, NOTHING, Raftq};
 use serde_json::{Value, json};
 
 fn attach(fleet: &Fleet, login: &[&str]) -> Ending {

@@ -8,14 +8,14 @@ mod runs;
 mod setup;
 mod shipped;
 
-use crate::api_lab::call;
-use crate::fleet_lab::{Fleet, Host};
-use crate::live_lab::{Ending, Family, LIMIT, Net, STEP};
-use crate::switch_lab::{ASK, must_be_cut, must_be_healed, must_switch, socket};
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Bridged;
-use raftq_harness::probe::Probe;
 use raftq_harness::process::Process;
+use raftq_testkit::api::call;
+use raftq_testkit::fleet::{Fleet, Host};
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, STEP};
+use raftq_testkit::probe::Probe;
+use raftq_testkit::switching::{ASK, must_be_cut, must_be_healed, must_switch, socket};
 use serde_json::{Value, json};
 use std::fs;
 

@@ -2,11 +2,11 @@
 //! of the fleet's server, and sends what it has recorded there.
 
 use super::{CUT, Etcd, cluster, pair};
-use crate::fleet_lab::Fleet;
-use crate::live_lab::{LIMIT, NOTHING, STEP};
-use crate::switch_lab::{must_be_cut, must_switch, socket};
 use raftq_bus::{Bus, SIGNATURE, SigningKey};
 use raftq_harness::clock::wait_for;
+use raftq_testkit::fleet::Fleet;
+use raftq_testkit::network::{LIMIT, NOTHING, STEP};
+use raftq_testkit::switching::{must_be_cut, must_switch, socket};
 use serde_json::{Value, json};
 use std::fs;
 use std::sync::{Arc, Mutex};

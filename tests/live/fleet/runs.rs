@@ -1,9 +1,9 @@
 //! Whole experiments on several hosts.
 
-use crate::fleet_lab::Fleet;
-use crate::live_lab::Before;
-use crate::run_lab::{Ran, SHORT, run_text};
 use nix::sys::signal::{Signal, kill};
+use raftq_testkit::experiment::{Ran, SHORT, run_text};
+use raftq_testkit::fleet::Fleet;
+use raftq_testkit::network::Before;
 use std::fs;
 
 const LEADERS: &str = "\

@@ -1,10 +1,10 @@
 //! `raftq fleet up` and `down`, with a real ssh server on each host.
 
-use crate::fleet_lab::{Fleet, Host, SERVER};
-use crate::live_lab::{Before, LIMIT, NOTHING, RAFTQ, STEP};
-use crate::run_lab::SHORT;
 use raftq_harness::clock::wait_for;
 use raftq_harness::process::Process;
+use raftq_testkit::experiment::SHORT;
+use raftq_testkit::fleet::{Fleet, Host, SERVER};
+use raftq_testkit::network::{Before, LIMIT, NOTHING, RAFTQ, STEP};
 use std::fs;
 
 /// Gives root a home in /run with the public key `$0`, and serves ssh.

@@ -1,9 +1,9 @@
 //! The keys of `raftq fleet keys`, and the arguments of the shipped unit, daemon set and compose
 //! file: each agent logs in, and follows only the controller.
 
-use crate::fleet_lab::{Fleet, SERVER};
-use crate::live_lab::{LIMIT, NOTHING, RAFTQ, STEP};
 use raftq_harness::clock::wait_for;
+use raftq_testkit::fleet::{Fleet, SERVER};
+use raftq_testkit::network::{LIMIT, NOTHING, RAFTQ, STEP};
 use serde_json::Value;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -39,7 +39,7 @@ fn each_shipped_agent_logs_in_and_has_the_controllers_key() {
     ];
     let variables = [format!("URL={}", fleet.url()), format!("SERVER={SERVER}"), "NODE=h2".into()];
     let variables = variables.each_ref().map(String::as_str);
-    let start = |(host, line): (&crate::fleet_lab::Host, String)| {
+    let start = |(host, line): (&raftq_testkit::fleet::Host, String)| {
         let line = line.replace("/etc/raftq", &keys).replace("/run/secrets", &keys);
         let line = line.replace("/usr/bin/raftq", RAFTQ);
         let agent = host.start("agent", &[&["env"], &variables[..], &["sh", "-c", &line]].concat());

@@ -1,20 +1,17 @@
 //! Bad disks. `power.rs` has power failures.
 
-#[path = "power.rs"]
-mod power;
-
 use super::{Dialogue, Host, request};
-use crate::live_lab::{LIMIT, RAFTQ, STEP};
 use raftq_common::host_fault::{DiskPlan, FileSystem};
-use raftq_core::rules::host_faults::{Activation, HostFault, Request};
+use raftq::rules::host_faults::{Activation, HostFault, Request};
 use raftq_harness::clock::{pause, wait_for};
+use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::json;
 use std::process::Command;
 use std::time::Duration;
 
 const BYTE: &str = "append('a.wal', b'x')";
 
-fn each_disk() -> impl Iterator<Item = Host> {
+pub(super) fn each_disk() -> impl Iterator<Item = Host> {
     let plans = [FileSystem::Ext4, FileSystem::Xfs]
         .map(|kind| [false, true].map(|layer| DiskPlan { kind, layer }));
     plans.into_iter().flatten().map(|plan| Host::new(Some(plan)))
@@ -180,7 +177,7 @@ fn the_buffers_of_the_layer_take_little_memory_after_a_power_failure() {
 }
 
 /// Kilobytes of the helper.
-fn memory(host: &mut Host, key: &str) -> f64 {
+pub(super) fn memory(host: &mut Host, key: &str) -> f64 {
     let status = format!("read('/proc/{}/status').split(b'{key}:')[1]", host.helper.0.id());
     host.node.number(&format!("int({status}.split()[0])"))
 }

@@ -1,16 +1,16 @@
 //! Helpers that are killed or stuck, and nodes that end just before they are killed.
 
 use super::{Host, LIMIT, RAFTQ, STEP, begin, request};
-use crate::live_lab::{Family, Net, Raftq, Shape};
 use nix::sys::signal::Signal;
 use raftq_common::clock::Deadline;
 use raftq_common::process::{self, Stat};
-use raftq_core::rules::host_faults::Request;
+use raftq::rules::host_faults::Request;
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Here, Machine};
 use raftq_harness::helper::Helper;
 use raftq_harness::owner::Scratch;
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
@@ -167,7 +167,9 @@ fn a_stuck_helper_is_killed_and_its_node_is_thawed() {
 #[test]
 fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
     let folder = Scratch::new("rqunit").expect("a folder");
-    let own = fs::read_to_string(crate::run_lab::root().join("adapters/embedded/adapter.yaml"));
+    let own = fs::read_to_string(
+        raftq_testkit::experiment::root().join("adapters/embedded/adapter.yaml"),
+    );
     let script = folder.path().join("node.sh");
     let text = own.expect("it").replace("program: \"{{ raftq }}\"", "program: sh");
     let path = folder.path().join("script.yaml");

@@ -1,8 +1,9 @@
 //! What a power failure loses, and what it keeps.
 
-use super::{Host, each_disk, memory};
-use crate::run_lab::run_text;
+use super::Host;
+use super::disks::{each_disk, memory};
 use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_testkit::experiment::run_text;
 use serde_json::{Value, json};
 
 const POWER: Option<&str> = Some("power_failure");

@@ -1,11 +1,11 @@
 //! Faults of hosts in experiments, and on a cluster that raftq did not start.
 
-use crate::fleet_lab::Fleet;
-use crate::live_lab::{Family, LIMIT, Net, Raftq, STEP, Shape};
-use crate::run_lab::{Ran, clean, run, run_text, start_text};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
+use raftq_testkit::experiment::{Ran, clean, run, run_text, start_text};
+use raftq_testkit::fleet::Fleet;
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};
 use std::fs;
 
 fn scenario(cluster: &str, rest: &str) -> String {
@@ -45,7 +45,7 @@ lasts: 3s";
 
 #[test]
 fn a_clock_fault_blames_only_the_program_that_has_a_bug() {
-    let adapter = crate::run_lab::root().join("tests/live/host/ticking.yaml");
+    let adapter = raftq_testkit::experiment::root().join("tests/live/host/ticking.yaml");
     let ran = |clock: &str, mode: &str| {
         let text = format!(
             "cluster: {{ adapter: {}, nodes: 1 }}
@@ -152,7 +152,7 @@ fn no_loop_device_is_left_even_if_the_helper_is_killed_too() {
 fn a_killed_raftq_leaves_a_running_cluster_as_it_was() {
     let net = Net::new(Shape::Namespaces, 2);
     let _server = net.serve(0, "tcp", Family::V4);
-    let _asker = net.talk("ask", ("tcp", Family::V4), (1, 0), crate::switch_lab::ASK);
+    let _asker = net.talk("ask", ("tcp", Family::V4), (1, 0), raftq_testkit::switching::ASK);
     let pid = raftq_harness::process::inside_namespace(&net.node(0).path())[0];
     let state = || {
         let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).expect("it runs");
@@ -177,8 +177,12 @@ fn a_killed_raftq_leaves_a_running_cluster_as_it_was() {
     raftq.await_nth(" done", 3);
     assert!(state().iter().zip(&before).all(|(now, before)| now != before), "{:?}", state());
     let load = "rules: [{ node: n1, do: { command: id } }]";
-    let (status, said) =
-        crate::api_lab::call(&crate::switch_lab::socket(&raftq), "PUT", "/v1/rules", Some(load));
+    let (status, said) = raftq_testkit::api::call(
+        &raftq_testkit::switching::socket(&raftq),
+        "PUT",
+        "/v1/rules",
+        Some(load),
+    );
     assert!(status == 409 && said.to_string().contains("has a command"), "{said}");
     raftq.kill();
     assert_eq!(state(), before);

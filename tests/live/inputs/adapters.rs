@@ -1,12 +1,12 @@
 //! Invalid adapters, secrets in a whole run, and clusters whose members report URLs that lead
 //! elsewhere. The servers are in `adapters/`.
 
-use crate::run_lab::clean;
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Stack;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::experiment::clean;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! Checks of availability and recovery: on slow systems, next to busy processes, and when there
 //! really is no majority.
 
-use crate::run_lab::{Ran, root, run_text};
 use nix::sys::signal::Signal;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::experiment::{Ran, root, run_text};
 use serde_json::Value;
 use std::fs;
 

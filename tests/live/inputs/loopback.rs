@@ -2,10 +2,10 @@
 //! of sockets has read from one of them, and raftq has no real-time scheduling, so that finding a
 //! packet's sender may take long.
 
-use crate::etcd_lab::Etcd;
-use crate::live_lab::{Ending, Raftq};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use raftq_harness::cluster::Topology;
+use raftq_testkit::etcd::Etcd;
+use raftq_testkit::network::{Ending, Raftq};
 use std::io;
 use std::net::{TcpStream, UdpSocket};
 

@@ -1,6 +1,6 @@
 //! This version repeats a run, and resumes a hunt, that earlier releases have recorded.
 
-use crate::run_lab::root;
+use raftq_testkit::experiment::root;
 use std::process::Command;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Rule files against running clusters.
 
-use crate::live_lab::{Family, Net, Raftq, Shape};
-use crate::run_lab::{Ran, run_text};
+use raftq_testkit::experiment::{Ran, run_text};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 

@@ -1,8 +1,8 @@
 //! What a run does with files and folders: it does not touch those of the user, and edits during
 //! the run have no effect.
 
-use crate::run_lab::{RAFTQ, Run, SHORT, root};
 use raftq_harness::owner::Scratch;
+use raftq_testkit::experiment::{RAFTQ, Run, SHORT, root};
 use serde_json::Value;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -1,12 +1,12 @@
 //! The servers of the adapters for hashicorp/raft and `PySyncObj`: all calls that they support, and
 //! a run that is judged. `make setup` builds them.
 
-use crate::run_lab::{LIMIT, STEP, run_text};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
 use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_testkit::experiment::{LIMIT, STEP, run_text};
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! answers.
 
 use super::Tested;
-use super::queue_lab::{Lab, QUEUE, arrived, number, send, take_all, view};
+use super::queue::{Lab, QUEUE, arrived, number, send, take_all, view};
 use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use raftq_common::clock;

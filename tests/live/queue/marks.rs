@@ -1,7 +1,7 @@
 //! Marks that raftq sets on packets, and packets that are replaced immediately.
 
 use super::Tested;
-use super::queue_lab::{Lab, QUEUE, arrived, next, number, rewritten, send, take_all, view};
+use super::queue::{Lab, QUEUE, arrived, next, number, rewritten, send, take_all, view};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
 use raftq::engine::mangle;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
@@ -71,7 +71,7 @@ fn a_trimmed_segment_has_one_too<Q: Tested>() {
     let (client, _server): (TcpStream, TcpStream) = lab.tcp("127.0.0.1:7001");
     let mut queue: Q = lab.open(false);
     std::io::Write::write_all(&mut &client, b"hello").expect("written");
-    super::queue_lab::pump(
+    super::queue::pump(
         &mut queue,
         "a trimmed segment has passed with its mark",
         |packet| rewritten(Some(25), |out| mangle::trim(packet.bytes, &view(packet), out)),

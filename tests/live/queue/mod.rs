@@ -9,14 +9,14 @@ mod marks;
 mod second;
 mod segments;
 
-use crate::queue_lab;
+use raftq_testkit::queue;
 
-use queue_lab::{QUEUE, Tested};
 use raftq::kernel::queue::QueueOptions;
 use raftq::kernel::queue::nfq_crate::NfqTwin;
 use raftq::kernel::queue::nfqueue::NfQueue;
+use raftq_testkit::queue::{QUEUE, Tested};
 
-impl queue_lab::Lab {
+impl queue::Lab {
     fn open<Q: Tested>(&self, gso: bool) -> Q {
         self.open_with(QueueOptions::new(QUEUE, gso))
     }

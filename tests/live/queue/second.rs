@@ -1,6 +1,6 @@
 //! The second queue: GSO packets that are sent to it arrive as the segments of the wire.
 
-use super::queue_lab::{LIMIT, Lab, QUEUE, view};
+use super::queue::{LIMIT, Lab, QUEUE, view};
 use raftq::kernel::poll::Poller;
 use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::nfqueue::NfQueue;

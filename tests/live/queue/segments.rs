@@ -2,7 +2,7 @@
 //! queue, which splits GSO packets, are in `second.rs`.
 
 use super::Tested;
-use super::queue_lab::{Lab, QUEUE, pump, rewritten, view};
+use super::queue::{Lab, QUEUE, pump, rewritten, view};
 use pnet_packet::tcp::{MutableTcpPacket, ipv4_checksum};
 use raftq::engine::mangle;
 use raftq::kernel::queue::losses::Losses;

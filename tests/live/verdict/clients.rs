@@ -1,7 +1,7 @@
 //! `clients` as a side of a link.
 
 use super::EMBEDDED;
-use crate::run_lab::run_text;
+use raftq_testkit::experiment::run_text;
 use serde_json::Value;
 use std::fs;
 

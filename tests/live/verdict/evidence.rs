@@ -1,12 +1,12 @@
 //! Removes each source of evidence in turn. None of these runs holds.
 
 use super::{EMBEDDED, detail, gaps, run_flawed};
-use crate::fleet_lab::Fleet;
-use crate::run_lab::{RAFTQ, Ran, run_text};
 use nix::sys::signal::{Signal, kill};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
+use raftq_testkit::experiment::{RAFTQ, Ran, run_text};
+use raftq_testkit::fleet::Fleet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 

@@ -2,7 +2,7 @@
 //! blame the system for.
 
 use super::{EMBEDDED, detail, exceeds_limit};
-use crate::run_lab::run_text;
+use raftq_testkit::experiment::run_text;
 
 #[test]
 fn a_follower_that_returns_causes_an_election_without_pre_vote() {

@@ -7,7 +7,7 @@ mod limits;
 mod nodes;
 mod wire;
 
-use crate::run_lab::{Ran, root, run_text};
+use raftq_testkit::experiment::{Ran, root, run_text};
 
 /// A short run of the embedded node, without its rules.
 const EMBEDDED: &str = "\

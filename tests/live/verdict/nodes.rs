@@ -1,9 +1,9 @@
 //! Every node has to come back, and only a fault that can end a process excuses an exit.
 
 use super::{EMBEDDED, detail, exceeds_limit, gaps, run_flawed};
-use crate::run_lab::{Ran, run_text, start_text};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use raftq_testkit::experiment::{Ran, run_text, start_text};
 use std::time::Duration;
 
 #[test]

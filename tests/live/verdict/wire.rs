@@ -1,7 +1,7 @@
 //! The wire is read from before the nodes start until the final reads are over.
 
 use super::{EMBEDDED, detail};
-use crate::run_lab::{RAFTQ, Ran, run_text};
+use raftq_testkit::experiment::{RAFTQ, Ran, run_text};
 use serde_json::Value;
 use std::process::Command;
 

@@ -1,6 +1,6 @@
 //! Counts the allocations of the loop's thread: none after the warm-up.
 
-use super::queue_lab::{Lab, arrived, send, until};
+use super::queue::{Lab, arrived, send, until};
 use super::{N1, N2, Ready, Setup, peers, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Pcap, Written};
 use raftq::kernel::queue::nfqueue::NfQueue;

@@ -7,9 +7,8 @@ mod packets;
 mod segments;
 mod short;
 
-use crate::queue_lab;
+use raftq_testkit::queue;
 
-use queue_lab::{LIMIT, Lab, QUEUE, Tested, until};
 use raftq::datapath::capture::Tracer;
 use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
 use raftq::datapath::monitor::MessageReader;
@@ -26,6 +25,7 @@ use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_testkit::queue::{LIMIT, Lab, QUEUE, Tested, until};
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;

@@ -1,6 +1,6 @@
 //! Orders for the loop: new tables, draining, stopping.
 
-use super::queue_lab::{Lab, NONE, QUEUE, arrived, send, until};
+use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
 use raftq::datapath::mailbox::{KnownConnections, Order};
 use raftq::datapath::monitor;

@@ -1,6 +1,6 @@
 //! Fairness between queues, time limits, and full channels.
 
-use super::queue_lab::{Lab, NONE, QUEUE, arrived, send, until};
+use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Setup, Tested, compiled, peers, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;

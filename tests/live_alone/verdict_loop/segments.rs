@@ -1,6 +1,6 @@
 //! Rules that need single segments get them, only on their own links, and no packet is reordered.
 
-use super::queue_lab::{LIMIT, Lab, QUEUE, until};
+use super::queue::{LIMIT, Lab, QUEUE, until};
 use super::{N1, N2, Ready, Running, Setup, compiled, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;

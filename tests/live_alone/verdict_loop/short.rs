@@ -1,6 +1,6 @@
 //! The kernel has no memory for verdicts for a while.
 
-use super::queue_lab::{Lab, arrived, send, until};
+use super::queue::{Lab, arrived, send, until};
 use super::{N2, Ready, Setup, Tested, peers, table};
 use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Faults, LateVerdict, PacketHandler, PacketQueue, QueueOptions};

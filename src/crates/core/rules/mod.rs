@@ -23,7 +23,7 @@ mod load;
 pub(crate) mod model;
 pub(crate) mod output;
 pub mod table;
-mod values;
+pub mod values;
 
 pub use crate::yaml::diagnostic::{Diagnostic, FileId, Place, Report, Severity, Span, nearest};
 pub use crate::yaml::source::Source;

@@ -215,7 +215,6 @@ impl Report {
     }
 
     /// The errors, which stopped the compilation.
-    #[must_use]
     pub fn errors(&self) -> impl Iterator<Item = &Diagnostic> {
         self.of(Severity::Error)
     }

@@ -158,7 +158,7 @@ impl Recorded {
         // have to wait for the limits of all helpers.
         let rank = u8::from(!matches!(change, Change::Controller(..)));
         loop {
-            let name = format!("{rank}-{:020}-{}.{ENDING}", now_ns(), std::process::id());
+            let name = format!("{rank}-{:020}-{}.{ENDING}", now_ns().0, std::process::id());
             let path = folder().join(name);
             let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
             file.lock()?;

@@ -2,7 +2,6 @@
 
 pub mod color;
 
-use color;
 use raftq_common::text::{json_on_terminal, on_terminal};
 use std::io::{self, Write};
 

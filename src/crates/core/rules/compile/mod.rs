@@ -30,22 +30,14 @@ use super::table::{
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
 use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
-use clients::{self, Clients};
-use cluster;
+use clients::{Clients};
 use compiled::Compiled;
-use declared_names;
-use filters;
 use groups::SetArg;
-use holds;
-use messages;
 use phases::Phases;
-use preempt;
-use processes;
 use protocol::{Spoken, spoken};
-use queue;
 use sets::{Known, Sets, Side};
 use std::collections::HashMap;
-use times::{self, Clock};
+use times::{Clock};
 
 /// Packets per second that a cluster's links are assumed to carry by default.
 const MAX_RATE: u32 = 20_000;

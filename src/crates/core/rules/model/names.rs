@@ -1,5 +1,8 @@
 //! Which names rules, nodes and groups may have.
 
+/// The name of the clients of an experiment in rules, and in the table.
+pub const CLIENTS: &str = "clients";
+
 /// Words that cannot name a node or group: they have a meaning of their own, now or later.
 pub(crate) const RESERVED: &[&str] = &[
     "any",

@@ -17,6 +17,7 @@ pub use super::actions::{
 pub use super::conditions::packet::{Dialled, Flags, Narrow};
 pub use super::conditions::{Filter, FlowAge};
 pub use super::model::distribution::DistTable;
+pub use super::model::names::CLIENTS;
 pub use super::model::pattern::{PATTERN_MAX, PATTERNS_MAX, Pattern};
 pub use super::model::raft_conditions::{
     Bounds, Event, Masks, Meant, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
@@ -46,8 +47,7 @@ pub const TRIGGERS_MAX: usize = 1_024;
 /// Limit of links that all rules of a table may have together, which limits its memory.
 pub const RULE_LINKS_MAX: usize = 128 << 20;
 
-/// The name of the clients of an experiment in rules, and in [`Table::nodes`].
-pub const CLIENTS: &str = "clients";
+
 
 /// A whole rule file, compiled.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

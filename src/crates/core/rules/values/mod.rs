@@ -22,36 +22,36 @@ pub struct At<T> {
 }
 
 /// The entries of a map whose keys are names, in the order of the file.
-pub(super) type Named<T> = Vec<(At<String>, T)>;
+pub(crate) type Named<T> = Vec<(At<String>, T)>;
 
 /// A duration, or the two bounds of a range from which one is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Range {
-    pub(super) low: Nanos,
-    pub(super) high: Nanos,
+pub(crate) struct Range {
+    pub(crate) low: Nanos,
+    pub(crate) high: Nanos,
 }
 
 impl Range {
     /// The difference between the bounds.
-    pub(super) fn width(self) -> Nanos {
+    pub(crate) fn width(self) -> Nanos {
         self.high.saturating_sub(self.low)
     }
 
-    pub(super) fn is_drawn(self) -> bool {
+    pub(crate) fn is_drawn(self) -> bool {
         self.high > self.low
     }
 }
 
 /// Names of nodes and groups, `any`, or `rest`.
 #[derive(Clone, Debug)]
-pub(super) struct NodeSet {
-    pub(super) names: Vec<At<String>>,
-    pub(super) span: Span,
+pub(crate) struct NodeSet {
+    pub(crate) names: Vec<At<String>>,
+    pub(crate) span: Span,
 }
 
 /// The number of activations of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Times {
+pub(crate) enum Times {
     Number(u32),
     Unlimited,
 }
@@ -60,15 +60,15 @@ impl<T: Copy> Copy for At<T> {}
 
 /// A probability, as a fraction of 2^32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Chance(pub(super) u64);
+pub(crate) struct Chance(pub(super) u64);
 
 /// Bits per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Bits(pub(super) u64);
+pub(crate) struct Bits(pub(super) u64);
 
 /// A number of bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Size(pub(super) u64);
+pub(crate) struct Size(pub(super) u64);
 
 words!(Proto: "tcp" => Tcp, "udp" => Udp);
 words!(Kind: "vote_request" => VoteRequest, "vote_answer" => VoteAnswer,

@@ -1,19 +1,12 @@
 //! JSON schemas of scalars, and of values that can be written in more than one form.
 
+use crate::time::DURATION_PATTERN;
 use super::{Bits, Chance, NodeSet, Range, Size, Times};
 use crate::rules::model::raft_conditions::Bounds;
-use crate::time::Nanos;
 use crate::wire::{Kind, Protocol, protocols};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
-/// A duration, as a pattern.
-const LENGTH: &str = concat!(
-    r"( *[0-9]+(\.[0-9]+)? *(",
-    "([nN]([aA][nN][oO])?|[uUµμ]|[mM]([iI][cC][rR][oO]|[iI][lL][lL][iI])?)?",
-    "[sS]([eE][cC]([oO][nN][dD])?[sS]?)?",
-    "|m|[mM][iI][nN]([uU][tT][eE])?[sS]?",
-    "|[hH]([oO][uU])?([rR][sS]?)?))+ *"
-);
+
 
 /// Defines the schema of a type that can be written in more than one form.
 macro_rules! forms {
@@ -58,7 +51,7 @@ forms!(Range, "DurationRange", |_generator| json_schema!({
     "description": "A duration, or two with dots between, such as `5s..10s`: then the seed draws \
                     one from the range, evenly, each time.",
     "type": "string",
-    "pattern": format!("^{LENGTH}( *\\.\\. *{LENGTH})?$"),
+    "pattern": format!("^{DURATION_PATTERN}( *\\.\\. *{DURATION_PATTERN})?$"),
 }));
 forms!(NodeSet, "NodeSet", |generator| json_schema!({
     "description": "A node, a group, `any`, `rest` (all nodes that are not on the other side), \
