@@ -56,7 +56,7 @@ fn a_panic_detaches() {
     let rules = lab.rules_file(DELAY);
     let this = std::env::current_exe().expect("this program");
     let file = |name: &str| lab.scratch.path().join(name);
-    let set = format!("RAFTQ_RUN_DIR={}", lab.run_folder().display());
+    let set = format!("RAFTQ_RUN_DIR={}", lab.run_directory().display());
     let args = [set.into(), this.clone().into(), "panic".into(), rules.into()];
     let mut process = Process::spawn(Launch {
         name: "panic".into(),

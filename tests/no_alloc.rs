@@ -9,6 +9,7 @@ use raftq::packet::{LinkId, NodeId, PacketView, Proto};
 use raftq::time::Nanos;
 use raftq::wire::{Entry, Kind, Message, Position, Reader};
 use raftq_testkit::allocations::{Bench, prepared};
+use raftq_testkit::captures;
 use raftq_testkit::engine::packet::{Build, at, flags};
 use raftq_testkit::engine::words::TableLines;
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -114,7 +115,7 @@ fn packets(count: usize, address: impl Fn(usize, usize) -> String, nodes: usize)
 }
 
 /// Every action that has a state, uses random draws or creates packets.
-const IMPAIRMENTS: &str = include_str!("engine_support/impairments.txt");
+const IMPAIRMENTS: &str = include_str!("kit/engine/impairments.txt");
 
 #[test]
 fn impairing_allocates_nothing() {
@@ -397,7 +398,7 @@ fn long_lists_allocate_nothing() {
 
 #[test]
 fn letters_to_and_from_the_loop_allocate_nothing() {
-    let end = engine::packet::end("127.0.0.1:2381");
+    let end = raftq_testkit::engine::packet::end("127.0.0.1:2381");
     let flow = raftq::engine::flows::FlowId(0);
     let question =
         Question { flow, generation: 0, proto: Proto::Tcp, local: end, remote: end, queue: 0 };
@@ -469,12 +470,12 @@ fn reading_and_reporting_allocate_nothing() {
                 n3: 10.77.0.3:7000 } }\nrules: []\n";
     let table = raftq::rules::compile("test", text, &[]).expect("a table").table;
     let capture = captures::capture("raftrs-2-writes");
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("wire");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("wire");
     let copy = raftq::datapath::monitor::Copy::File(&file);
     let opened = raftq::datapath::monitor::open(&table, Some(copy)).expect("it opens");
-    let (mut ear, watcher) = opened.expect("a protocol");
-    ear.start(Nanos(1));
+    let (mut message_reader, watcher) = opened.expect("a protocol");
+    message_reader.start(Nanos(1));
     let packets = |round| {
         let build = |one: &captures::Captured| {
             let (src, dst) = (one.src.socket_addr(), one.dst.socket_addr());
@@ -489,17 +490,17 @@ fn reading_and_reporting_allocate_nothing() {
         for (now, bytes) in packets {
             let len = bytes.len() as u32;
             let view = PacketView::parse(bytes, len, 0).expect("a packet");
-            let decoded = ear.listen(*now, &view, bytes);
+            let decoded = message_reader.listen(*now, &view, bytes);
             messages += decoded.0.len() as u64;
             entries += decoded.1.len();
-            ear.pass_on(*now, Some(LinkId::new(NodeId(0), NodeId(1), 3)));
+            message_reader.pass_on(*now, Some(LinkId::new(NodeId(0), NodeId(1), 3)));
         }
     };
     let rounds: Vec<_> = (0..18).map(packets).collect();
     rounds[..2].iter().for_each(|round| receive(round));
     assert_eq!(calls(|| rounds[2..].iter().for_each(|round| receive(round))), 0);
     assert!(messages > 2_500 && entries > 500, "{messages} {entries}");
-    drop(ear);
+    drop(message_reader);
     let ended = watcher.finish().expect("its thread is well").expect("it watched");
     assert_eq!(ended.watched.messages, messages, "all of it was reported");
 }

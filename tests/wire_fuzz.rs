@@ -193,7 +193,7 @@ proptest! {
             mutate(&mut bytes, dice, changes);
             let others = own[dice.roll(own.len() as u64) as usize].1.clone();
             let most = most(|| {
-                let mut decoder = protocol.decoder(&connection);
+                let mut decoder = (protocol.decoder)(&connection);
                 for (way, bytes) in [
                     (Way::There, &bytes[..]),
                     (Way::Back, &others[..others.len().min(3_000)]),

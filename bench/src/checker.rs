@@ -20,16 +20,16 @@ pub(crate) struct Options {
     /// The program to measure
     #[arg(long, default_value = "target/release/raftq")]
     raftq: PathBuf,
-    /// The folder for the histories, which are removed afterwards
+    /// The directory for the histories, which are removed afterwards
     #[arg(long, default_value = "target/bench")]
-    folder: PathBuf,
+    directory: PathBuf,
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
 }
 
 /// Measures each history the given number of times, alternating. Returns 1 if a target is missed.
 pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
-    std::fs::create_dir_all(&options.folder)?;
+    std::fs::create_dir_all(&options.directory)?;
     let kinds = [
         ("reads and writes", Shape::standard(false), REGISTERS_MB),
         ("with compare-and-set", Shape::standard(true), REGISTERS_MB),
@@ -38,7 +38,7 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
     ];
     let mut paths = Vec::new();
     for (i, (_, shape, _)) in kinds.iter().enumerate() {
-        let path = options.folder.join(format!("history-{}-{i}.jsonl", std::process::id()));
+        let path = options.directory.join(format!("history-{}-{i}.jsonl", std::process::id()));
         let mut out = BufWriter::new(File::create(&path)?);
         paths.push(Scratch(path));
         history::write(shape, &mut out)?;

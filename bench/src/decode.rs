@@ -31,7 +31,7 @@ const LOADS: [(&str, &str, Protocol, u16); 4] = [
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// The folder with the captures
+    /// The directory with the captures
     #[arg(long, default_value = "tests/pcaps")]
     captures: PathBuf,
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u8).range(1..))]
@@ -97,8 +97,8 @@ struct Sample {
 }
 
 impl Load {
-    fn new(folder: &Path, name: &str, protocol: Protocol, port: u16) -> Result<Self, Fault> {
-        let path = folder.join(format!("{name}.pcap"));
+    fn new(directory: &Path, name: &str, protocol: Protocol, port: u16) -> Result<Self, Fault> {
+        let path = directory.join(format!("{name}.pcap"));
         let file = File::open(&path).map_err(|error| format!("{}: {error}", path.display()))?;
         let mut reader = PcapReader::new(file)?;
         let mut packets = Vec::new();

@@ -198,12 +198,12 @@ fn how_taken(options: &Options, rounds: u32, lengths: Lengths, load: f64) -> Str
     )
 }
 
-/// The kernel, number of cores, and processor.
+/// The kernel, number of cores, and CPU.
 pub(crate) fn machine() -> String {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-    let model = model.map_or("an unnamed processor", |(_, name)| name);
+    let model = model.map_or("an unnamed CPU", |(_, name)| name);
     let cores = available_parallelism().map_or(0, usize::from);
     format!("kernel {}, {cores} cores of {model}", kernel.trim())
 }

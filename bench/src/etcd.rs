@@ -21,7 +21,7 @@ impl Etcd {
     /// Starts a node in each namespace, and waits until the first one answers clients.
     pub(crate) fn start(world: &World, program: &Path) -> Result<Self, Fault> {
         let program = program.to_str().ok_or("the path of etcd is not UTF-8")?;
-        let name = world.folder().file_name().ok_or("the scratch folder has no name")?;
+        let name = world.directory().file_name().ok_or("the scratch directory has no name")?;
         let data = Path::new("/dev/shm").join(name);
         let url =
             |number: usize, port: u16| format!("http://{}.{number}:{port}", Hook::Etcd.network());
@@ -29,13 +29,13 @@ impl Etcd {
         let all = all.join(",");
         let mut etcd = Self { nodes: Vec::new(), data };
         for (netns, number) in Hook::Etcd.namespaces(world).into_iter().zip(1..) {
-            let folder = etcd.data.join(number.to_string());
-            fs::create_dir_all(&folder)?;
-            let folder = folder.to_str().ok_or("the folder of etcd is not UTF-8")?;
+            let directory = etcd.data.join(number.to_string());
+            fs::create_dir_all(&directory)?;
+            let directory = directory.to_str().ok_or("the directory of etcd is not UTF-8")?;
             let (name, peer) = (format!("n{number}"), url(number, ETCD_PORT));
             let client = url(number, CLIENT_PORT);
             let words = [
-                ["ip", "netns", "exec", netns, program, "--name", &name, "--data-dir", folder],
+                ["ip", "netns", "exec", netns, program, "--name", &name, "--data-dir", directory],
                 [
                     "--listen-peer-urls",
                     &peer,

@@ -128,9 +128,9 @@ enum Command {
         #[arg(last = true)]
         words: Vec<String>,
     },
-    /// Wait for the end of stdin, then delete namespaces and a folder
+    /// Wait for the end of stdin, then delete namespaces and a directory
     #[command(hide = true)]
-    Reap { folder: PathBuf, namespaces: Vec<String> },
+    Reap { directory: PathBuf, namespaces: Vec<String> },
 }
 
 fn main() -> ExitCode {
@@ -172,7 +172,7 @@ fn dispatch(command: Command) -> Result<u8, Fault> {
         }
         Command::CheckOnce { raftq, history } => checker::once(&raftq, &history)?,
         Command::Within { parent, cpu, words } => return Err(child::within(parent, cpu, &words)),
-        Command::Reap { folder, namespaces } => world::reap(&folder, &namespaces)?,
+        Command::Reap { directory, namespaces } => world::reap(&directory, &namespaces)?,
     }
     Ok(0)
 }

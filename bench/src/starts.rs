@@ -33,7 +33,7 @@ pub(crate) fn unjudged(bench: &Bench, starts: u64) -> Result<f64, Fault> {
             "rules:\n  - {{ name: cut, at: {EVERY_MS}ms, for: {ACTIVE_MS}ms, every: {EVERY_MS}ms, \
              times: {starts}, from: n1, to: n2, do: drop }}\n"
         );
-    let log = world.folder().join("sent");
+    let log = world.directory().join("sent");
     let sink = format!("sink 10.77.0.2:9000 --log {}", log.display());
     let mut sink = Child::load(world, SOURCE_CPU, &world.n2, &sink)?;
     sink.wait_for(world, "ready", 2_000)?;

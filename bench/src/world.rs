@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A reaper process holds the other end of a pipe. When the driver ends, even by SIGKILL, the pipe
-//! closes and the reaper deletes the namespaces and the scratch folder. Nothing else on the host is
-//! changed.
+//! closes and the reaper deletes the namespaces and the scratch directory. Nothing else on the host
+//! is changed.
 
 use crate::Fault;
 use crate::clock::{now_ns, poll_until};
@@ -26,13 +26,13 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command, Stdio};
 
-/// Two nodes, a hub, a scratch folder.
+/// Two nodes, a hub, a scratch directory.
 pub(crate) struct World {
     pub(crate) n1: String,
     pub(crate) n2: String,
     pub(crate) n3: String,
     pub(crate) hub: String,
-    folder: PathBuf,
+    directory: PathBuf,
     files: Cell<usize>,
     signals: SignalFd,
     reaper: process::Child,
@@ -43,29 +43,29 @@ impl World {
     pub(crate) fn make() -> Result<Self, Fault> {
         let id = process::id();
         let [n1, n2, n3, hub] = ["n1", "n2", "n3", "hub"].map(|part| format!("rqbench{id}-{part}"));
-        let folder = std::env::temp_dir().join(format!("rqbench{id}"));
-        fs::create_dir_all(&folder)?;
+        let directory = std::env::temp_dir().join(format!("rqbench{id}"));
+        fs::create_dir_all(&directory)?;
         let signals = catch_signals()?;
         let reaper = Command::new(std::env::current_exe()?)
             .arg("reap")
-            .arg(&folder)
+            .arg(&directory)
             .args([&n1, &n2, &n3, &hub])
             .stdin(Stdio::piped())
             .process_group(0)
             .spawn()?;
-        let world = Self { n1, n2, n3, hub, folder, files: Cell::new(0), signals, reaper };
+        let world = Self { n1, n2, n3, hub, directory, files: Cell::new(0), signals, reaper };
         world.wire()?;
         Ok(world)
     }
 
-    /// The scratch folder.
-    pub(crate) fn folder(&self) -> &Path {
-        &self.folder
+    /// The scratch directory.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
     }
 
-    /// Creates a file in the scratch folder.
+    /// Creates a file in the scratch directory.
     pub(crate) fn file(&self, name: &str, content: &str) -> Result<PathBuf, Fault> {
-        let path = self.folder.join(name);
+        let path = self.directory.join(name);
         fs::write(&path, content)?;
         Ok(path)
     }
@@ -73,7 +73,7 @@ impl World {
     /// New file names for the stdout and stderr of a process.
     pub(crate) fn output_files(&self) -> (PathBuf, PathBuf) {
         let number = self.files.replace(self.files.get() + 1);
-        let path = |kind| self.folder.join(format!("{number}.{kind}"));
+        let path = |kind| self.directory.join(format!("{number}.{kind}"));
         (path("out"), path("err"))
     }
 
@@ -180,7 +180,7 @@ impl Drop for World {
 }
 
 /// The reaper: waits until the driver ends, then deletes what the driver created.
-pub(crate) fn reap(folder: &Path, namespaces: &[String]) -> Result<(), Fault> {
+pub(crate) fn reap(directory: &Path, namespaces: &[String]) -> Result<(), Fault> {
     SigSet::all().thread_block()?;
     let _ = stdin().read_to_end(&mut Vec::new());
     for netns in namespaces.iter().filter(|n| Path::new("/run/netns").join(n).exists()) {
@@ -191,7 +191,7 @@ pub(crate) fn reap(folder: &Path, namespaces: &[String]) -> Result<(), Fault> {
         });
         ip(&format!("netns delete {netns}"))?;
     }
-    Ok(fs::remove_dir_all(folder)?)
+    Ok(fs::remove_dir_all(directory)?)
 }
 
 fn catch_signals() -> Result<SignalFd, Fault> {

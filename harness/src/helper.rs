@@ -37,7 +37,7 @@ pub struct Helper {
 
 impl Helper {
     /// Starts the helper of a node with this network namespace. Commands get its name and its data
-    /// folder.
+    /// directory.
     pub fn start(name: &str, data: &Path, net: &Path) -> Result<Self> {
         Self::start_with(raftq().as_ref(), REQUEST_MAX, name, data, net)
     }

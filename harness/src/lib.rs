@@ -12,9 +12,9 @@
 //! history       the calls of clients and their answers
 //! system        types that adapters, clusters and clients share
 //! process       processes that end with their owner
-//! family        a node's process and all its descendants, handled as one
+//! process_tree  a node's process and all its descendants, handled as one
 //! netns         a bridge with a namespace per node, or one namespace with loopback
-//! starvation    how long threads waited for a processor
+//! starvation    how long threads waited for a CPU
 //! owner         names that identify their owner process
 //! ```
 //!
@@ -39,8 +39,8 @@ pub mod workloads;
 pub use raftq_common::{Error, Result, clock, error, input, number, schema, text};
 
 /// Removes what killed owners left on this host: node processes, namespaces with the processes in
-/// them, and folders. Returns a description of each removed object. Objects of living processes are
-/// kept.
+/// them, and directories. Returns a description of each removed object. Objects of living processes
+/// are kept.
 pub fn clean() -> Result<Vec<String>> {
     let mut removed = process_tree::clean_processes()?;
     removed.extend(netns::clean_host()?);

@@ -20,7 +20,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// The folder in which `ip` keeps the names of namespaces.
+/// The directory in which `ip` keeps the names of namespaces.
 const NAMES: &str = "/run/netns";
 
 /// The namespace of this process.

@@ -71,7 +71,7 @@ pub fn unique(prefix: &str) -> String {
     format!("{prefix}-{pid}-{start}-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// A folder of this process, removed on drop. It is on tmpfs if `/dev/shm` has enough space,
+/// A directory of this process, removed on drop. It is on tmpfs if `/dev/shm` has enough space,
 /// because a delay of the disk looks like a fault of the network. (Containers often have only 64 MB
 /// there.)
 #[derive(Debug)]
@@ -80,14 +80,14 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Creates the folder. `prefix` must begin with `rq`.
+    /// Creates the directory. `prefix` must begin with `rq`.
     pub fn new(prefix: &str) -> Result<Self> {
         let path = scratch_root().join(unique(prefix));
         fs::create_dir(&path).context(|| format!("making {}", path.display()))?;
         Ok(Self { path })
     }
 
-    /// The path of the folder.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -100,7 +100,7 @@ impl Drop for Scratch {
     }
 }
 
-/// Removes the folders of owners that have ended, and returns a description of each.
+/// Removes the directories of owners that have ended, and returns a description of each.
 #[must_use]
 pub fn clean_scratch() -> Vec<String> {
     let roots = [PathBuf::from(TMPFS), std::env::temp_dir()];
@@ -110,7 +110,7 @@ pub fn clean_scratch() -> Vec<String> {
         name.to_str().and_then(Owner::of).is_some_and(|owner| !owner.lives())
     });
     let gone = dead.filter(|entry| fs::remove_dir_all(entry.path()).is_ok());
-    gone.map(|entry| format!("folder {}", entry.path().display())).collect()
+    gone.map(|entry| format!("directory {}", entry.path().display())).collect()
 }
 
 fn scratch_root() -> PathBuf {

@@ -369,7 +369,7 @@ mod tests {
         let mut blocked = SigSet::empty();
         blocked.add(Signal::SIGTERM);
         blocked.thread_block().expect("a mask");
-        let scratch = Scratch::new("rqunit").expect("a folder");
+        let scratch = Scratch::new("rqunit").expect("a directory");
         let mut child = Process::spawn(sleeper(&scratch)).expect("sleep exists");
         assert_eq!(child.ended(), None);
         child.signal(Signal::SIGTERM).expect("SIGTERM");

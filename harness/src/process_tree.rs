@@ -55,8 +55,8 @@ impl Family {
     }
 
     /// Sends SIGTERM to all processes. Returns whether they have ended within `patience`.
-    pub(crate) fn ask_to_end(&self, patience: Duration) -> Result<bool> {
-        let deadline = Deadline::after(patience);
+    pub(crate) fn ask_to_end(&self, timeout: Duration) -> Result<bool> {
+        let deadline = Deadline::after(timeout);
         self.signal(Signal::SIGTERM)?;
         // A stopped process handles no signal except SIGKILL until SIGCONT.
         self.signal(Signal::SIGCONT)?;

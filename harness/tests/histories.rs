@@ -49,19 +49,19 @@ fn our_own_histories_get_the_verdict_of_their_name() {
 #[test]
 fn histories_of_others_get_their_known_verdicts() {
     let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    let folder = std::env::var_os("RAFTQ_HISTORIES").map_or(beside, PathBuf::from);
-    let Ok(expected) = fs::read_to_string(folder.join("expected.tsv")) else {
+    let directory = std::env::var_os("RAFTQ_HISTORIES").map_or(beside, PathBuf::from);
+    let Ok(expected) = fs::read_to_string(directory.join("expected.tsv")) else {
         eprintln!(
             "NOT TESTED: there are no histories at {}; they may not be part of the project. \
-             Set RAFTQ_HISTORIES to a folder with an expected.tsv",
-            folder.display()
+             Set RAFTQ_HISTORIES to a directory with an expected.tsv",
+            directory.display()
         );
         return;
     };
     let mut wrong = Vec::new();
     for line in expected.lines() {
         let (name, known) = line.split_once('\t').expect("name and verdict");
-        let found = verdict(&folder.join(name));
+        let found = verdict(&directory.join(name));
         if found != known.trim() {
             wrong.push(format!("{name}: {found}, known as {known}"));
         }
@@ -72,9 +72,9 @@ fn histories_of_others_get_their_known_verdicts() {
 
 #[test]
 fn a_file_that_is_no_history_is_refused_with_its_line() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let message = |text: &str| {
-        let path = folder.path().join("h.jsonl");
+        let path = directory.path().join("h.jsonl");
         fs::write(&path, text).expect("a file");
         judge(&path, Budget::default()).expect_err("not a history").to_string()
     };
@@ -92,8 +92,8 @@ fn a_file_that_is_no_history_is_refused_with_its_line() {
 
 #[test]
 fn a_truncated_last_line_is_left_out_and_reported() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("h.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("h.jsonl");
     let text = "{\"raftq_history\":1,\"workload\":\"register\"}\n\
         {\"t\":1,\"process\":1,\"type\":\"invoke\",\"f\":\"write\",\"key\":\"k\",\"value\":1}\n\
         {\"t\":2,\"process\":1,\"ty";
@@ -122,8 +122,8 @@ fn a_truncated_last_line_is_left_out_and_reported() {
 
 #[test]
 fn a_broken_line_is_reported_with_its_column_and_what_is_expected() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("h.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("h.jsonl");
     let text = "{\"raftq_history\":1,\"workload\":\"register\"}\n\
         {\"t\":1,\"process\":1,\"type\":\"invoke\",\"f\":\"reed\",\"key\":\"k\"}\n\
         {\"t\":2,\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"key\":\"k\"}\n";

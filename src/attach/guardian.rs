@@ -62,8 +62,8 @@ pub struct Guardian {
 
 impl Guardian {
     /// Starts the guardian, and sends it what to remove.
-    pub fn start(heart: &Heartbeat, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
-        let page = heart.as_fd().try_clone_to_owned()?;
+    pub fn start(heartbeat: &Heartbeat, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
+        let page = heartbeat.as_fd().try_clone_to_owned()?;
         let mut child = Command::new("/proc/self/exe")
             .arg("guardian")
             .stdin(Stdio::piped())
@@ -116,7 +116,7 @@ pub fn main() -> ExitCode {
 }
 
 fn guard() -> io::Result<()> {
-    let heart = Heartbeat::open(io::stdout().as_fd().try_clone_to_owned()?)
+    let heartbeat = Heartbeat::open(io::stdout().as_fd().try_clone_to_owned()?)
         .map_err(|_| io::Error::other("raftq starts this by itself; it is not for use by hand"))?;
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
@@ -125,7 +125,7 @@ fn guard() -> io::Result<()> {
         return Ok(());
     }
     let charge: Charge = serde_json::from_str(&line)?;
-    limit_thread(capabilities::FIREWALL, Some(&record::folder()));
+    limit_thread(capabilities::FIREWALL, Some(&record::directory()));
     let mut poller = Poller::new()?;
     let stdin = io::stdin();
     poller.add(stdin.as_fd())?;
@@ -140,15 +140,15 @@ fn guard() -> io::Result<()> {
             thawed = now;
         }
         looked = now;
-        match heart.phase() {
+        match heartbeat.phase() {
             Phase::Finished => return Ok(()),
             _ if gone => {
                 after_death(&charge);
                 return Ok(());
             }
             Phase::Attached
-                if now.saturating_sub(heart.last_beat().max(thawed)) > STUCK
-                    && heart.change(Phase::Attached, Phase::TakenAway) =>
+                if now.saturating_sub(heartbeat.last_beat().max(thawed)) > STUCK
+                    && heartbeat.change(Phase::Attached, Phase::TakenAway) =>
             {
                 take_away(&charge, "raftq does not respond");
                 look_again = clock::now_ns() + STUCK;

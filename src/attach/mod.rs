@@ -141,8 +141,8 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
         }
     }
     record.intend(&mut prepared, &others);
-    let heart = Arc::new(Heartbeat::new().map_err(|e| no_memory(&e))?);
-    let mut attached = start_loop(table, options, plan, flavour, opened, record, heart)?;
+    let heartbeat = Arc::new(Heartbeat::new().map_err(|e| no_memory(&e))?);
+    let mut attached = start_loop(table, options, plan, flavour, opened, record, heartbeat)?;
     attached.warnings.append(&mut warnings);
     attached.standing = standing;
     attached.keep_guarded()?;
@@ -165,10 +165,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     flavour: Flavour,
     opened: Opened<Q>,
     record: Record,
-    heart: Arc<Heartbeat>,
+    heartbeat: Arc<Heartbeat>,
 ) -> Result<Attached, Error> {
-    let failed =
-        |e: io::Error| Error::new(format!("cannot start the verdict loop ({e})"));
+    let failed = |e: io::Error| Error::new(format!("cannot start the verdict loop ({e})"));
     let shared = socket_lookup::shared_nodes(&plan);
     let prepared = Prepared::new(Arc::clone(&table), None, |node| shared.contains(&node));
     let counters = Arc::clone(prepared.counters());
@@ -181,11 +180,11 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let (tracer, writer, of_copies) = trace.map_or((None, None, None), |opened| {
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
-    let (mut ear, watcher) = open_watch(options.wire, &table)?.unzip();
+    let (mut message_reader, watcher) = open_watch(options.wire, &table)?.unzip();
     let (copies, queues_all) = match places {
         Ok(places) => {
             let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan)?);
-            let readers = (ear.take(), of_copies);
+            let readers = (message_reader.take(), of_copies);
             let elsewhere = plan.elsewhere(table.nodes.len());
             let reports = reports_out.clone();
             let copies = copies::start(places, &table, elsewhere, stacks, readers, reports);
@@ -195,8 +194,8 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     };
     let (injectors, no_injection) = match Injectors::open(&table.nodes, &plan) {
         Ok(injectors) => (injectors, None),
-        Err(trouble) if table.needs().injects => return Err(trouble),
-        Err(trouble) => (Injectors::none(), Some(trouble)),
+        Err(error) if table.needs().injects => return Err(error),
+        Err(error) => (Injectors::none(), Some(error)),
     };
     let exits = |site| injectors.exits(site);
     let (following, warnings) = Following::new(&table.nodes, &plan, opened.reopens, exits);
@@ -205,9 +204,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         reports: reports_out,
         questions,
         tracer,
-        ear,
+        message_reader,
         injectors,
-        heart: Arc::clone(&heart),
+        heartbeat: Arc::clone(&heartbeat),
     };
     let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan));
     let ask = |stacks| socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent);
@@ -241,7 +240,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         queue: options.queue,
         no_injection,
         orders,
-        heart,
+        heartbeat,
         record,
         guardian: None,
         standing: Vec::new(),
@@ -261,7 +260,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         arrived: copies.as_ref().map(|copies| Arc::clone(&copies.arrived)),
         copies,
         elsewhere: None,
-        patience: attached::ANSWER,
+        timeout: attached::ANSWER,
         thread: Some(thread),
         _asker: asker,
     })

@@ -95,7 +95,7 @@ impl Circumstances {
 
 /// Why the guardian has removed raftq's rules, if it has.
 pub(crate) fn stuck(attached: &Attached) -> Option<String> {
-    let why = || format!("the guardian removed raftq's rules: {}", attached.heart.why());
+    let why = || format!("the guardian removed raftq's rules: {}", attached.heartbeat.why());
     attached.was_taken_away().then(why)
 }
 
@@ -139,7 +139,7 @@ impl Outcome {
         };
         let rules = rules(&run.table, counters);
         let links = links(&run, lateness);
-        run.warnings.extend(detached.troubles.iter().cloned());
+        run.warnings.extend(detached.errors.iter().cloned());
         if detached.rules_removed && run.gaps.iter().all(|gap| gap.missing != Missing::Packets) {
             run.gaps.push(Gap::new(Missing::Packets, REMOVED, run.attached_s));
             run.warnings.push(REMOVED.to_owned());
@@ -367,7 +367,7 @@ fn gaps(
         (n > 0).then(|| Gap::new(missing, format!("{n} {what}"), run.growth.span(counter)))
     };
     let broken = run.broken.then(|| "the verdict loop ended early".to_owned());
-    let failures = detached.troubles.iter().cloned().chain(run.stuck.clone().or(broken));
+    let failures = detached.errors.iter().cloned().chain(run.stuck.clone().or(broken));
     let mut gaps: Vec<Gap> = failures.map(whole_run(Missing::Control)).collect();
     // The main thread knows the time of a loss, unless the host was lost after the rules.
     let is_new = |cause: &String| run.gaps.iter().all(|gap| gap.cause != *cause);

@@ -1,5 +1,5 @@
 //! The packet queues of all sites: opened before the first rule is put in, and again when a node
-//! starts in another namespace (`attached/following.rs`).
+//! starts in another namespace (`attached/address_changes.rs`).
 
 use super::attached::address_changes::{Reopen, Reopened, may_move};
 use crate::datapath::verdict_loop::Lane;

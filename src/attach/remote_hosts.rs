@@ -49,7 +49,7 @@ pub struct Remote {
     /// The state of the hosts.
     pub live: Live,
     /// The longest that they may take to respond to an order.
-    pub patience: Nanos,
+    pub timeout: Nanos,
     /// Orders to the thread.
     pub orders: Post<Order>,
     /// Its reports.
@@ -65,9 +65,8 @@ impl Attached {
     pub fn to_others(remote: Remote) -> Result<Self, Error> {
         let plan =
             Plan { topology: Topology::Namespaces, sites: Vec::new(), reason: remote.reason };
-        let no_memory =
-            |e: io::Error| Error::new(format!("cannot allocate shared memory ({e})"));
-        let heart = Arc::new(Heartbeat::new().map_err(no_memory)?);
+        let no_memory = |e: io::Error| Error::new(format!("cannot allocate shared memory ({e})"));
+        let heartbeat = Arc::new(Heartbeat::new().map_err(no_memory)?);
         let record = Record::new(&remote.table.nodes, &plan)?;
         // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which
         // the missing control socket explains.
@@ -77,7 +76,7 @@ impl Attached {
         Ok(Self {
             paused: Arc::new(Paused::new(&record.run_id)),
             following: Following::default(),
-            patience: remote.patience,
+            timeout: remote.timeout,
             elsewhere: Some(remote.live),
             table: remote.table,
             counters: remote.counters,
@@ -92,7 +91,7 @@ impl Attached {
             queue: QueueKind::Raw,
             no_injection: None,
             orders: remote.orders,
-            heart,
+            heartbeat,
             record,
             guardian: None,
             standing: Vec::new(),

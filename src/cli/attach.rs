@@ -100,7 +100,7 @@ pub(super) struct AttachArgs {
     /// Log Raft messages to this file, as JSON lines; needs `protocol` in `cluster`
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     wire: Option<PathBuf>,
-    /// Write a folder with a report, events, Raft messages and packets
+    /// Write a directory with a report, events, Raft messages and packets
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Print only warnings and the result
@@ -148,7 +148,7 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
     }
 }
 
-/// The result of attaching, and the folder of the session, if one was requested.
+/// The result of attaching, and the directory of the session, if one was requested.
 struct Came {
     result: Result<Outcome, Error>,
     session: Option<Session>,
@@ -245,13 +245,13 @@ fn perform(
 }
 
 impl Came {
-    /// Prints the result, closes the folder, and returns the exit code. The first `printed`
+    /// Prints the result, closes the directory, and returns the exit code. The first `printed`
     /// warnings are not printed again.
     fn finish(self, printed: usize, json: bool) -> ExitCode {
         let outcome = match self.result {
             Ok(outcome) => outcome,
-            Err(trouble) => {
-                status::put(&format!("raftq: {trouble}\n"));
+            Err(error) => {
+                status::put(&format!("raftq: {error}\n"));
                 if let Some(session) = self.session {
                     session.abandon();
                 }
@@ -269,13 +269,15 @@ impl Came {
         let mut code = outcome.exit_code;
         match self.session.map(|session| session.close(outcome).1) {
             None => {}
-            Some(Ok(folder)) => {
-                let line = report::line(&folder);
+            Some(Ok(directory)) => {
+                let line = report::line(&directory);
                 text += if json { "" } else { &line };
             }
-            // The requested folder is incomplete, which is an error of its own.
+            // The requested directory is incomplete, which is an error of its own.
             Some(Err(why)) => {
-                status::put(&format!("raftq: the folder of this session is incomplete: {why}\n"));
+                status::put(&format!(
+                    "raftq: the directory of this session is incomplete: {why}\n"
+                ));
                 code = if code == VIOLATED { code } else { ENVIRONMENT };
             }
         }
@@ -287,34 +289,35 @@ impl Came {
 /// Connects to the fleet, if one is given.
 fn connect(args: &AttachArgs, table: &Table) -> Result<Option<Fleet>, ExitCode> {
     let Some(settings) = args.fleet.settings() else { return Ok(None) };
-    let fail = |trouble: Error, code| {
-        status::put(&format!("raftq: {trouble}\n"));
+    let fail = |error: Error, code| {
+        status::put(&format!("raftq: {error}\n"));
         ExitCode::from(code)
     };
     settings.access.check().map_err(|e| bad_input(&format!("raftq: {e}\n")))?;
-    fleet::check(table, &settings.access, None).map_err(|trouble| fail(trouble, BAD_INPUT))?;
+    fleet::check(table, &settings.access, None).map_err(|error| fail(error, BAD_INPUT))?;
     let unfit =
         [(args.trace.is_some(), "--trace"), (matches!(args.queue, QueueArg::Nfq), "--queue nfq")];
     if let Some((_, option)) = unfit.into_iter().find(|(is_given, _)| *is_given) {
         let hint = "leave it out; `--pcap FILE --capture all` records every packet";
-        let trouble = Error::with_hint(format!("{option} does not work with --fleet"), hint);
-        return Err(fail(trouble, BAD_INPUT));
+        let error = Error::with_hint(format!("{option} does not work with --fleet"), hint);
+        return Err(fail(error, BAD_INPUT));
     }
     let fleet = Fleet::connect(settings);
-    fleet.map(Some).map_err(|trouble| fail(trouble, ENVIRONMENT))
+    fleet.map(Some).map_err(|error| fail(error, ENVIRONMENT))
 }
 
-/// The folder of this session, if one is requested.
+/// The directory of this session, if one is requested.
 fn open(
     args: &AttachArgs,
     inputs: &Inputs,
     table: &Table,
     found: Option<&Arc<Found>>,
 ) -> Result<Option<Session>, ExitCode> {
-    let Some(folder) = &args.out else { return Ok(None) };
-    let refuse =
-        |why: &dyn std::fmt::Display| bad_input(&format!("raftq: {}: {why}\n", folder.display()));
-    is_free(folder).map_err(|why| refuse(&why))?;
-    let session = Session::open(folder, inputs, table, args.target.adapter.as_deref(), found);
+    let Some(directory) = &args.out else { return Ok(None) };
+    let refuse = |why: &dyn std::fmt::Display| {
+        bad_input(&format!("raftq: {}: {why}\n", directory.display()))
+    };
+    is_free(directory).map_err(|why| refuse(&why))?;
+    let session = Session::open(directory, inputs, table, args.target.adapter.as_deref(), found);
     session.map(Some).map_err(|e| refuse(&format!("{e}; name another --out")))
 }

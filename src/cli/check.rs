@@ -26,7 +26,7 @@ use std::{fs, io};
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CheckArgs {
     /// Histories: history.jsonl; history.edn, history.txt or jepsen.log of Jepsen; Raft messages in
-    /// wire.jsonl; the folder of a run of raftq or Jepsen; - for standard input
+    /// wire.jsonl; the directory of a run of raftq or Jepsen; - for standard input
     #[arg(required = true, value_name = "HISTORY")]
     histories: Vec<PathBuf>,
     #[command(flatten)]
@@ -118,8 +118,8 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     // until it ends: nothing else in this command reads them.
     let signals = Signals::block().map_err(unable)?;
     let interrupted = || {
-        while let Some(wish) = signals.next() {
-            let goes_on = wish == SignalRequest::Stop && signals.stop_here().is_ok();
+        while let Some(signal_request) = signals.next() {
+            let goes_on = signal_request == SignalRequest::Stop && signals.stop_here().is_ok();
             ended.set(ended.get() || !goes_on);
         }
         ended.get()
@@ -145,7 +145,7 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
 /// Files of Jepsen with the same operations; the first that exists is read.
 const JEPSEN: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
-/// Returns the files to judge: for a run's folder, its histories.
+/// Returns the files to judge: for a run's directory, its histories.
 fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
     if !given.is_dir() {
         return Ok(vec![given.to_owned()]);
@@ -175,8 +175,8 @@ fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
         "name the files themselves".to_owned()
     };
     Err(format!(
-        "{} is not the folder of a run: it has no history*.jsonl or wire.jsonl, nor history.edn, \
-         history.txt or jepsen.log of Jepsen; {help}",
+        "{} is not the directory of a run: it has no history*.jsonl or wire.jsonl, nor \
+         history.edn, history.txt or jepsen.log of Jepsen; {help}",
         given.display()
     ))
 }

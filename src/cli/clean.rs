@@ -19,8 +19,8 @@ pub(super) struct CleanArgs {
 pub(super) fn run(args: &CleanArgs) -> ExitCode {
     let report = match clean_all() {
         Ok(report) => report,
-        Err(trouble) => {
-            status::put(&format!("raftq clean: {trouble}\n"));
+        Err(error) => {
+            status::put(&format!("raftq clean: {error}\n"));
             return ExitCode::from(ENVIRONMENT);
         }
     };

@@ -99,11 +99,11 @@ pub(super) struct FleetArgs {
     #[command(flatten)]
     controller: ControllerArgs,
     /// Remove the rules on a host that does not hear from this raftq for so long [default: 3s]
-    #[arg(long, value_name = "TIME", requires = "fleet", value_parser = patience)]
+    #[arg(long, value_name = "TIME", requires = "fleet", value_parser = timeout)]
     fleet_timeout: Option<Nanos>,
 }
 
-fn patience(text: &str) -> Result<Nanos, String> {
+fn timeout(text: &str) -> Result<Nanos, String> {
     let time = crate::rules::duration(text)?;
     if time < PATIENCE_MIN { Err("use at least 300ms".into()) } else { Ok(time) }
 }
@@ -115,7 +115,7 @@ impl FleetArgs {
         keys::complete(&mut access);
         Some(Settings {
             access,
-            patience: self.fleet_timeout.unwrap_or(Nanos::from_secs(3)),
+            timeout: self.fleet_timeout.unwrap_or(Nanos::from_secs(3)),
             spreads_clients: false,
         })
     }
@@ -271,7 +271,7 @@ fn about_keys(directory: &Path) -> String {
 }
 
 fn ended(command: &str, result: Result<(), Error>) -> ExitCode {
-    let Err(trouble) = result else { return ExitCode::SUCCESS };
-    status::put(&format!("raftq {command}: {trouble}\n"));
+    let Err(error) = result else { return ExitCode::SUCCESS };
+    status::put(&format!("raftq {command}: {error}\n"));
     ExitCode::from(ENVIRONMENT)
 }

@@ -32,7 +32,7 @@ pub(super) struct HuntArgs {
     /// Seed of random decisions
     #[arg(long, value_name = "N", default_value_t = 0)]
     seed: u64,
-    /// Folder of the hunt; one that is in there goes on [default: runs/hunt-NAME]
+    /// Directory of the hunt; one that is in there goes on [default: runs/hunt-NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub(super) struct HuntArgs {
 /// Arguments of `raftq shrink`.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ShrinkArgs {
-    /// The folder of a run with a violation
+    /// The directory of a run with a violation
     run: PathBuf,
     /// The check that has to stay violated [default: the first that is]
     #[arg(long, value_name = "NAME")]
@@ -51,7 +51,7 @@ pub(super) struct ShrinkArgs {
     #[arg(long, value_name = "N", default_value_t = 5,
         value_parser = clap::value_parser!(u64).range(1..=1000))]
     runs: u64,
-    /// Folder for the result [default: RUN/shrunk]
+    /// Directory for the result [default: RUN/shrunk]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -63,7 +63,7 @@ struct Effort {
     /// Try new scenarios for this long
     #[arg(long = "for", value_name = "TIME", default_value = "15m", value_parser = duration)]
     lasts: Nanos,
-    /// Number of clusters at a time [default: two for each processor, at most 16]
+    /// Number of clusters at a time [default: two for each CPU, at most 16]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// End a run that takes longer [default: twice what its scenario and adapter allow]
@@ -76,8 +76,8 @@ struct Effort {
 
 impl Effort {
     fn jobs(&self) -> usize {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        self.jobs.map_or((2 * processors).min(16), usize::from)
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        self.jobs.map_or((2 * cpus).min(16), usize::from)
     }
 }
 

@@ -92,9 +92,9 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
     let access = Access { urls: args.fleet.clone(), ..Access::default() };
     let rules = |compiled: Compiled| {
         if !args.fleet.is_empty()
-            && let Err(trouble) = fleet::check(&compiled.table, &access, None)
+            && let Err(refusal) = fleet::check(&compiled.table, &access, None)
         {
-            let error = Diagnostic::error(trouble.message).help(trouble.hint);
+            let error = Diagnostic::error(refusal.message).help(refusal.hint);
             return Err(Report::without_place(vec![error]));
         }
         Ok(Valid::Rules(Box::new(compiled)))

@@ -135,8 +135,8 @@ mod tests {
         let read = Scenario::from_source(scenario, Path::new("new"), &replace);
         let (scenario, warnings) = read.unwrap_or_else(|report| panic!("{}", report.render(false)));
         assert_eq!((scenario.adapter.as_str(), warnings.render(false).as_str()), ("etcd:v3.5", ""));
-        let folder = tempfile::tempdir().expect("a folder");
-        let adapter = folder.path().join("adapter.yaml");
+        let directory = tempfile::tempdir().expect("a directory");
+        let adapter = directory.path().join("adapter.yaml");
         std::fs::write(&adapter, ADAPTER).expect("a file");
         let adapter = Adapter::load(&adapter.display().to_string()).expect("a valid adapter");
         assert_eq!(adapter.promises().len(), 2);

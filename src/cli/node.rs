@@ -18,9 +18,9 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> ExitCode {
     match raftq_node::run(&args.node) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(trouble) => {
-            crate::control::status::put(&format!("raftq node: {trouble}\n"));
-            ExitCode::from(trouble.exit_code)
+        Err(error) => {
+            crate::control::status::put(&format!("raftq node: {error}\n"));
+            ExitCode::from(error.exit_code)
         }
     }
 }

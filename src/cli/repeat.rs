@@ -6,7 +6,7 @@ use crate::control::status;
 use crate::experiment::Experiment;
 use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
 use crate::kernel::terminal::color;
-use crate::results::directory::{RunFolder, is_free};
+use crate::results::directory::{RunDirectory, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use raftq_common::clock;
 use raftq_harness::clock::interrupted;
@@ -20,10 +20,10 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
         Ok(planned) => planned,
         Err(ended) => return ended.into(),
     };
-    let folder = match RunFolder::make(&plan.folder) {
-        Ok(folder) => folder,
+    let directory = match RunDirectory::make(&plan.directory) {
+        Ok(directory) => directory,
         Err(e) => {
-            status::put(&format!("raftq: {}: {e}; name another --out\n", plan.folder.display()));
+            status::put(&format!("raftq: {}: {e}; name another --out\n", plan.directory.display()));
             return ExitCode::from(ENVIRONMENT);
         }
     };
@@ -31,20 +31,20 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
     let repeat = match repeat::repeat(&plan, &mut runner) {
         Ok(repeat) => repeat,
         Err(why) => {
-            status::put(&format!("raftq: {why}; the runs themselves are in the same folder\n"));
+            status::put(&format!("raftq: {why}; the runs themselves are in the same directory\n"));
             return ExitCode::from(ENVIRONMENT);
         }
     };
-    if repeat.runs.iter().all(|one| is_free(&plan.folder.join(&one.folder)).is_ok()) {
-        // No run has started: the folder may be used again. If this note cannot be written, the
+    if repeat.runs.iter().all(|one| is_free(&plan.directory.join(&one.directory)).is_ok()) {
+        // No run has started: the directory may be used again. If this note cannot be written, the
         // user only has to choose another `--out`.
-        let _ = folder.keep_failed_start();
+        let _ = directory.keep_failed_start();
     }
     let text = if json {
         repeat.json()
     } else {
-        let folder = plan.folder.display().to_string();
-        repeat::text(&repeat, &folder, color::color(&io::stdout()))
+        let directory = plan.directory.display().to_string();
+        repeat::text(&repeat, &directory, color::color(&io::stdout()))
     };
     status::print_result(json, &text);
     ExitCode::from(repeat.exit_code)
@@ -61,7 +61,7 @@ fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment), NoSummary> {
         args: first.scenario.args.clone(),
         seed: first.scenario.seed,
         times,
-        folder: first.folder.clone(),
+        directory: first.directory.clone(),
     };
     status::put_painted(&warnings);
     for seed in repeat::seeds(plan.seed, times).into_iter().skip(1) {
@@ -87,14 +87,14 @@ struct Real {
 }
 
 impl Runner for Real {
-    fn run(&mut self, seed: u64, folder: &Path) -> Attempt {
+    fn run(&mut self, seed: u64, directory: &Path) -> Attempt {
         let began = clock::now_ns();
         // One line after each run is enough. Warnings are still printed.
-        let job = Job { out: Some(folder.to_owned()), quiet: true, ..self.job.clone() };
+        let job = Job { out: Some(directory.to_owned()), quiet: true, ..self.job.clone() };
         let made = run::prepare_again(&self.first, &job, seed).and_then(run::execute);
         let (result, network_ended) = match made {
-            Ok((summary, folder)) => {
-                report::line(&folder);
+            Ok((summary, directory)) => {
+                report::line(&directory);
                 let ended = summary.network.interrupted;
                 (Ok(Box::new(summary)), ended)
             }

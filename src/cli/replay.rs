@@ -1,4 +1,4 @@
-//! `raftq replay RUN`: repeats a run from its folder.
+//! `raftq replay RUN`: repeats a run from its directory.
 
 use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
@@ -17,10 +17,10 @@ use std::process::ExitCode;
 /// Arguments of `raftq replay`.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ReplayArgs {
-    /// The folder of a run
+    /// The directory of a run
     #[arg(value_name = "RUN")]
     run: PathBuf,
-    /// Folder for the new run [default: runs/TIME-NAME]
+    /// Directory for the new run [default: runs/TIME-NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Log every packet of the fault phase, even if the run did not
@@ -66,12 +66,12 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         quiet: args.quiet,
         fleet: args.fleet.settings(),
     };
-    let (summary, folder) = match run::perform(&job) {
+    let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,
         Err(ended) => return ended.into(),
     };
-    let compared = Comparison::of(&args.run, &folder);
-    let report = report::line(&folder);
+    let compared = Comparison::of(&args.run, &directory);
+    let report = report::line(&directory);
     let text = if args.json {
         let both = json!({ "run": &summary, "compared": &compared });
         serde_json::to_string_pretty(&both).unwrap_or_default() + "\n"

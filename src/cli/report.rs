@@ -1,4 +1,4 @@
-//! `raftq report RUN`: writes a run's report again from its folder, or compares several runs.
+//! `raftq report RUN`: writes a run's report again from its directory, or compares several runs.
 
 use super::bad_input;
 use crate::control::status;
@@ -14,7 +14,7 @@ use std::{fs, io};
 /// Arguments of `raftq report`.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ReportArgs {
-    /// Folders of runs or attached sessions. Several are compared; the folder of `raftq run
+    /// Directories of runs or attached sessions. Several are compared; the directory of `raftq run
     /// --repeat` means all of its runs
     #[arg(value_name = "RUN", required = true)]
     runs: Vec<PathBuf>,
@@ -22,7 +22,7 @@ pub(super) struct ReportArgs {
     /// size and arguments form a group, and so do those of one --repeat]
     #[arg(long, value_name = "RUN", num_args = 1..)]
     baseline: Vec<PathBuf>,
-    /// File for the report of one run [default: report.html in its folder]
+    /// File for the report of one run [default: report.html in its directory]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Also write the comparison as a page
@@ -36,7 +36,7 @@ pub(super) struct ReportArgs {
 /// Writes the report and prints its path, or compares runs.
 pub(super) fn run(args: &ReportArgs) -> ExitCode {
     match args.runs.as_slice() {
-        [folder] if args.baseline.is_empty() && !Repeat::is_there(folder) => {
+        [directory] if args.baseline.is_empty() && !Repeat::is_there(directory) => {
             if args.html.is_some() {
                 return bad_input(
                     "raftq: there is only one run, so there is nothing to compare\n  help: name \
@@ -44,7 +44,7 @@ pub(super) fn run(args: &ReportArgs) -> ExitCode {
                      --out\n",
                 );
             }
-            one(args, folder)
+            one(args, directory)
         }
         _ => several(args),
     }
@@ -64,8 +64,8 @@ fn several(args: &ReportArgs) -> ExitCode {
         Err(why) => return bad_input(&format!("raftq: {why}\n")),
     };
     if let Some(path) = &args.html {
-        let folder = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let page = comparison.html(folder.unwrap_or(Path::new(".")));
+        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let page = comparison.html(directory.unwrap_or(Path::new(".")));
         if let Err(e) = fs::write(path, page) {
             status::put(&format!("raftq: {}: {e}; name another file by --html\n", path.display()));
             return ExitCode::from(ENVIRONMENT);
@@ -83,15 +83,15 @@ fn several(args: &ReportArgs) -> ExitCode {
     ExitCode::from(if comparison.unread.is_empty() { HOLDS } else { BAD_INPUT })
 }
 
-fn one(args: &ReportArgs, folder: &Path) -> ExitCode {
-    let story = match report::read_story(folder) {
+fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
+    let story = match report::read_story(directory) {
         Ok(story) => story,
         Err(why) => return bad_input(&format!("raftq: {why}\n")),
     };
     let text = if args.json {
         serde_json::to_string(&story).unwrap_or_default() + "\n"
     } else {
-        match report::write(&story, folder, args.out.as_deref()) {
+        match report::write(&story, directory, args.out.as_deref()) {
             Ok(path) => format!("{}\n", path.display()),
             Err(why) => {
                 status::put(&format!("raftq: {why}\n"));
@@ -105,8 +105,9 @@ fn one(args: &ReportArgs, folder: &Path) -> ExitCode {
 
 /// Writes the report of a run that has just ended, and prints its path. A failure is reported, and
 /// does not change the run's result.
-pub(super) fn line(folder: &Path) -> String {
-    let made = report::read_story(folder).and_then(|story| report::write(&story, folder, None));
+pub(super) fn line(directory: &Path) -> String {
+    let made =
+        report::read_story(directory).and_then(|story| report::write(&story, directory, None));
     match made {
         Ok(path) => format!("  report    {}\n", path.display()),
         Err(why) => {

@@ -61,7 +61,7 @@ pub(super) struct RunOptions {
     /// Make N runs with different seeds, and report how often the cluster was violated
     #[arg(long, value_name = "N", value_parser = times())]
     pub(super) repeat: Option<u32>,
-    /// Folder for this run [default: runs/TIME-NAME]
+    /// Directory for this run [default: runs/TIME-NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Log every packet of the fault phase to trace.jsonl
@@ -98,9 +98,9 @@ pub(super) struct Job {
     pub(super) text: Option<&'static str>,
     /// Values that replace those of the scenario.
     pub(super) replace: Replacements,
-    /// The folder, if the user named one.
+    /// The directory, if the user named one.
     pub(super) out: Option<PathBuf>,
-    /// The folder of the run that it repeats.
+    /// The directory of the run that it repeats.
     pub(super) repeats: Option<String>,
     /// Whether every packet is logged.
     pub(super) trace: bool,
@@ -161,8 +161,8 @@ fn times() -> impl clap::builder::TypedValueParser<Value = u32> {
 /// Runs it, and prints the result.
 pub(super) fn run(job: &Job, json: bool) -> ExitCode {
     match perform(job) {
-        Ok((summary, folder)) => {
-            let report = report::line(&folder);
+        Ok((summary, directory)) => {
+            let report = report::line(&directory);
             let color = color::color(&io::stdout());
             let text =
                 if json { summary.json() } else { verdict_text::text(&summary, color) + &report };
@@ -188,7 +188,7 @@ impl From<NoSummary> for ExitCode {
     }
 }
 
-/// Runs it. Returns the result and the folder. Errors are printed.
+/// Runs it. Returns the result and the directory. Errors are printed.
 pub(super) fn perform(job: &Job) -> Result<(Summary, PathBuf), NoSummary> {
     let (experiment, warnings) = prepare(job)?;
     status::put_painted(&warnings);
@@ -213,7 +213,7 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
     let experiment = experiment(job, scenario, adapter)?;
     // Other hosts have agents with the privileges that are needed.
     if job.fleet.is_none()
-        && rootless::enter().map_err(|trouble| ended(&trouble.to_string(), ENVIRONMENT))?
+        && rootless::enter().map_err(|error| ended(&error.to_string(), ENVIRONMENT))?
     {
         status::put(
             "raftq: without root, so without real-time priority: on a busy machine, packets may be \
@@ -223,7 +223,7 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
     Ok((experiment, warnings.render(status::color())))
 }
 
-/// The same experiment with another seed and folder, from the files as they were read the first
+/// The same experiment with another seed and directory, from the files as they were read the first
 /// time: later edits change nothing.
 pub(super) fn prepare_again(
     first: &Experiment,
@@ -235,18 +235,18 @@ pub(super) fn prepare_again(
 }
 
 fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experiment, NoSummary> {
-    let folder = job.out.clone().unwrap_or_else(|| {
+    let directory = job.out.clone().unwrap_or_else(|| {
         PathBuf::from("runs").join(format!("{}-{}", clock::stamp(), scenario.name))
     });
-    if let Err(why) = is_free(&folder) {
-        return Err(ended(&format!("{}: {why}", folder.display()), BAD_INPUT));
+    if let Err(why) = is_free(&directory) {
+        return Err(ended(&format!("{}: {why}", directory.display()), BAD_INPUT));
     }
     let recipe = Recipe::new(&scenario, &job.replace, job.trace);
     let experiment = Experiment {
         scenario,
         adapter,
         recipe: Recipe { repeats: job.repeats.clone(), capture: job.capture.0, ..recipe },
-        folder,
+        directory,
         quiet: job.quiet,
         trace: job.trace,
         capture: job.capture,
@@ -264,12 +264,12 @@ fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experim
 /// Runs a prepared experiment.
 pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), NoSummary> {
     match experiment.run() {
-        Ok(summary) => Ok((summary, experiment.folder)),
+        Ok(summary) => Ok((summary, experiment.directory)),
         Err(Failure::Input(report)) => Err(refuse(&report)),
         Err(Failure::Environment(why)) => Err(ended(&why, ENVIRONMENT)),
         Err(Failure::Interrupted(why)) => {
-            let note = if experiment.folder.exists() {
-                report::line(&experiment.folder)
+            let note = if experiment.directory.exists() {
+                report::line(&experiment.directory)
             } else {
                 String::new()
             };

@@ -11,8 +11,8 @@ const GAPS_MAX: usize = 200;
 impl Control<'_> {
     /// Looks for all gaps at the end of the run, and for nodes that are still absent.
     pub(super) fn look_at_last(&mut self) {
-        if let Err(trouble) = self.follow(true) {
-            self.passed_unseen(format!("at the end raftq could not find its nodes: {trouble}"));
+        if let Err(error) = self.follow(true) {
+            self.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
         }
         self.look_for_gaps();
     }

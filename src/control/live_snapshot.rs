@@ -50,7 +50,7 @@ impl Control<'_> {
             Some(live) => {
                 let mut live = live.lock();
                 live.watched = Some(now);
-                Looked { trips: live.trips.clone(), trouble: None }
+                Looked { trips: live.trips.clone(), error: None }
             }
             None => self.reported.recent.trips.look(&table.nodes, &self.attached.plan),
         };
@@ -73,7 +73,7 @@ impl Control<'_> {
             nodes: self.nodes(tally, leader.map(|(node, _)| node)),
             messages: messages(tally),
             links: self.links(&looked),
-            no_round_trips: looked.trouble,
+            no_round_trips: looked.error,
             totals: self.totals(),
             rules: self.some_rules(from),
             events: self.reported.recent.events.iter().cloned().collect(),

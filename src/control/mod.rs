@@ -52,7 +52,7 @@ use event_rules::Awaited;
 use live_snapshot::Recent;
 use raftq_common::{Error, clock};
 use selecting::{Selecting, how_queued};
-use signal_requests::{Behind, Wishes};
+use signal_requests::{Behind, SignalRequests};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -132,7 +132,7 @@ pub fn apply<T>(
     run: &Run<'_>,
     finish: impl FnOnce(RulesEnded) -> T,
 ) -> Result<T, Error> {
-    let wishes = Wishes::of(run.behind.as_ref())?;
+    let signal_requests = SignalRequests::of(run.behind.as_ref())?;
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
     let mut status = Status::new(run.quiet).mute(run.behind.is_some());
@@ -164,10 +164,13 @@ pub fn apply<T>(
     let (server, commands) = match run.controller {
         // Only the controller switches rules.
         Some(controller) => {
-            let early =
-                remote::start_with(controller, &mut attached, &wishes, run.options.observes)?;
-            let ended =
-                || Error::new("the run was ended before its rules' clock started");
+            let early = remote::start_with(
+                controller,
+                &mut attached,
+                &signal_requests,
+                run.options.observes,
+            )?;
+            let ended = || Error::new("the run was ended before its rules' clock started");
             (None, early.ok_or_else(ended)?)
         }
         None => (switching::serve(&mut attached, loopback, &mut status)?, Vec::new()),
@@ -193,14 +196,14 @@ pub fn apply<T>(
         server,
         status,
         run,
-        wishes,
+        signal_requests,
         commands,
     };
     control.report_warnings();
-    if let Err(trouble) = control.go() {
+    if let Err(error) = control.go() {
         // The rules have acted until then, so the run has a result all the same.
         control.end.broken = true;
-        control.attached.warnings.push(trouble.to_string());
+        control.attached.warnings.push(error.to_string());
     }
     Ok(control.finish(finish))
 }
@@ -208,7 +211,7 @@ pub fn apply<T>(
 struct Control<'a> {
     run: &'a Run<'a>,
     attached: Attached,
-    wishes: Wishes<'a>,
+    signal_requests: SignalRequests<'a>,
     /// Commands of the controller that came before the rules' clock started.
     commands: Vec<Command>,
     /// Receives requests from clients; `None` if it could not be started.
@@ -268,7 +271,7 @@ impl Control<'_> {
     fn go(&mut self) -> Result<(), Error> {
         let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
-        poller.add(self.wishes.as_fd()).map_err(unable)?;
+        poller.add(self.signal_requests.as_fd()).map_err(unable)?;
         poller.add(self.attached.reports.bell.as_fd()).map_err(unable)?;
         if let Some(server) = &self.server {
             poller.add(server.calls.bell.as_fd()).map_err(unable)?;
@@ -292,8 +295,8 @@ impl Control<'_> {
                 .map_or(TICK, |at| (self.attached.start + at).saturating_sub(now));
             let wait = left.min(TICK).min(due).max(Nanos::from_millis(1));
             poller.wait(wait).map_err(unable)?;
-            while let Some(wish) = self.wishes.next() {
-                match wish {
+            while let Some(signal_request) = self.signal_requests.next() {
+                match signal_request {
                     SignalRequest::End => {
                         self.end.interrupted = true;
                         return Ok(());
@@ -481,8 +484,8 @@ impl Control<'_> {
                 if !compiled.warnings.is_empty() {
                     self.status.show(&compiled.warnings.render(status::color()));
                 }
-                if let Err(trouble) = self.reread(compiled.table) {
-                    self.keep_old(&trouble.to_string());
+                if let Err(error) = self.reread(compiled.table) {
+                    self.keep_old(&error.to_string());
                 }
             }
             Err(report) => {

@@ -7,7 +7,7 @@ use crate::time::Nanos;
 
 /// After this long a message was read from any cluster that is up: heartbeats come every second at
 /// least.
-const PATIENCE: Nanos = Nanos::from_secs(5);
+const TIMEOUT: Nanos = Nanos::from_secs(5);
 
 impl Control<'_> {
     /// Whether the wire is watched for messages, and none was read so far.
@@ -28,7 +28,7 @@ impl Control<'_> {
         let Some(protocol) = table.protocol.filter(|_| !self.reported.silence) else { return };
         let needs =
             table.needs_messages() || (self.disturb.is_waiting() && !self.disturb.can_ask());
-        if !needs || !(is_over || self.t() >= PATIENCE) || !self.has_no_messages() {
+        if !needs || !(is_over || self.t() >= TIMEOUT) || !self.has_no_messages() {
             return;
         }
         self.reported.silence = true;

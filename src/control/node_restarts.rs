@@ -2,9 +2,9 @@
 //! reported, and what it means for the result. Also limits the privileges of the main thread once
 //! it has attached.
 //!
-//! An absence (`attach/homes/`) makes the result undecided if a rule concerned the node meanwhile,
-//! unless the same node started again at its address without a sign that it had been at another
-//! one. With such a sign its messages were not judged, so a protocol is enough, too.
+//! An absence (`attach/node_locations/`) makes the result undecided if a rule concerned the node
+//! meanwhile, unless the same node started again at its address without a sign that it had been at
+//! another one. With such a sign its messages were not judged, so a protocol is enough, too.
 
 use super::{Control, Run, live_snapshot};
 use crate::attach::attached::address_changes::Moved;
@@ -135,7 +135,7 @@ pub(super) fn limit_privileges(run: &Run<'_>) {
     if run.host.as_ref().is_some_and(|hosted| hosted.host.capabilities().is_none()) {
         return;
     }
-    // The folder of results still has to be written, whichever user owns it.
+    // The directory of results still has to be written, whichever user owns it.
     let files = run.record.map_or(&[][..], |_| &[Capability::DacOverride]);
-    limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::folder()));
+    limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::directory()));
 }

@@ -2,7 +2,7 @@
 //! sends reports back. It has no schedule of its own, and ends when it is asked to.
 
 use super::Control;
-use super::signal_requests::Wishes;
+use super::signal_requests::SignalRequests;
 use super::switching::Why;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
@@ -52,18 +52,18 @@ pub enum Command {
 pub(super) fn start_with(
     controller: &dyn Controller,
     attached: &mut Attached,
-    wishes: &Wishes<'_>,
+    signal_requests: &SignalRequests<'_>,
     observes: bool,
 ) -> Result<Option<Vec<Command>>, Error> {
     controller.attached(attached);
     let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(controller.bell()).map_err(unable)?;
-    poller.add(wishes.as_fd()).map_err(unable)?;
+    poller.add(signal_requests.as_fd()).map_err(unable)?;
     let (mut origin, mut lead, mut early) = (None, (!observes).then_some(Nanos::ZERO), Vec::new());
     loop {
-        while let Some(wish) = wishes.next() {
-            if wish == SignalRequest::End {
+        while let Some(signal_request) = signal_requests.next() {
+            if signal_request == SignalRequest::End {
                 return Ok(None);
             }
         }

@@ -124,7 +124,7 @@ impl Control<'_> {
             needed.add(selected.iter());
             match self.attached.select(needed) {
                 Ok(()) => self.look_for_late_rules(since, &selected),
-                Err(trouble) => self.not_selected(now, &trouble),
+                Err(error) => self.not_selected(now, &error),
             }
             return;
         }
@@ -173,12 +173,12 @@ impl Control<'_> {
     }
 
     /// Another program may have removed or locked raftq's rules.
-    fn not_selected(&mut self, now: Nanos, trouble: &Error) {
+    fn not_selected(&mut self, now: Nanos, error: &Error) {
         self.selecting.again = now + AGAIN;
         if !self.attached.is_broken() {
             self.passed_unseen(format!(
                 "{:.3} s after the start packets of a rule could not be queued, and may have \
-                 passed it: {trouble}",
+                 passed it: {error}",
                 now.as_secs_f64()
             ));
         }
@@ -188,8 +188,8 @@ impl Control<'_> {
     pub(super) fn select_for(&mut self, table: &Table) {
         self.selecting.look_again();
         let now = self.t();
-        if let Err(trouble) = self.attached.prepare_for(table, now) {
-            self.not_selected(now, &trouble);
+        if let Err(error) = self.attached.prepare_for(table, now) {
+            self.not_selected(now, &error);
         }
     }
 

@@ -1,9 +1,9 @@
-//! The folder of an attached session, which `raftq --rules FILE --out DIR` writes.
+//! The directory of an attached session, which `raftq --rules FILE --out DIR` writes.
 //!
-//! It is like the folder of a run, but without clients' histories and nodes' logs.
+//! It is like the directory of a run, but without clients' histories and nodes' logs.
 
 use crate::nemesis::discovered::Found;
-use crate::results::directory::{PCAP, RunFolder, WIRE};
+use crate::results::directory::{PCAP, RunDirectory, WIRE};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{LOGS, Sampler, Watched};
@@ -79,17 +79,17 @@ impl SessionSummary {
         }
     }
 
-    /// Writes the summary into a folder.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
+    /// Writes the summary into a directory.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
         let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
-        fs::write(folder.join(SUMMARY), text)
+        fs::write(directory.join(SUMMARY), text)
     }
 }
 
 /// A session that is being recorded.
 #[derive(Debug)]
 pub struct Session {
-    folder: RunFolder,
+    directory: RunDirectory,
     rules: String,
     adapter: Option<String>,
     recorder: Arc<Recorder>,
@@ -100,28 +100,28 @@ pub struct Session {
 }
 
 impl Session {
-    /// Starts recording into this folder, which is empty or does not exist yet. Copies the input
+    /// Starts recording into this directory, which is empty or does not exist yet. Copies the input
     /// files into it.
     pub fn open(
-        folder: &Path,
+        directory: &Path,
         inputs: &Inputs,
         table: &Table,
         adapter: Option<&str>,
         found: Option<&Arc<Found>>,
     ) -> io::Result<Self> {
-        let folder = RunFolder::make(folder)?;
-        let filled = fill(&folder, inputs, table, found);
-        let (recorder, sampler) = filled.inspect_err(|_| folder.abandon())?;
+        let directory = RunDirectory::make(directory)?;
+        let filled = fill(&directory, inputs, table, found);
+        let (recorder, sampler) = filled.inspect_err(|_| directory.abandon())?;
         let stem = Path::new(inputs.rules.name()).file_stem();
         Ok(Self {
             rules: stem.map_or(String::new(), |stem| stem.to_string_lossy().into_owned()),
             adapter: adapter.map(str::to_owned),
             found: found.map(Arc::clone),
             sampler,
-            wire: table.protocol.map(|_| folder.path().join(WIRE)),
-            pcap: folder.path().join(PCAP),
+            wire: table.protocol.map(|_| directory.path().join(WIRE)),
+            pcap: directory.path().join(PCAP),
             recorder,
-            folder,
+            directory,
         })
     }
 
@@ -145,46 +145,46 @@ impl Session {
 
     /// Ends the session and writes its summary. The error reports what is incomplete.
     pub fn close(self, mut outcome: Outcome) -> (Outcome, Result<PathBuf, String>) {
-        let Self { folder, rules, adapter, recorder, found, sampler, .. } = self;
-        let folder = folder.path().to_owned();
+        let Self { directory, rules, adapter, recorder, found, sampler, .. } = self;
+        let directory = directory.path().to_owned();
         drop(sampler);
-        let erased = found.map_or(Ok(()), |found| found.erase_secrets(&folder));
+        let erased = found.map_or(Ok(()), |found| found.erase_secrets(&directory));
         outcome.warnings.extend(recorder.missing());
         let summary = SessionSummary::new(&rules, adapter, recorder.timeline(), outcome);
-        let written = summary.write(&folder).map_err(|e| e.to_string());
+        let written = summary.write(&directory).map_err(|e| e.to_string());
         let written = written.and(erased);
         let whole = if recorder.has_failed() {
             Err(format!("{} could not be written", recorder.path().display()))
         } else {
             written
         };
-        (summary.network, whole.map(|()| folder))
+        (summary.network, whole.map(|()| directory))
     }
 
     /// Removes what was written, because raftq was never attached.
     pub fn abandon(self) {
         drop(self.sampler);
-        self.folder.abandon();
+        self.directory.abandon();
     }
 }
 
 /// Copies the input files, and starts recording.
 fn fill(
-    folder: &RunFolder,
+    directory: &RunDirectory,
     inputs: &Inputs,
     table: &Table,
     found: Option<&Arc<Found>>,
 ) -> io::Result<(Arc<Recorder>, Option<Sampler>)> {
     let epoch = clock::now_ns();
-    folder.write("rules.yaml", inputs.rules.text())?;
+    directory.write("rules.yaml", inputs.rules.text())?;
     if let Some(cluster) = &inputs.cluster {
-        folder.write("cluster.yaml", cluster.text())?;
+        directory.write("cluster.yaml", cluster.text())?;
     }
-    folder.write("seed", &format!("{}\n", table.seed))?;
+    directory.write("seed", &format!("{}\n", table.seed))?;
     for name in [EVENTS, LOGS, WIRE, PCAP] {
-        folder.fills(name);
+        directory.fills(name);
     }
-    let recorder = Arc::new(Recorder::create(folder.path(), epoch)?);
+    let recorder = Arc::new(Recorder::create(directory.path(), epoch)?);
     let sampler = found.map(|found| {
         let asked = Arc::clone(found);
         let watched = Watched {
@@ -192,7 +192,7 @@ fn fill(
             logs: Vec::new(),
             view: Some(Box::new(move |i| asked.view(i))),
         };
-        Sampler::start(folder.path(), watched, &recorder)
+        Sampler::start(directory.path(), watched, &recorder)
     });
     Ok((recorder, sampler.transpose()?))
 }

@@ -12,22 +12,22 @@ use std::os::fd::{AsFd, BorrowedFd};
 /// nothing, and requests come through a channel.
 pub struct Behind<'a> {
     /// The requests.
-    pub wishes: Inbox<SignalRequest>,
+    pub signal_requests: Inbox<SignalRequest>,
     /// Called with the run's id once the control socket is open.
     pub ready: Box<dyn Fn(&str) + 'a>,
 }
 
 /// The source of requests.
-pub(crate) enum Wishes<'a> {
+pub(crate) enum SignalRequests<'a> {
     Signals(Signals),
     Mail(&'a Inbox<SignalRequest>),
 }
 
-impl<'a> Wishes<'a> {
+impl<'a> SignalRequests<'a> {
     /// Blocks signals from here on, unless another part of this process reads them.
     pub(crate) fn of(behind: Option<&'a Behind<'_>>) -> Result<Self, Error> {
         match behind {
-            Some(behind) => Ok(Self::Mail(&behind.wishes)),
+            Some(behind) => Ok(Self::Mail(&behind.signal_requests)),
             None => Signals::block()
                 .map(Self::Signals)
                 .map_err(|e| Error::new(format!("cannot set up signal handling ({e})"))),
@@ -55,7 +55,7 @@ impl<'a> Wishes<'a> {
     }
 }
 
-impl AsFd for Wishes<'_> {
+impl AsFd for SignalRequests<'_> {
     fn as_fd(&self) -> BorrowedFd<'_> {
         match self {
             Self::Signals(signals) => signals.as_fd(),

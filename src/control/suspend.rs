@@ -21,7 +21,7 @@ impl Control<'_> {
             return Ok(());
         }
         self.status.warn("stopped: the cluster runs undisturbed until raftq is continued");
-        self.wishes.stop_here().map_err(|e| Error::new(format!("cannot stop ({e})")))?;
+        self.signal_requests.stop_here().map_err(|e| Error::new(format!("cannot stop ({e})")))?;
         self.attached.come_back()?;
         self.selecting = Selecting::after(self.t());
         self.status.warn("continued: the rules are active again");

@@ -262,7 +262,7 @@ impl<'a> Control<'a> {
         let deed = Deed::Loaded(name, compiled.warnings.json());
         match self.replace_rules(compiled.table, Asked { id, by, deed }) {
             Ok(()) => None,
-            Err(trouble) => Some(Response::error(409, &trouble.message, &trouble.hint)),
+            Err(error) => Some(Response::error(409, &error.message, &error.hint)),
         }
     }
 

@@ -1,20 +1,20 @@
 //! The verdict loop: everything that a packet meets outside the engine.
 //!
 //! ```text
-//! verdict_loop  reads the queues, and does what is due
-//! wiring        its connections to other threads
-//! packet_path   one packet, from its bytes to the answer
-//! lanes         a queue for whole packets, and one for single segments
-//! parcels       bytes of held packets and copies
-//! mailbox       orders to the loop, and its reports
-//! copies        reads packets that are not queued
-//! wall_clock    the times of those copies, if the wall clock is stepped
-//! senders       finds out which node sent a packet that is not queued
-//! asker         looks up which node owns a socket
-//! priority      real-time or ordinary scheduling
-//! spin          waits for the next due time
-//! capture/      records packets as JSON lines and pcapng
-//! monitor/      reads Raft messages on a thread of its own
+//! verdict_loop    reads the queues, and does what is due
+//! wiring          its connections to other threads
+//! packet_path     one packet, from its bytes to the answer
+//! lanes           a queue for whole packets, and one for single segments
+//! stored_packets  bytes of held packets and copies
+//! mailbox         orders to the loop, and its reports
+//! copies          reads packets that are not queued
+//! wall_clock      the times of those copies, if the wall clock is stepped
+//! senders         finds out which node sent a packet that is not queued
+//! socket_lookup   looks up which node owns a socket
+//! priority        real-time or ordinary scheduling
+//! spin            waits for the next due time
+//! capture/        records packets as JSON lines and pcapng
+//! monitor/        reads Raft messages on a thread of its own
 //! ```
 
 pub mod capture;

@@ -96,12 +96,12 @@ impl PacketPath<'_> {
     fn decide(&mut self, packet: &Packet<'_>, view: &PacketView) -> Decision {
         let Self { engine, wiring, now, .. } = self;
         let payload = packet.bytes.get(usize::from(view.header_len)..).unwrap_or_default();
-        let Some(ear) = &mut wiring.ear else {
+        let Some(message_reader) = &mut wiring.message_reader else {
             return engine.decide_with(*now, view, &Content { payload, ..Content::default() });
         };
-        let (messages, entries) = ear.listen(*now, view, packet.bytes);
+        let (messages, entries) = message_reader.listen(*now, view, packet.bytes);
         let decision = engine.decide_with(*now, view, &Content { payload, messages, entries });
-        ear.pass_on(*now, decision.facts.map(|facts| facts.link));
+        message_reader.pass_on(*now, decision.facts.map(|facts| facts.link));
         decision
     }
 
@@ -331,7 +331,7 @@ pub(crate) struct Leaving<'a, Q> {
     pub(crate) left: &'a mut Vec<(LinkId, Nanos)>,
     pub(crate) now: Nanos,
     /// Gets a heartbeat while many packets leave at once.
-    pub(crate) heart: &'a Heartbeat,
+    pub(crate) heartbeat: &'a Heartbeat,
     /// Packets that have left so far.
     pub(crate) count: u32,
     pub(crate) result: io::Result<()>,
@@ -355,7 +355,7 @@ impl<Q: PacketQueue> Outlet for Leaving<'_, Q> {
     }
 
     fn go_on(&mut self) {
-        self.heart.beat(clock::now_ns());
+        self.heartbeat.beat(clock::now_ns());
     }
 }
 

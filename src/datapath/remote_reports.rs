@@ -45,5 +45,5 @@ pub struct Elsewhere {
     /// Reasons to doubt the results.
     pub warnings: Vec<String>,
     /// What could not be cleaned up, or has failed.
-    pub troubles: Vec<String>,
+    pub errors: Vec<String>,
 }

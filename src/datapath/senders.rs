@@ -1,8 +1,8 @@
 //! Finds out between which nodes a copied packet was sent.
 //!
 //! On a shared network stack the owner of a socket has to be looked up, as for queued packets
-//! (`asker.rs`). But a copy is read some 40 ms after its packet arrived. If the socket is closed by
-//! then, the sender stays unknown, and the packet counts for no link.
+//! (`socket_lookup.rs`). But a copy is read some 40 ms after its packet arrived. If the socket is
+//! closed by then, the sender stays unknown, and the packet counts for no link.
 
 use super::socket_lookup::{self, Stacks};
 use crate::engine::Question;

@@ -139,7 +139,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     pub fn run(mut self, urgent: bool, granted: impl FnOnce(Urgency)) -> io::Result<LoopResults> {
         // The decoder of a new connection is allocated on this thread.
         crate::kernel::process::heap::reserve_for_this_thread();
-        self.wiring.heart.belongs_here();
+        self.wiring.heartbeat.belongs_here();
         let urgency = if urgent {
             sched::become_urgent()
         } else {
@@ -156,7 +156,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 self.poller.wait(Nanos::ZERO)?;
             } else {
                 let now = clock::now_ns();
-                self.wiring.heart.sleeps(now);
+                self.wiring.heartbeat.sleeps(now);
                 self.sleep()?;
                 sleeps = Some(now);
             }
@@ -187,7 +187,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     fn round(&mut self, slept: Option<Nanos>) -> io::Result<bool> {
         let now = clock::now_ns();
         self.now = now;
-        self.wiring.heart.beat(now);
+        self.wiring.heartbeat.beat(now);
         let waited = if self.reading && !self.stuck { &self.poller } else { &self.idle };
         let slept = slept.map_or(Nanos::ZERO, |since| now.saturating_sub(since));
         let pulsed = waited.is_ready(PULSED);
@@ -196,7 +196,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         }
         // After raftq was stopped, the signal ends the sleep, and not the pulse.
         if pulsed || slept > PULSE {
-            self.wiring.heart.is_well(now, slept);
+            self.wiring.heartbeat.is_well(now, slept);
         }
         // The bell may ring after its order was read, and then has to be silenced, too.
         if self.wiring.orders.may_have() || waited.is_ready(RUNG) {
@@ -251,7 +251,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             return Ok(0);
         }
         let now = clock::now_ns();
-        self.wiring.heart.beat(now);
+        self.wiring.heartbeat.beat(now);
         self.report_silences()?;
         self.let_out(now)?;
         let Self { lanes, engine, wiring, parcels, .. } = self;
@@ -346,10 +346,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         work: impl FnOnce(&mut Engine, &Post<Report>, &mut Leaving<'_, Q>),
     ) -> io::Result<()> {
         let Self { lanes, engine, wiring, parcels, left, .. } = self;
-        let Wiring { tracer, injectors, reports, heart, .. } = wiring;
+        let Wiring { tracer, injectors, reports, heartbeat, .. } = wiring;
         let (count, result) = (0, Ok(()));
         let mut out =
-            Leaving { lanes, parcels, tracer, injectors, left, now, heart, count, result };
+            Leaving { lanes, parcels, tracer, injectors, left, now, heartbeat, count, result };
         work(engine, reports, &mut out);
         out.result
     }
@@ -357,7 +357,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     fn read_mail(&mut self, now: Nanos) -> io::Result<()> {
         self.wiring.orders.open();
         while let Some(order) = self.wiring.orders.take() {
-            self.wiring.heart.beat(clock::now_ns());
+            self.wiring.heartbeat.beat(clock::now_ns());
             match order {
                 Order::Start(known, since) => {
                     // While raftq's rules were out, new connections may have taken known ports.
@@ -370,10 +370,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if let Some(tracer) = &self.wiring.tracer {
                         tracer.start(start);
                     }
-                    if let Some(ear) = &mut self.wiring.ear {
-                        ear.start(start);
+                    if let Some(message_reader) = &mut self.wiring.message_reader {
+                        message_reader.start(start);
                         if has_run {
-                            ear.mark_gap(now);
+                            message_reader.mark_gap(now);
                         }
                     }
                     self.reading = true;
@@ -383,8 +383,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if self.engine.has_started() {
                         self.engine.start(start);
                     }
-                    if let Some(ear) = &self.wiring.ear {
-                        ear.start(start);
+                    if let Some(message_reader) = &self.wiring.message_reader {
+                        message_reader.start(start);
                     }
                 }
                 Order::ForgetDiallers => self.engine.forget_diallers(),
@@ -400,8 +400,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     })?;
                 }
                 Order::Listen(listening) => {
-                    let (ear, leaders) = *listening;
-                    self.wiring.ear = Some(ear);
+                    let (message_reader, leaders) = *listening;
+                    self.wiring.message_reader = Some(message_reader);
                     self.engine.know_leaders(leaders);
                 }
                 Order::QueueAll(_) | Order::StartAfter(_) => {}
@@ -494,10 +494,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             poll::pause(AGAIN);
             self.lanes.flush()?;
         }
-        if let Some(ear) = &mut self.wiring.ear {
-            ear.finish(now);
+        if let Some(message_reader) = &mut self.wiring.message_reader {
+            message_reader.finish(now);
         }
-        self.wiring.heart.beat(now);
+        self.wiring.heartbeat.beat(now);
         self.stopping = true;
         Ok(())
     }

@@ -20,9 +20,9 @@ pub struct Wiring {
     /// Records packets, if requested.
     pub tracer: Option<Tracer>,
     /// Reads the messages between nodes, if the cluster names a protocol.
-    pub ear: Option<MessageReader>,
+    pub message_reader: Option<MessageReader>,
     /// Sends raftq's own packets.
     pub injectors: Injectors,
     /// The heartbeat, which the guardian watches.
-    pub heart: Arc<Heartbeat>,
+    pub heartbeat: Arc<Heartbeat>,
 }

@@ -93,10 +93,10 @@ impl Course<'_> {
         for left_out in leave_out(&mut table, &run.adapter) {
             self.say(&left_out);
         }
-        let folder = self.folder.get().expect("the folder is made first");
+        let directory = self.directory.get().expect("the directory is made first");
         let [trace, pcap, wire] = [TRACE, PCAP, WIRE].map(|name| {
-            folder.fills(name);
-            run.folder.join(name)
+            directory.fills(name);
+            run.directory.join(name)
         });
         let options = Options {
             trace: run.trace.then_some(&trace),

@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn an_interrupted_judgement_is_undecided_and_says_how_far_it_was() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("history.jsonl");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("history.jsonl");
         std::fs::write(&path, endless()).expect("a file");
         let budget = Budget { configurations: usize::MAX };
         let judged = |path: &Path, interrupted: bool| {
@@ -142,7 +142,7 @@ mod tests {
         let worst = judgement.worst().expect("a check");
         let Verdict::Undecided { why } = &worst.verdict else { panic!("{judgement:?}") };
         assert!(why.contains("interrupted while judging key k: 0 of 1 objects"), "{why}");
-        let missing = judged(&folder.path().join("no"), false);
+        let missing = judged(&directory.path().join("no"), false);
         assert!(matches!(missing, Err(NotJudged::Input(_))), "{missing:?}");
     }
 

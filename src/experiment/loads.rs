@@ -50,7 +50,7 @@ pub(crate) struct LoadResults {
 
 /// Path of the history of load `i`.
 pub(crate) fn path(run: &Experiment, i: usize) -> PathBuf {
-    run.folder.join(match run.scenario.loads.len() {
+    run.directory.join(match run.scenario.loads.len() {
         1 => "history.jsonl".to_owned(),
         _ => format!("history-{}.jsonl", i + 1),
     })
@@ -116,7 +116,7 @@ impl Loads {
     /// The error, if a history can no longer be written.
     pub(crate) fn failure(&self) -> Option<Failure> {
         let failed = self.running.iter().find_map(|one| one.writer.failure())?;
-        let help = "free space on that disk, or choose a folder on another one with --out";
+        let help = "free space on that disk, or choose a directory on another one with --out";
         Some(Failure::Environment(format!("{failed}; nothing was judged: {help}")))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Its phases are: start, warm up, disturb, heal, settle, read back, judge. raftq reads the wire
 //! from before the first until the last. Each phase has its guards, so that nothing is left running
-//! after an error or Ctrl-C. What happened until then is in the run's folder.
+//! after an error or Ctrl-C. What happened until then is in the run's directory.
 
 mod attaching;
 mod data_loss;
@@ -39,7 +39,7 @@ use crate::kernel::poll;
 use crate::kernel::process::sched;
 use crate::kernel::process::signals::Signals;
 use crate::nemesis::cluster_host::{ClusterHost, check_offered};
-use crate::results::directory::{NODES, RunFolder};
+use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
 use crate::scenario::{Scenario, TopologyWord};
@@ -78,7 +78,7 @@ const SOON: Nanos = Nanos::from_millis(100);
 const BASELINE_WRITES: usize = 20;
 const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 
-/// The phase in which the folder is made and the nodes are started.
+/// The phase in which the directory is made and the nodes are started.
 const STARTING: &str = "starting";
 
 pub use crate::results::directory::{PCAP, WIRE};
@@ -93,11 +93,11 @@ pub struct Experiment {
     pub adapter: Adapter,
     /// What is needed to repeat the run.
     pub recipe: Recipe,
-    /// The folder of the run, which is created.
-    pub folder: PathBuf,
+    /// The directory of the run, which is created.
+    pub directory: PathBuf,
     /// Whether only warnings and the result are printed.
     pub quiet: bool,
-    /// Whether every packet of the fault phase is written to the folder.
+    /// Whether every packet of the fault phase is written to the directory.
     pub trace: bool,
     /// Which packets of the fault phase are written with their bytes, and the largest size of the
     /// file.
@@ -164,7 +164,7 @@ impl Experiment {
             // Without iptables, nothing is started. Other hosts have their own.
             flavour: if self.fleet.is_some() { None } else { Some(Flavour::found()?) },
             epoch: raftq_harness::clock::now(),
-            folder: OnceCell::new(),
+            directory: OnceCell::new(),
             recorder: OnceCell::new(),
             status: RefCell::new(Status::new(self.quiet)),
             phase: Cell::new(STARTING),
@@ -173,10 +173,10 @@ impl Experiment {
         course.status.borrow_mut().clear();
         let phase = course.phase.get();
         let failed_start = result.is_err() && phase == STARTING;
-        let no_node = failed_start && (course.folder.get().is_none() || self.has_no_logs());
-        if let Some(folder) = course.folder.get().filter(|_| no_node) {
-            // The folder has nothing that the error does not report.
-            folder.abandon();
+        let no_node = failed_start && (course.directory.get().is_none() || self.has_no_logs());
+        if let Some(directory) = course.directory.get().filter(|_| no_node) {
+            // The directory has nothing that the error does not report.
+            directory.abandon();
         }
         let result = self.without_secrets(result).map_err(|failure| match failure {
             Failure::Interrupted(_) => Failure::Interrupted(self.interrupted_while(phase)),
@@ -186,9 +186,9 @@ impl Experiment {
             return result;
         }
         let result = self.write_for_programs(result, course.epoch);
-        if let Some(folder) = course.folder.get().filter(|_| failed_start) {
-            // If this fails, the next run needs another folder, and reports that.
-            let _ = folder.keep_failed_start();
+        if let Some(directory) = course.directory.get().filter(|_| failed_start) {
+            // If this fails, the next run needs another directory, and reports that.
+            let _ = directory.keep_failed_start();
         }
         result
     }
@@ -196,8 +196,9 @@ impl Experiment {
     fn interrupted_while(&self, phase: &str) -> String {
         let mut text =
             format!("interrupted while {phase}: everything was stopped, and nothing was judged");
-        if self.folder.join(NODES).exists() {
-            let _ = write!(text, "; what was recorded until then is in {}", self.folder.display());
+        if self.directory.join(NODES).exists() {
+            let _ =
+                write!(text, "; what was recorded until then is in {}", self.directory.display());
         }
         let paths = (0..self.scenario.loads.len()).map(|i| loads::path(self, i));
         for path in paths.filter(|path| path.exists()) {
@@ -230,8 +231,8 @@ struct Course<'a> {
     flavour: Option<Flavour>,
     epoch: Duration,
     /// Set once it is created.
-    folder: OnceCell<RunFolder>,
-    /// Once there is a folder.
+    directory: OnceCell<RunDirectory>,
+    /// Once there is a directory.
     recorder: OnceCell<Arc<Recorder>>,
     status: RefCell<Status>,
     /// The current phase, for the message after an interruption.
@@ -246,9 +247,9 @@ impl Course<'_> {
         let signals = Signals::block()
             .map_err(|e| Failure::Environment(format!("cannot set up signal handling ({e})")))?;
         let signals = Arc::new(signals);
-        let folder = run.make_folder()?;
-        let folder = self.folder.get_or_init(|| folder);
-        let recorder = recording::open(folder, epoch)?;
+        let directory = run.make_directory()?;
+        let directory = self.directory.get_or_init(|| directory);
+        let recorder = recording::open(directory, epoch)?;
         let recorder = Arc::clone(self.recorder.get_or_init(|| recorder));
         self.enter(STARTING);
         let listening = Listening::start(&signals)?;
@@ -260,7 +261,7 @@ impl Course<'_> {
         cluster.start_nodes()?;
         let program = cluster.program()?;
         let host = Arc::new(ClusterHost::new(&cluster, &recorder)?);
-        let mut sampler = recording::sample(&run.folder, &cluster, &recorder)?;
+        let mut sampler = recording::sample(&run.directory, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
@@ -394,7 +395,7 @@ impl Course<'_> {
     /// Creates the network of the nodes.
     fn prepare_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Failure> {
         let (run, scenario) = (self.run, &self.run.scenario);
-        let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.folder);
+        let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol()).map_err(Failure::Input)?.table;
         let loads_apart = table.clients().is_some();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
@@ -408,7 +409,7 @@ impl Course<'_> {
                 TopologyWord::Loopback => Topology::Loopback,
                 TopologyWord::Addresses127 => Topology::Addresses127,
             },
-            folder: run.folder.clone(),
+            directory: run.directory.clone(),
         };
         Ok(match fleet {
             Some(fleet) => fleet.prepare(&adapter, &options)?,

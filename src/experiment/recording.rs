@@ -3,7 +3,7 @@
 use super::{Experiment, Failure};
 use crate::experiment::replay::RECIPE;
 use crate::experiment::verdict::Summary;
-use crate::results::directory::{NODES, RunFolder};
+use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{Sampler, Watched};
 use raftq_harness::cluster::Cluster;
@@ -13,21 +13,21 @@ use std::time::Duration;
 use std::{fs, io};
 
 impl Experiment {
-    /// Whether no node was started yet. Then the folder for their logs is removed.
+    /// Whether no node was started yet. Then the directory for their logs is removed.
     pub(super) fn has_no_logs(&self) -> bool {
-        let nodes = self.folder.join(NODES);
+        let nodes = self.directory.join(NODES);
         fs::remove_dir(&nodes).is_ok() || !nodes.exists()
     }
 
-    /// Removes secrets from the folder, and returns the result or an error.
+    /// Removes secrets from the directory, and returns the result or an error.
     pub(super) fn without_secrets(
         &self,
         result: Result<Summary, Failure>,
     ) -> Result<Summary, Failure> {
-        if !self.folder.exists() {
+        if !self.directory.exists() {
             return result;
         }
-        match (result, self.adapter.erase_secrets(&self.folder)) {
+        match (result, self.adapter.erase_secrets(&self.directory)) {
             (result, Ok(())) => result,
             (Err(Failure::Environment(why)), Err(e)) => {
                 Err(Failure::Environment(format!("{why}; {e}")))
@@ -36,29 +36,29 @@ impl Experiment {
         }
     }
 
-    /// Creates the folder, with everything that is needed to repeat the run.
-    pub(super) fn make_folder(&self) -> Result<RunFolder, Failure> {
+    /// Creates the directory, with everything that is needed to repeat the run.
+    pub(super) fn make_directory(&self) -> Result<RunDirectory, Failure> {
         let failed = |e: io::Error| {
-            Failure::Environment(format!("the run folder {}: {e}", self.folder.display()))
+            Failure::Environment(format!("the run directory {}: {e}", self.directory.display()))
         };
-        let folder = RunFolder::make(&self.folder).map_err(failed)?;
-        let written = self.fill(&folder).map_err(failed);
+        let directory = RunDirectory::make(&self.directory).map_err(failed)?;
+        let written = self.fill(&directory).map_err(failed);
         if written.is_err() {
-            folder.abandon();
+            directory.abandon();
         }
-        written.map(|()| folder)
+        written.map(|()| directory)
     }
 
-    fn fill(&self, folder: &RunFolder) -> io::Result<()> {
-        folder.write("seed", &format!("{}\n", self.scenario.seed))?;
+    fn fill(&self, directory: &RunDirectory) -> io::Result<()> {
+        directory.write("seed", &format!("{}\n", self.scenario.seed))?;
         for (name, text) in self.scenario.texts() {
-            folder.write(name, &text)?;
+            directory.write(name, &text)?;
         }
-        folder.write(RECIPE, &self.recipe.text())?;
+        directory.write(RECIPE, &self.recipe.text())?;
         let rehearsal = self.scenario.rehearse(self.adapter.protocol());
         for table in rehearsal.iter().flat_map(|rehearsal| &rehearsal.table.distributions) {
             if let Some(name) = table.file_name() {
-                folder.write(name, &table.text())?;
+                directory.write(name, &table.text())?;
             }
         }
         Ok(())
@@ -66,9 +66,9 @@ impl Experiment {
 }
 
 /// Opens the record of events for a run that began at `epoch`.
-pub(super) fn open(folder: &RunFolder, epoch: Duration) -> Result<Arc<Recorder>, Failure> {
-    folder.fills(EVENTS);
-    let path = folder.path();
+pub(super) fn open(directory: &RunDirectory, epoch: Duration) -> Result<Arc<Recorder>, Failure> {
+    directory.fills(EVENTS);
+    let path = directory.path();
     let recorder = Recorder::create(path, epoch.into());
     recorder
         .map(Arc::new)
@@ -77,7 +77,7 @@ pub(super) fn open(folder: &RunFolder, epoch: Duration) -> Result<Arc<Recorder>,
 
 /// Starts the thread that regularly reads the nodes' roles and the sizes of their logs.
 pub(super) fn sample(
-    folder: &Path,
+    directory: &Path,
     cluster: &Arc<Cluster>,
     recorder: &Arc<Recorder>,
 ) -> Result<Sampler, Failure> {
@@ -87,6 +87,6 @@ pub(super) fn sample(
         logs: (0..cluster.size()).map(|i| cluster.log(i)).collect(),
         view: Some(Box::new(move |i| asked.roles().view(i))),
     };
-    Sampler::start(folder, watched, recorder)
+    Sampler::start(directory, watched, recorder)
         .map_err(|e| Failure::Environment(format!("cannot observe the nodes: {e}")))
 }

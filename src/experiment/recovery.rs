@@ -10,7 +10,7 @@ use raftq_harness::starvation::Starved;
 use std::time::Duration;
 
 /// On a starved host, raftq waits up to this many times a limit.
-const PATIENCE: u64 = 2;
+const TIMEOUT: u64 = 2;
 
 /// The interval between two checks of a condition.
 pub(super) const STEP: Nanos = Nanos::from_millis(20);
@@ -41,7 +41,7 @@ impl Course<'_> {
     pub(super) fn is_late(&self, cluster: &Cluster, from: u64, limit: u64) -> bool {
         let waited = since(self.epoch).saturating_sub(from);
         waited >= limit && !self.starved_since(cluster, from).explains(waited, limit)
-            || waited >= limit.saturating_mul(PATIENCE)
+            || waited >= limit.saturating_mul(TIMEOUT)
     }
 
     /// Waits until a write that was sent after healing succeeds, lets the clients continue for

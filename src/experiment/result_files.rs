@@ -19,21 +19,23 @@ impl Experiment {
         let made = Made { began: clock::day_at(epoch.into()), took };
         match result {
             Ok(mut summary) => {
-                if let Err(why) = summary.write(&self.folder) {
+                if let Err(why) = summary.write(&self.directory) {
                     summary.unwritten(SUMMARY, &why.to_string());
                 }
-                if let Err(why) = junit::write(&self.folder, junit::suite(&summary, &made)) {
+                if let Err(why) = junit::write(&self.directory, junit::suite(&summary, &made)) {
                     summary.unwritten(JUNIT, &why);
                     // The returned summary contains the failure in any case.
-                    let _ = summary.write(&self.folder);
+                    let _ = summary.write(&self.directory);
                 }
                 Ok(summary)
             }
             Err(failure) => {
-                if self.folder.exists() {
+                if self.directory.exists() {
                     // The caller reports the error itself, also by the exit code.
-                    let _ =
-                        junit::write(&self.folder, junit::failed(&self.unjudged(&failure), &made));
+                    let _ = junit::write(
+                        &self.directory,
+                        junit::failed(&self.unjudged(&failure), &made),
+                    );
                 }
                 Err(failure)
             }

@@ -143,7 +143,7 @@ fn checked(text: &mut String, summary: &Summary, color: bool) {
 
 /// The verdict in a few lines, for users who read nothing else.
 fn ended(text: &mut String, summary: &Summary, color: bool) {
-    let Summary { verdict, scenario, seed, folder, exit_code, nodes, adapter, .. } = summary;
+    let Summary { verdict, scenario, seed, directory, exit_code, nodes, adapter, .. } = summary;
     let next = match *exit_code {
         HOLDS => "nothing contradicts what is promised; another seed does other things",
         VIOLATED => "the evidence is above, and in summary.json; the nodes' output is in nodes/",
@@ -170,10 +170,10 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         }
     }
     let _ = writeln!(text, "  {next}");
-    let paths = summary.histories.iter().map(|(history, _)| format!("{folder}/{history}"));
-    let wire = summary.network.wire.is_some().then(|| format!("{folder}/{WIRE}"));
+    let paths = summary.histories.iter().map(|(history, _)| format!("{directory}/{history}"));
+    let wire = summary.network.wire.is_some().then(|| format!("{directory}/{WIRE}"));
     let judged: Vec<String> = paths.chain(wire).collect();
-    let _ = writeln!(text, "  folder    {folder}");
+    let _ = writeln!(text, "  directory {directory}");
     if !judged.is_empty() {
         let _ = writeln!(text, "  again     raftq check {}", judged.join(" "));
     }

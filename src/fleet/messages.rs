@@ -98,8 +98,9 @@ pub(super) struct Request {
 pub(super) enum Asked {
     /// Which of these nodes are on your host? Returns [`Found`].
     Find { challenge: String, nodes: Vec<Node> },
-    /// Take part in this run, until the controller is silent for so long. Returns its folder there.
-    Join { challenge: String, patience: Nanos },
+    /// Take part in this run, until the controller is silent for so long. Returns its directory
+    /// there.
+    Join { challenge: String, timeout: Nanos },
     /// Remove everything of this run.
     Leave,
     /// What time is it there?
@@ -291,7 +292,7 @@ pub(super) struct EndedThere {
     pub(super) device_gone: bool,
     pub(super) rules_removed: bool,
     pub(super) gaps: Vec<Gap>,
-    pub(super) troubles: Vec<String>,
+    pub(super) errors: Vec<String>,
     pub(super) lateness: Vec<(usize, Vec<(u64, u32)>)>,
 }
 
@@ -331,7 +332,7 @@ fn not_understood(why: impl std::fmt::Display) -> Error {
 }
 
 /// An error for which there is no advice.
-pub(super) fn trouble(why: impl std::fmt::Display) -> Error {
+pub(super) fn error(why: impl std::fmt::Display) -> Error {
     Error::new(why.to_string())
 }
 
@@ -342,9 +343,9 @@ mod tests {
 
     #[test]
     fn every_action_and_condition_survives_the_way() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/rules");
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/rules");
         let mut tables = 0;
-        for file in std::fs::read_dir(folder).expect("the examples") {
+        for file in std::fs::read_dir(directory).expect("the examples") {
             let path = file.expect("an entry").path();
             if path.extension().is_none_or(|ending| ending != "yaml") {
                 continue;

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  controller                      NATS server                  an agent on each host
-//!  control/ --orders--> hosts/   --> table in a bucket, orders --> led.rs --> control/ --> verdict
+//!  control/ --orders--> hosts/   --> table in a bucket, orders --> remote_session.rs --> control/
+//!  --> verdict
 //!           <-reports--           <-- reports, counters, clocks <--        <--          <-- loop
 //! ```
 //!
@@ -10,17 +11,17 @@
 //! table and the same clock.
 //!
 //! ```text
-//! messages.rs    what hosts send each other
-//! signed.rs      the signed envelope of what a controller sends
-//! valid.rs       checks what has come from another host
-//! sent.rs        what may have to be sent again
-//! offset.rs      how far the clocks of two hosts are apart
-//! wire.rs        the Raft messages that all hosts have read
-//! counted.rs     counters of several hosts, added up
-//! apart.rs       whether rules would disturb the fleet's own traffic
-//! agent/         `raftq agent`: attaches to the nodes of its host
-//! controller/    finds the agents and takes the place of the verdict loop
-//! setup/         `raftq fleet up`, `down` and `keys`
+//! messages.rs      what hosts send each other
+//! signed.rs        the signed envelope of what a controller sends
+//! validate.rs      checks what has come from another host
+//! retransmit.rs    what may have to be sent again
+//! clock_offset.rs  how far the clocks of two hosts are apart
+//! wire.rs          the Raft messages that all hosts have read
+//! counters.rs      counters of several hosts, added up
+//! self_check.rs    whether rules would disturb the fleet's own traffic
+//! agent/           `raftq agent`: attaches to the nodes of its host
+//! controller/      finds the agents and takes the place of the verdict loop
+//! setup/           `raftq fleet up`, `down` and `keys`
 //! ```
 
 pub mod agent;

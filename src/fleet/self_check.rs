@@ -67,7 +67,7 @@ mod tests {
             let text = format!("cluster: {{ protocol: {protocol}, nodes: {nodes} }}\nrules: []\n");
             let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
             let access = Access { urls: vec![url.into()], ..Access::default() };
-            check(&table, &access, None).map_err(|trouble| trouble.to_string())
+            check(&table, &access, None).map_err(|error| error.to_string())
         };
         assert_eq!(checked("nats", "nats://10.0.0.9:4222"), Ok(()));
         assert_eq!(checked("etcd", "nats://10.0.0.1:4222"), Ok(()), "another program there");

@@ -38,7 +38,7 @@ pub(super) type Valid = Result<(), String>;
 pub(super) fn request(asked: &Asked) -> Valid {
     match asked {
         Asked::Find { nodes: all, .. } => nodes(all),
-        Asked::Join { patience, .. } => must(*patience >= PATIENCE_MIN, "the timeout"),
+        Asked::Join { timeout, .. } => must(*timeout >= PATIENCE_MIN, "the timeout"),
         Asked::Start(at) => must(Duration::from(*at) <= TIME_MAX, "the time of the start"),
         Asked::Attach(attach) => {
             let title = attach.capture.as_ref().map_or(0, |capture| capture.title.len());

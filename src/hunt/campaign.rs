@@ -26,8 +26,8 @@ const STATE: &str = "hunt.json";
 const VERSION: u32 = 1;
 const STATE_MAX: u64 = 64 << 20;
 
-/// Of violations of the same checks, this many keep the folder of their run.
-const FOLDERS_MAX: usize = 5;
+/// Of violations of the same checks, this many keep the directory of their run.
+const DIRECTORIES_MAX: usize = 5;
 
 /// A hunt ends after this many runs in a row without a result, or its first two.
 const FAILURES_MAX: u32 = 10;
@@ -56,7 +56,7 @@ pub struct Hunt {
     pub wants_one: bool,
     /// Whether the faults of every run are chosen at random.
     pub is_random: bool,
-    /// Its folder.
+    /// Its directory.
     pub out: PathBuf,
 }
 
@@ -77,7 +77,7 @@ struct State {
 
 #[derive(Serialize, Deserialize)]
 struct Found {
-    /// The name of its folder, and of its scenario without `.yaml`.
+    /// The name of its directory, and of its scenario without `.yaml`.
     name: String,
     checks: String,
     detail: String,
@@ -161,7 +161,10 @@ impl Hunt {
     fn resume(&self, space: &Space) -> Result<State, Stop> {
         let (path, cluster) = (self.out.join(STATE), space.setups[0].0["cluster"].clone());
         let refuse = |why: String| {
-            Stop::input(format!("{}: {why}; choose another folder with --out", self.out.display()))
+            Stop::input(format!(
+                "{}: {why}; choose another directory with --out",
+                self.out.display()
+            ))
         };
         if !self.out.read_dir().is_ok_and(|mut files| files.next().is_some()) {
             return Ok(State { raftq_hunt: VERSION, cluster, ..State::default() });
@@ -221,12 +224,13 @@ impl Hunt {
         let faults = plan.faults().map(|(fault, _)| fault.as_str()).collect::<Vec<_>>().join(", ");
         let new = state.corpus.learn(plan, behaviour::of(&ended.run()), !broken.is_empty());
         if let Some(last) = state.found.last().filter(|_| !broken.is_empty())
-            && state.found.iter().filter(|found| found.checks == last.checks).count() <= FOLDERS_MAX
+            && state.found.iter().filter(|found| found.checks == last.checks).count()
+                <= DIRECTORIES_MAX
         {
             ended.keep(&self.out.join(&last.name))?;
         }
         if let Err(stop) = &ended.result
-            && state.runs[word] <= FOLDERS_MAX as u64
+            && state.runs[word] <= DIRECTORIES_MAX as u64
         {
             let text = format!("{}\n\n{scenario}", stop.why);
             write(&self.out.join(format!("{number}-failed.txt")), &text)?;

@@ -1,6 +1,6 @@
 //! What a hunt has learnt, and the plan that it tries next.
 //!
-//! The first plans are always the same (`openings.rs`). Then each other fault is tried once.
+//! The first plans are always the same (`first_plans.rs`). Then each other fault is tried once.
 //!
 //! A plan is kept if its run showed a behaviour for the first time. New plans are variations of
 //! kept ones, most often of those with rare behaviours, or are put together from faults that were

@@ -4,17 +4,17 @@
 //! found here can be repeated without this code.
 //!
 //! ```text
-//! hunt.rs        runs plans, and keeps the violations
-//! corpus.rs      chooses the next plan by what earlier ones led to
-//! openings.rs    the first plans
-//! plan.rs        a sequence of faults, and its scenario
-//! faults.rs      the faults, and their rules
-//! shrink.rs      tries smaller scenarios (smaller.rs: which ones)
-//! margin.rs      which smaller ones a correct system still survives
-//! diagram.rs     the messages and calls that led to a violation
-//! behaviour.rs   what the nodes did in a run
-//! runs.rs        runs in parallel
-//! yaml.rs        writes scenarios
+//! campaign.rs     runs plans, and keeps the violations
+//! corpus.rs       chooses the next plan by what earlier ones led to
+//! first_plans.rs  the first plans
+//! plan.rs         a sequence of faults, and its scenario
+//! faults.rs       the faults, and their rules
+//! shrink.rs       tries smaller scenarios (reductions.rs: which ones)
+//! survivable.rs   which smaller ones a correct system still survives
+//! diagram.rs      the messages and calls that led to a violation
+//! behaviour.rs    what the nodes did in a run
+//! runs.rs         runs in parallel
+//! yaml.rs         writes scenarios
 //! ```
 
 mod behaviour;

@@ -86,7 +86,8 @@ impl Space {
             let mix: Value = mix.iter().map(|(f, weight)| (f.word(), *weight)).collect();
             json!({
                 "workload": workload.name(), "clients": clients, "rate": rate, "keys": keys,
-                "sticky": is_register(workload), "timeout": "500ms", "mix": is_possible.then_some(mix),
+                "sticky": is_register(workload), "timeout": "500ms",
+                "mix": is_possible.then_some(mix),
             })
         };
         let hunted =
@@ -123,7 +124,8 @@ impl Space {
         if has(&(&Set as &dyn Workload)) {
             busy = setups.len();
             let writers = json!({
-                "workload": Set.description().name, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
+                "workload": Set.description().name, "clients": 16, "rate": 400, "keys": 4,
+                "per_key": 1500,
                 "sticky": true, "timeout": "500ms", "mix": { "add": 60, "read": 1 },
             });
             setups.push(setup(in_full(name), 3, vec![writers]));

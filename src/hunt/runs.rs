@@ -72,7 +72,7 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), Stop> {
 
 /// The runs that are under way, each with a `T`. Dropping this ends them.
 pub(super) struct Runs<T> {
-    folder: PathBuf,
+    directory: PathBuf,
     running: Vec<(T, Run)>,
     /// The time limit of every run; by default each has its own.
     timeout: Option<Duration>,
@@ -84,7 +84,7 @@ pub(super) struct Runs<T> {
 /// A run that is under way.
 struct Run {
     process: Process,
-    folder: PathBuf,
+    directory: PathBuf,
     began: Duration,
     timeout: Duration,
     /// The phase that it was in when it exceeded its time limit.
@@ -93,31 +93,31 @@ struct Run {
 
 /// A run that has ended. Dropping this removes its files.
 pub(super) struct Ended {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Its result, or why it has none.
     pub(super) result: Result<Summary, Stop>,
 }
 
 impl<T> Runs<T> {
-    /// Takes the folder `out` for this process alone.
+    /// Takes the directory `out` for this process alone.
     pub(super) fn new(out: &Path, timeout: Option<Duration>) -> Result<Self, Stop> {
         let lock = fs::create_dir_all(out).and_then(|()| File::open(out));
         let lock = lock.context(|| format!("cannot write {}", out.display()))?;
         if lock.try_lock().is_err() {
             return Err(Stop::input(format!(
-                "another raftq works in {}; choose a folder with --out",
+                "another raftq works in {}; choose a directory with --out",
                 out.display()
             )));
         }
-        let folder = out.join("running");
+        let directory = out.join("running");
         // A killed raftq has left it.
-        let _ = fs::remove_dir_all(&folder);
+        let _ = fs::remove_dir_all(&directory);
         let signals = Signals::block().context(|| "cannot set up signal handling".into())?;
         let listening = Listening::start(&Arc::new(signals));
         let listening =
             listening.map_err(|_| raftq_harness::Error::new("cannot start a thread"))?;
         Ok(Self {
-            folder,
+            directory,
             running: Vec::new(),
             timeout,
             started: 0,
@@ -132,23 +132,25 @@ impl<T> Runs<T> {
 
     pub(super) fn start(&mut self, tag: T, scenario: &Value) -> Result<(), Stop> {
         self.started += 1;
-        let folder = self.folder.join(self.started.to_string());
-        fs::create_dir_all(&folder).context(|| format!("cannot write {}", folder.display()))?;
-        let file = folder.join(SCENARIO);
+        let directory = self.directory.join(self.started.to_string());
+        fs::create_dir_all(&directory)
+            .context(|| format!("cannot write {}", directory.display()))?;
+        let file = directory.join(SCENARIO);
         write(&file, &yaml::text(scenario))?;
         let timeout = self.timeout.map_or_else(|| time_limit(scenario), Ok)?;
         let words = ["run", "--quiet", "--capture=none", "--out"].map(Into::into);
         let process = Process::spawn(Launch {
             name: "raftq run".into(),
             program: std::env::current_exe().context(|| "cannot find raftq itself".into())?,
-            args: words.into_iter().chain([folder.join("run").into(), file.into()]).collect(),
+            args: words.into_iter().chain([directory.join("run").into(), file.into()]).collect(),
             env: Vec::new(),
             netns: None,
             stdout: "/dev/null".into(),
-            stderr: folder.join("errors"),
+            stderr: directory.join("errors"),
             ended_by: Signal::SIGTERM,
         })?;
-        self.running.push((tag, Run { process, folder, began: now(), timeout, overdue_in: None }));
+        self.running
+            .push((tag, Run { process, directory, began: now(), timeout, overdue_in: None }));
         Ok(())
     }
 
@@ -158,8 +160,8 @@ impl<T> Runs<T> {
         while !interrupted() && !self.running.is_empty() {
             if let Some(i) = self.running.iter_mut().position(|(_, run)| run.is_over()) {
                 let (tag, mut run) = self.running.swap_remove(i);
-                let result = run.result(&self.folder.with_file_name(REFUSED));
-                return Some((tag, Ended { folder: run.folder, result }));
+                let result = run.result(&self.directory.with_file_name(REFUSED));
+                return Some((tag, Ended { directory: run.directory, result }));
             }
             pause(Duration::from_millis(50));
         }
@@ -175,7 +177,7 @@ impl<T> Runs<T> {
             if run.process.wait(CLEANING).is_err() {
                 run.kill();
             }
-            let _ = fs::remove_dir_all(run.folder);
+            let _ = fs::remove_dir_all(run.directory);
         }
     }
 }
@@ -189,7 +191,7 @@ impl Run {
         let Some(late) = since(self.began).checked_sub(self.timeout) else { return false };
         if self.overdue_in.is_none() {
             let phases =
-                behaviour::happenings(&self.folder.join("run")).filter_map(|it| match it.fact {
+                behaviour::happenings(&self.directory.join("run")).filter_map(|it| match it.fact {
                     Fact::Phase { phase } => Some(phase),
                     _ => None,
                 });
@@ -219,7 +221,7 @@ impl Run {
 
     /// Its result. A scenario that it has refused is copied to `refused`, where errors point to.
     fn result(&mut self, refused: &Path) -> Result<Summary, Stop> {
-        let summary = Summary::read(&self.folder.join("run")).ok();
+        let summary = Summary::read(&self.directory.join("run")).ok();
         if let Some(phase) = &self.overdue_in {
             // What it has found until then counts.
             return summary.filter(|it| violated(it).next().is_some()).ok_or_else(|| Stop {
@@ -236,7 +238,7 @@ impl Run {
             if self.process.ended().and_then(|it| it.code()) != Some(BAD_INPUT.into()) {
                 return Stop { code: ENVIRONMENT, why };
             }
-            let file = self.folder.join(SCENARIO);
+            let file = self.directory.join(SCENARIO);
             Stop::input(match fs::copy(&file, refused) {
                 Ok(_) => why.replace(&*file.to_string_lossy(), &refused.to_string_lossy()),
                 Err(_) => why,
@@ -281,17 +283,17 @@ fn time_limit(scenario: &Value) -> Result<Duration, Stop> {
 impl<T> Drop for Runs<T> {
     fn drop(&mut self) {
         self.cancel();
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 
 impl Ended {
-    /// The folder of the run.
+    /// The directory of the run.
     pub(super) fn run(&self) -> PathBuf {
-        self.folder.join("run")
+        self.directory.join("run")
     }
 
-    /// Moves that folder to where it stays.
+    /// Moves that directory to where it stays.
     pub(super) fn keep(&self, to: &Path) -> Result<(), Stop> {
         let _ = fs::remove_dir_all(to);
         Ok(fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))?)
@@ -300,7 +302,7 @@ impl Ended {
 
 impl Drop for Ended {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 

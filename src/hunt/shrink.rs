@@ -17,7 +17,7 @@ use std::time::Duration;
 /// What to shrink, and how.
 #[derive(Debug)]
 pub struct Shrink {
-    /// The folder of a run with a violation.
+    /// The directory of a run with a violation.
     pub run: PathBuf,
     /// The check that has to stay violated; by default the first.
     pub check: Option<String>,
@@ -29,7 +29,7 @@ pub struct Shrink {
     pub lasts: Duration,
     /// How long one run may take; by default this follows from its scenario.
     pub run_timeout: Option<Duration>,
-    /// The folder of the result.
+    /// The directory of the result.
     pub out: PathBuf,
 }
 
@@ -130,7 +130,7 @@ impl Shrink {
         };
         if self.out.read_dir().is_ok_and(|mut files| files.next().is_some()) {
             return Err(Stop::input(format!(
-                "{} has files; choose another folder with --out",
+                "{} has files; choose another directory with --out",
                 self.out.display()
             )));
         }
@@ -142,7 +142,7 @@ impl Shrink {
 
 impl Trials<'_> {
     /// Returns how many runs were violated, and of how many. With `needed` it stops once it is
-    /// clear whether that many are. Keeps the folder of one violated run, if there were enough.
+    /// clear whether that many are. Keeps the directory of one violated run, if there were enough.
     fn measure(
         &mut self,
         scenario: &Value,

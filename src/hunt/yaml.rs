@@ -65,8 +65,9 @@ mod tests {
 
     #[test]
     fn shipped_scenarios_mean_the_same_when_written_again() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
-        let files = std::fs::read_dir(folder).expect("scenarios").flatten().map(|file| file.path());
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+        let files =
+            std::fs::read_dir(directory).expect("scenarios").flatten().map(|file| file.path());
         let files: Vec<_> =
             files.filter(|path| path.extension().is_some_and(|it| it == "yaml")).collect();
         assert!(files.len() > 10);

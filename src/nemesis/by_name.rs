@@ -126,7 +126,7 @@ impl Disturb<'_> {
         let mut asked = fault.clone();
         asked.window.lasts = lasts;
         if let Some(hosted) = self.hosted {
-            hosted.reach.check(&[asked]).map_err(|trouble| (trouble.message, "leave `for` out"))?;
+            hosted.reach.check(&[asked]).map_err(|error| (error.message, "leave `for` out"))?;
         }
         let mut nodes = fault.nodes.clone();
         if fault.words.is_some() {

@@ -39,8 +39,7 @@ impl ClusterHost {
         let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
-        let calls = Calls::new()
-            .map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
+        let calls = Calls::new().map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
         Ok(Self { cluster: Arc::clone(cluster), calls })
     }
 }
@@ -105,7 +104,9 @@ impl Host for ClusterHost {
             ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
             ProcessAction::Upgrade => cluster.upgrade(node, true),
             ProcessAction::Downgrade => cluster.upgrade(node, false),
-            ProcessAction::Host(_) => unreachable!("faults of hosts have settings, and go to `inject`"),
+            ProcessAction::Host(_) => {
+                unreachable!("faults of hosts have settings, and go to `inject`")
+            }
         };
         done.map_err(|e| e.to_string())
     }
@@ -254,9 +255,10 @@ mod tests {
     #[test]
     fn the_manual_says_what_each_shipped_scenario_needs() {
         let documented = documented();
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
         let mut seen = 0;
-        for path in std::fs::read_dir(folder).expect("scenarios").flatten().map(|one| one.path()) {
+        for path in std::fs::read_dir(directory).expect("scenarios").flatten().map(|one| one.path())
+        {
             if path.extension().is_none_or(|ending| ending != "yaml") {
                 continue;
             }

@@ -3,7 +3,7 @@
 //! A node's processes are those that hold its listening peer socket at the moment of the fault,
 //! including forks and supervisors, but never a container runtime's helper that publishes its port.
 //! No process is started again here. Paused processes are registered with the attached raftq, which
-//! resumes them when it detaches, in whatever way (`kernel/pidfd.rs`).
+//! resumes them when it detaches, in whatever way (`kernel/recovery/paused.rs`).
 
 use super::discovered::Found;
 use super::host::{Done, Host};

@@ -180,7 +180,7 @@ impl Lane {
         let (host, over) = (Arc::clone(host), Arc::clone(over));
         let work = move || {
             if let Some(needed) = host.capabilities() {
-                limit_thread(needed, Some(&record::folder()));
+                limit_thread(needed, Some(&record::directory()));
             }
             for jobs in todo {
                 if over.load(Ordering::Relaxed) {

@@ -127,9 +127,8 @@ impl<'a> Disturb<'a> {
             && self.worker.is_none()
         {
             let worker = Worker::start(&hosted.host);
-            let worker = worker.map_err(|e| {
-                Error::new(format!("cannot start a thread for faults ({e})"))
-            })?;
+            let worker = worker
+                .map_err(|e| Error::new(format!("cannot start a thread for faults ({e})")))?;
             self.worker = Some(worker);
         }
         Ok(())

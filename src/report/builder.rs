@@ -1,4 +1,4 @@
-//! Builds the story from a run's folder, and lists what is missing.
+//! Builds the story from a run's directory, and lists what is missing.
 //!
 //! An interrupted or killed run has no summary, and each of its files may end in half a line.
 //! Everything before that is still shown.
@@ -28,17 +28,17 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::Path;
 
-/// Builds the story of a run or of an attached session from its folder.
-pub fn read_story(folder: &Path) -> Result<Story, Unreadable> {
-    is_run(folder)?;
-    let mut builder = Builder::open(folder);
+/// Builds the story of a run or of an attached session from its directory.
+pub fn read_story(directory: &Path) -> Result<Story, Unreadable> {
+    is_run(directory)?;
+    let mut builder = Builder::open(directory);
     builder.read();
     Ok(builder.story())
 }
 
-/// A folder that is being read.
+/// A directory that is being read.
 struct Builder<'a> {
-    folder: &'a Path,
+    directory: &'a Path,
     known: Option<Known>,
     clocks: Clocks,
     events: Events,
@@ -56,9 +56,9 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    fn open(folder: &'a Path) -> Self {
+    fn open(directory: &'a Path) -> Self {
         let mut warnings = Vec::new();
-        let known = Known::read(folder).unwrap_or_else(|why| {
+        let known = Known::read(directory).unwrap_or_else(|why| {
             warnings.push(format!("cannot read the summary: {why}"));
             None
         });
@@ -66,12 +66,12 @@ impl<'a> Builder<'a> {
         if let Some(start) = known.as_ref().and_then(|known| known.timeline().rules_start_ns) {
             clocks.learn(start);
         }
-        let events = Events::read(folder, &mut clocks).unwrap_or_else(|e| {
+        let events = Events::read(directory, &mut clocks).unwrap_or_else(|e| {
             warnings.push(format!("cannot read {EVENTS}: {e}"));
             Events::default()
         });
         Self {
-            folder,
+            directory,
             known,
             clocks,
             events,
@@ -119,7 +119,7 @@ impl<'a> Builder<'a> {
     }
 
     fn read_wire(&mut self, near: &Near) {
-        let path = self.folder.join(WIRE);
+        let path = self.directory.join(WIRE);
         if !path.is_file() {
             return;
         }
@@ -160,7 +160,7 @@ impl<'a> Builder<'a> {
     fn read_histories(&mut self, near: &Near) {
         let names = match &self.known {
             Some(known) => known.histories(),
-            None => histories(self.folder),
+            None => histories(self.directory),
         };
         let contradictions = self.contradictions();
         let lines = |(place, _, _, evidence): &Contradiction<'_>| {
@@ -173,9 +173,9 @@ impl<'a> Builder<'a> {
         let is_wanted = |call: &history::Wanted| wanted.contains(call);
         let mut all = Histories::new(&self.nodes);
         for name in &names {
-            all.read(self.folder, name, near, &is_wanted);
+            all.read(self.directory, name, near, &is_wanted);
         }
-        self.warnings.append(&mut all.troubles);
+        self.warnings.append(&mut all.errors);
         self.loads = std::mem::take(&mut all.loads);
         if let Some(known) = &self.known {
             known.count(&mut self.loads);
@@ -190,13 +190,13 @@ impl<'a> Builder<'a> {
     }
 
     fn read_trace(&mut self, near: &Near) {
-        if !self.folder.join(TRACE).is_file() {
+        if !self.directory.join(TRACE).is_file() {
             return;
         }
         let rules: Vec<String> = self.rules.iter().map(|rule| rule.name.clone()).collect();
         let places = Places { nodes: &self.nodes, rules: &rules };
         let messages = self.wire.as_ref().map_or(&[][..], |wire| wire.messages.as_slice());
-        match Trace::read(self.folder, self.clocks, near, &places, messages) {
+        match Trace::read(self.directory, self.clocks, near, &places, messages) {
             Ok(trace) => {
                 self.warnings.extend(trace.broken.clone());
                 self.leave_out(trace.left_out, "packets");
@@ -255,12 +255,12 @@ impl<'a> Builder<'a> {
         let alarms = self.alarms();
         let nodes = self.lanes(&phases, length);
         let wanted = time_points::wanted_logs(&self.events.all, &self.nodes, &elections, &alarms);
-        let logs = Logs::read(self.folder);
+        let logs = Logs::read(self.directory);
         if let Some(until) = logs.until {
             let seconds = until as f64 / 1e6;
             self.left_out.push(format!("what nodes logged after {seconds:.0} s"));
         }
-        let (logs, lost) = logs.excerpts(self.folder, &self.nodes, &wanted);
+        let (logs, lost) = logs.excerpts(self.directory, &self.nodes, &wanted);
         self.leave_out(lost as u64, "excerpts of nodes' logs");
         let (evidence, blamed) = self.evidence();
         let network = self.known.as_ref().map(Known::network);
@@ -276,7 +276,7 @@ impl<'a> Builder<'a> {
             kinds: Kind::ALL.iter().map(|kind| kind.word().to_owned()).collect(),
             links: network.map(|all| summary::links(all, &self.nodes)).unwrap_or_default(),
             totals: network.map(summary::totals).unwrap_or_default(),
-            files: directory::files(self.folder, &self.nodes),
+            files: directory::files(self.directory, &self.nodes),
             phases,
             nodes,
             bands,
@@ -299,8 +299,8 @@ impl<'a> Builder<'a> {
     }
 
     fn run(&self, length: Micros) -> RunInfo {
-        let shown = fs::canonicalize(self.folder).unwrap_or_else(|_| self.folder.to_owned());
-        let folder = shown.display().to_string();
+        let shown = fs::canonicalize(self.directory).unwrap_or_else(|_| self.directory.to_owned());
+        let directory = shown.display().to_string();
         let timeline = self.known.as_ref().map(Known::timeline);
         let by_events = self.events.run();
         let started = timeline.map(|timeline| timeline.started.clone());
@@ -317,7 +317,7 @@ impl<'a> Builder<'a> {
                 (session.rules.clone(), session.adapter.clone(), seed, Vec::new())
             }
             None => {
-                let seed = input::document(&self.folder.join("seed")).unwrap_or_default();
+                let seed = input::document(&self.directory.join("seed")).unwrap_or_default();
                 (name, None, seed.trim().to_owned(), Vec::new())
             }
         };
@@ -331,21 +331,21 @@ impl<'a> Builder<'a> {
             raftq: version.or(by_events.map(|(_, raftq)| raftq.to_owned())).unwrap_or_default(),
             started: started.or(by_events.map(|(started, _)| started.to_owned())),
             length,
-            repeat: self.repeat(&folder),
-            folder,
+            repeat: self.repeat(&directory),
+            directory,
         }
     }
 
-    fn repeat(&self, folder: &str) -> Vec<String> {
-        let quoted = shell(folder);
-        let has = |name: &str| self.folder.join(name).is_file();
+    fn repeat(&self, directory: &str) -> Vec<String> {
+        let quoted = shell(directory);
+        let has = |name: &str| self.directory.join(name).is_file();
         let mut commands = Vec::new();
         if has(RECIPE) {
             commands.push(format!("sudo raftq replay {quoted}"));
         }
         let judged = self.loads.iter().map(|load| load.history.as_str());
         for name in judged.chain(has(WIRE).then_some(WIRE)) {
-            commands.push(format!("raftq check {}", shell(&format!("{folder}/{name}"))));
+            commands.push(format!("raftq check {}", shell(&format!("{directory}/{name}"))));
         }
         commands.push(format!("raftq report {quoted}"));
         commands

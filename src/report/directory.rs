@@ -1,4 +1,4 @@
-//! Checks whether a folder belongs to a run, and lists its files.
+//! Checks whether a directory belongs to a run, and lists its files.
 
 use super::story::FileInfo;
 use super::trace::TRACE;
@@ -12,7 +12,7 @@ use std::fmt;
 use std::fs;
 use std::path::Path;
 
-/// Why a folder has no report.
+/// Why a directory has no report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
     why: String,
@@ -33,7 +33,7 @@ impl fmt::Display for Unreadable {
 
 impl std::error::Error for Unreadable {}
 
-/// The files of a run's folder, in the order in which they are listed, and their contents.
+/// The files of a run's directory, in the order in which they are listed, and their contents.
 const FILES: [(&str, &str); 14] = [
     (SUMMARY, "the result, for programs"),
     (JUNIT, "the checks, for CI"),
@@ -51,30 +51,31 @@ const FILES: [(&str, &str); 14] = [
     ("seed", "the seed of everything random"),
 ];
 
-/// Refuses a folder that does not belong to a run.
-pub(super) fn is_run(folder: &Path) -> Result<(), Unreadable> {
+/// Refuses a directory that does not belong to a run.
+pub(super) fn is_run(directory: &Path) -> Result<(), Unreadable> {
     const WAY_OUT: &str =
-        "name a folder that was made by `raftq run` or `raftq --rules FILE --out`";
-    let wrong = |why: &str| Err(Unreadable::new(format!("{}: {why}", folder.display()), WAY_OUT));
-    match fs::metadata(folder) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => wrong("there is no such folder"),
+        "name a directory that was made by `raftq run` or `raftq --rules FILE --out`";
+    let wrong =
+        |why: &str| Err(Unreadable::new(format!("{}: {why}", directory.display()), WAY_OUT));
+    match fs::metadata(directory) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => wrong("there is no such directory"),
         Err(e) => wrong(&format!("cannot read it ({e})")),
-        Ok(found) if !found.is_dir() => wrong("this is a file, not the folder of a run"),
+        Ok(found) if !found.is_dir() => wrong("this is a file, not the directory of a run"),
         Ok(_) => {
             let known = [SUMMARY, EVENTS, WIRE, RECIPE];
-            let any = known.iter().any(|name| folder.join(name).is_file());
-            if any || !histories(folder).is_empty() {
+            let any = known.iter().any(|name| directory.join(name).is_file());
+            if any || !histories(directory).is_empty() {
                 Ok(())
             } else {
-                wrong("it is not the folder of a run: it has none of a run's files")
+                wrong("it is not the directory of a run: it has none of a run's files")
             }
         }
     }
 }
 
-/// The names of the histories in a folder.
-pub(super) fn histories(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// The names of the histories in a directory.
+pub(super) fn histories(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<String> = names
         .filter(|name| name.starts_with("history") && name.strip_suffix(".jsonl").is_some())
@@ -85,18 +86,18 @@ pub(super) fn histories(folder: &Path) -> Vec<String> {
 }
 
 /// The files that exist.
-pub(super) fn files(folder: &Path, nodes: &[String]) -> Vec<FileInfo> {
+pub(super) fn files(directory: &Path, nodes: &[String]) -> Vec<FileInfo> {
     let mut files = Vec::new();
     for (name, what) in FILES {
         let named = |name: &str| FileInfo { name: name.to_owned(), what: what.to_owned() };
         match name {
-            "history.jsonl" => files.extend(histories(folder).iter().map(|n| named(n))),
+            "history.jsonl" => files.extend(histories(directory).iter().map(|n| named(n))),
             "nodes" => {
                 let logs = nodes.iter().map(|node| format!("nodes/{node}.log"));
-                let there = logs.filter(|log| folder.join(log).is_file());
+                let there = logs.filter(|log| directory.join(log).is_file());
                 files.extend(there.map(|log| named(&log)));
             }
-            name if folder.join(name).is_file() => files.push(named(name)),
+            name if directory.join(name).is_file() => files.push(named(name)),
             _ => {}
         }
     }
@@ -118,12 +119,12 @@ mod tests {
 
     #[test]
     fn what_is_no_run_is_refused_with_a_hint() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let said = |path: &Path| is_run(path).expect_err("no run").to_string();
-        let none = said(&folder.path().join("none"));
-        assert!(none.contains("no such folder") && none.contains("help: "), "{none}");
-        assert!(said(folder.path()).contains("not the folder of a run"));
-        let file = folder.path().join("file");
+        let none = said(&directory.path().join("none"));
+        assert!(none.contains("no such directory") && none.contains("help: "), "{none}");
+        assert!(said(directory.path()).contains("not the directory of a run"));
+        let file = directory.path().join("file");
         fs::write(&file, "x").expect("a file");
         assert!(said(&file).contains("this is a file"));
     }

@@ -57,8 +57,8 @@ struct Line {
 
 impl Events {
     /// Reads the events, and sets the start of the rules' clock in `clocks` if it was unknown.
-    pub(super) fn read(folder: &Path, clocks: &mut Clocks) -> io::Result<Self> {
-        let file = BufReader::new(input::open(&folder.join(EVENTS))?.take(2 * BYTES_MAX));
+    pub(super) fn read(directory: &Path, clocks: &mut Clocks) -> io::Result<Self> {
+        let file = BufReader::new(input::open(&directory.join(EVENTS))?.take(2 * BYTES_MAX));
         let (mut lines, mut events) = (Vec::new(), Self::default());
         for text in file.split(b'\n') {
             let text = text?;
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn old_lines_and_new_ones_come_to_the_same_clock_and_a_cut_line_is_left_out() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let lines = "\
             {\"t_ns\":0,\"run_ns\":500000,\"rule\":\"run\",\"what\":\"the rules' clock starts\",\
              \"fact\":{\"is\":\"clock\",\"nodes\":[\"n1\"]}}\n\
@@ -135,9 +135,9 @@ mod tests {
             {\"t_ns\":4000,\"run_ns\":504000,\"rule\":\"cut\",\"what\":\"active\",\
              \"fact\":{\"is\":\"of tomorrow\"}}\n\
             {\"t_ns\":9000,\"rule\":\"cu";
-        std::fs::write(folder.path().join(EVENTS), lines).expect("a file");
+        std::fs::write(directory.path().join(EVENTS), lines).expect("a file");
         let mut clocks = Clocks::default();
-        let events = Events::read(folder.path(), &mut clocks).expect("readable");
+        let events = Events::read(directory.path(), &mut clocks).expect("readable");
         let times: Vec<Micros> = events.all.iter().map(|event| event.at).collect();
         assert_eq!(times, [500, 504, 509]);
         assert_eq!(events.nodes(), Some(&["n1".to_owned()][..]));

@@ -42,7 +42,7 @@ pub(super) struct Histories {
     /// A summary of each history.
     pub(super) loads: Vec<LoadInfo>,
     /// Errors in the files, in words.
-    pub(super) troubles: Vec<String>,
+    pub(super) errors: Vec<String>,
     /// The time of the last event.
     pub(super) last: Micros,
 }
@@ -87,7 +87,7 @@ impl Histories {
             keys: Names::default(),
             nodes: nodes.iter().enumerate().map(place).collect(),
             loads: Vec::new(),
-            troubles: Vec::new(),
+            errors: Vec::new(),
             last: 0,
         }
     }
@@ -95,18 +95,18 @@ impl Histories {
     /// Reads one history. `matters` selects calls that are preferred when some must be left out.
     pub(super) fn read(
         &mut self,
-        folder: &Path,
+        directory: &Path,
         name: &str,
         near: &Near,
         matters: &dyn Fn(&Wanted) -> bool,
     ) {
         // The history has an entry even if it cannot be read.
         self.loads.push(LoadInfo { history: name.to_owned(), ..LoadInfo::default() });
-        let trouble = match input::open(&folder.join(name)) {
+        let error = match input::open(&directory.join(name)) {
             Ok(file) => self.lines(BufReader::new(file), near, matters).err(),
             Err(e) => Some(e.to_string()),
         };
-        self.troubles.extend(trouble.map(|why| format!("{name}: {why}")));
+        self.errors.extend(error.map(|why| format!("{name}: {why}")));
     }
 
     fn lines(
@@ -387,19 +387,19 @@ mod tests {
 {"t":9600000,"process":2,"type":"o"#;
 
     fn read(text: &str) -> (HistoryData, Vec<LoadInfo>, Vec<String>) {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::write(folder.path().join("history.jsonl"), text).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let mut all = Histories::new(&["n1".into(), "n2".into()]);
         let matters = |wanted: &Wanted| *wanted == (0, 2, 2_000);
-        all.read(folder.path(), "history.jsonl", &Near::default(), &matters);
-        let (loads, troubles) = (all.loads.clone(), all.troubles.clone());
-        (all.finish(&matters), loads, troubles)
+        all.read(directory.path(), "history.jsonl", &Near::default(), &matters);
+        let (loads, errors) = (all.loads.clone(), all.errors.clone());
+        (all.finish(&matters), loads, errors)
     }
 
     #[test]
     fn calls_are_paired_by_process_and_stand_in_lanes_by_client() {
-        let (read, loads, troubles) = read(HISTORY);
-        assert_eq!(troubles, Vec::<String>::new(), "half a line is what a killed raftq leaves");
+        let (read, loads, errors) = read(HISTORY);
+        assert_eq!(errors, Vec::<String>::new(), "half a line is what a killed raftq leaves");
         let Calls { begin, end, lane, outcome, node, .. } = &read.calls;
         assert_eq!(*begin, [1, 2, 6_000, 8_000, 9_500]);
         assert_eq!(*end, [-1, 4_000, 7_000, 9_000, -1]);
@@ -432,13 +432,13 @@ mod tests {
             writeln!(text, r#"{{"t":{begin},"type":"invoke",{call}}}"#).expect("a text grows");
             writeln!(text, r#"{{"t":{end},"type":"{kind}",{call}}}"#).expect("a text grows");
         }
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::write(folder.path().join("history.jsonl"), text).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let read = |max| {
             let mut all = Histories::new(&["n1".into()]);
             all.thin = Thin::new(max);
-            all.read(folder.path(), "history.jsonl", &Near::default(), &|_| false);
-            assert_eq!(all.troubles, Vec::<String>::new());
+            all.read(directory.path(), "history.jsonl", &Near::default(), &|_| false);
+            assert_eq!(all.errors, Vec::<String>::new());
             all.finish(&|_| false)
         };
         let whole = read(1_000);
@@ -460,8 +460,8 @@ mod tests {
     fn a_broken_line_is_reported_with_its_position_and_earlier_ones_are_shown() {
         let mut lines: Vec<&str> = HISTORY.lines().collect();
         lines[4] = "}";
-        let (read, _, troubles) = read(&lines.join("\n"));
+        let (read, _, errors) = read(&lines.join("\n"));
         assert_eq!(read.calls.begin.len(), 2);
-        assert!(troubles[0].starts_with("history.jsonl: line 5: "), "{troubles:?}");
+        assert!(errors[0].starts_with("history.jsonl: line 5: "), "{errors:?}");
     }
 }

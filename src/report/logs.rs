@@ -53,9 +53,9 @@ const INDEX_MAX: u64 = 512 << 20;
 
 impl Logs {
     /// Reads the index; it is empty if there is no file.
-    pub(super) fn read(folder: &Path) -> Self {
+    pub(super) fn read(directory: &Path) -> Self {
         let mut logs = Self::default();
-        let Ok(file) = input::open(&folder.join(LOGS)) else { return logs };
+        let Ok(file) = input::open(&directory.join(LOGS)) else { return logs };
         for line in BufReader::new(file.take(INDEX_MAX)).split(b'\n').map_while(Result::ok) {
             // The last line of a run that was killed may be cut.
             let Ok(grown) = serde_json::from_slice::<Grown>(&line) else { continue };
@@ -83,7 +83,7 @@ impl Logs {
     /// left out because of the limit. The least important ones are left out first.
     pub(super) fn excerpts(
         &self,
-        folder: &Path,
+        directory: &Path,
         nodes: &[String],
         wanted: &[Wanted],
     ) -> (Vec<Excerpt>, usize) {
@@ -113,7 +113,7 @@ impl Logs {
                 continue;
             }
             let file = format!("nodes/{name}.log");
-            if let Some((lines, cut)) = lines(&folder.join(&file), from, middle, to) {
+            if let Some((lines, cut)) = lines(&directory.join(&file), from, middle, to) {
                 let Wanted { node, at, why, .. } = one.clone();
                 excerpts.push(Excerpt { node, at, why, file, lines, cut });
             }
@@ -180,8 +180,8 @@ mod tests {
 
     #[test]
     fn an_excerpt_of_a_node_that_says_much_has_the_event_in_its_middle() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("log");
         let log = text(400, |i| format!("line {i:03}"));
         std::fs::write(&path, &log).expect("a log");
         let (from, middle, to) = (0, 200 * 9, 400 * 9);
@@ -200,22 +200,22 @@ mod tests {
 
     #[test]
     fn past_the_limit_what_matters_least_is_left_out() {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::create_dir(folder.path().join("nodes")).expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
         let times = 0..i64::try_from(EXCERPTS_MAX).expect("few") + 20;
         let log = text(times.clone().count(), |i| format!("line {i:03}"));
-        std::fs::write(folder.path().join("nodes/n1.log"), &log).expect("a log");
+        std::fs::write(directory.path().join("nodes/n1.log"), &log).expect("a log");
         let at = |i: i64| 10_000 + i * 2_000;
         let log_size = |i: i64| (i.cast_unsigned() + 1) * 9;
         let grow = |i: i64| grown(at(i).cast_unsigned(), "n1", log_size(i));
-        std::fs::write(folder.path().join(LOGS), times.clone().map(grow).collect::<String>())
+        std::fs::write(directory.path().join(LOGS), times.clone().map(grow).collect::<String>())
             .expect("an index");
         // Only the last event is a death.
         let mut events: Vec<Wanted> = times.map(|i| wanted(0, at(i), "an election")).collect();
         let last = events.last_mut().expect("some");
         (last.rank, last.why) = (0, "died".into());
-        let logs = Logs::read(folder.path());
-        let (excerpts, left_out) = logs.excerpts(folder.path(), &["n1".to_owned()], &events);
+        let logs = Logs::read(directory.path());
+        let (excerpts, left_out) = logs.excerpts(directory.path(), &["n1".to_owned()], &events);
         assert_eq!((excerpts.len(), left_out), (EXCERPTS_MAX, 20));
         assert_eq!(excerpts.last().map(|one| one.why.as_str()), Some("died"));
         assert!(excerpts.is_sorted_by_key(|one| one.at));
@@ -231,21 +231,21 @@ mod tests {
 
     #[test]
     fn an_excerpt_has_the_lines_of_that_node_around_the_event() {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::create_dir(folder.path().join("nodes")).expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
         let log = text(10, |i| format!("line {i}"));
-        std::fs::write(folder.path().join("nodes/n2.log"), log).expect("a log");
+        std::fs::write(directory.path().join("nodes/n2.log"), log).expect("a log");
         let index = grown(1_000, "n2", 7) + &grown(3_000, "n2", 28) + &grown(5_000, "n2", 70);
-        std::fs::write(folder.path().join(LOGS), index + "{\"run_ns\":9").expect("an index");
+        std::fs::write(directory.path().join(LOGS), index + "{\"run_ns\":9").expect("an index");
         let nodes = ["n1".to_owned(), "n2".to_owned()];
-        let logs = Logs::read(folder.path());
+        let logs = Logs::read(directory.path());
         let events = [
             wanted(0, 3_000, "of a node without a log"),
             wanted(1, 3_100, "killed"),
             wanted(1, 3_200, "the same lines"),
             wanted(1, 9_000, "nothing was logged"),
         ];
-        let (excerpts, left_out) = logs.excerpts(folder.path(), &nodes, &events);
+        let (excerpts, left_out) = logs.excerpts(directory.path(), &nodes, &events);
         assert_eq!((excerpts.len(), left_out), (1, 0), "{excerpts:?}");
         let Excerpt { node, why, file, lines, cut, .. } = &excerpts[0];
         assert_eq!((*node, why.as_str(), file.as_str()), (1, "killed", "nodes/n2.log"));
@@ -255,14 +255,14 @@ mod tests {
 
     #[test]
     fn long_excerpts_and_lines_are_cut_and_say_so() {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::create_dir(folder.path().join("nodes")).expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
         let log = format!("{}\u{1b}[31mred\n", "x".repeat(1_000)).repeat(20);
-        std::fs::write(folder.path().join("nodes/n1.log"), &log).expect("a log");
-        std::fs::write(folder.path().join(LOGS), grown(10, "n1", log.len() as u64)).expect("it");
-        let logs = Logs::read(folder.path());
+        std::fs::write(directory.path().join("nodes/n1.log"), &log).expect("a log");
+        std::fs::write(directory.path().join(LOGS), grown(10, "n1", log.len() as u64)).expect("it");
+        let logs = Logs::read(directory.path());
         let nodes = ["n1".to_owned()];
-        let (excerpts, _) = logs.excerpts(folder.path(), &nodes, &[wanted(0, 10, "all")]);
+        let (excerpts, _) = logs.excerpts(directory.path(), &nodes, &[wanted(0, 10, "all")]);
         let Excerpt { lines, cut, .. } = &excerpts[0];
         // Half of the limit is for lines before the event, and nothing was logged after it.
         assert!(*cut && lines.len() == 6, "{}", lines.len());

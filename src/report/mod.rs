@@ -1,22 +1,22 @@
 //! Turns the files of a run into reports for people and for machines.
 //!
 //! ```text
-//! story.rs    all data of the page, on one timeline
-//! folder.rs   checks whether a folder belongs to a run, and lists its files
-//! builder.rs  builds the story from a folder: what exists, what is missing, what is left out
-//! clocks.rs   converts the clocks of the files to one
-//! known.rs    reads summary.json;  events.rs  reads events.jsonl
-//! wire.rs     reads wire.jsonl;  said.rs  nodes' roles according to their own messages
-//! history.rs  reads clients' calls;  trace.rs  reads packets, and finds the fate of messages
-//! logs.rs     excerpts of nodes' logs
-//! bands.rs    rules and faults;  lanes.rs  states of nodes;  moments.rs  points in time
-//! thin.rs     keeps a limited number of items of a stream
-//! page.rs     the page: the verdict as plain HTML, everything else drawn from the story
-//! html.rs     templates, which show all values from a run as text
-//! compare/    compares runs: did a change make the cluster better or worse?
+//! story.rs       all data of the page, on one timeline
+//! directory.rs   checks whether a directory belongs to a run, and lists its files
+//! builder.rs     builds the story from a directory: what exists, what is missing, what is left out
+//! clocks.rs      converts the clocks of the files to one
+//! summary.rs     reads summary.json;  events.rs  reads events.jsonl
+//! wire.rs        reads wire.jsonl;  claimed_roles.rs  nodes' roles according to their own messages
+//! history.rs     reads clients' calls;  trace.rs  reads packets, and finds the fate of messages
+//! logs.rs        excerpts of nodes' logs
+//! bands.rs       rules and faults;  lanes.rs  states of nodes;  time_points.rs  points in time
+//! downsample.rs  keeps a limited number of items of a stream
+//! page.rs        the page: the verdict as plain HTML, everything else drawn from the story
+//! html.rs        templates, which show all values from a run as text
+//! compare/       compares runs: did a change make the cluster better or worse?
 //! ```
 //!
-//! All results depend only on the folder: a report that is made again has the same bytes.
+//! All results depend only on the directory: a report that is made again has the same bytes.
 
 mod bands;
 mod builder;
@@ -47,9 +47,9 @@ use story::Story;
 
 pub use crate::results::directory::REPORT;
 
-/// Writes the page of a run to `out`, or into the run's folder. Returns its path.
-pub fn write(story: &Story, folder: &Path, out: Option<&Path>) -> Result<PathBuf, Unreadable> {
-    let path = out.map_or_else(|| folder.join(REPORT), Path::to_owned);
+/// Writes the page of a run to `out`, or into the run's directory. Returns its path.
+pub fn write(story: &Story, directory: &Path, out: Option<&Path>) -> Result<PathBuf, Unreadable> {
+    let path = out.map_or_else(|| directory.join(REPORT), Path::to_owned);
     let page = page::page(story);
     let unwritable = |e: io::Error| {
         let why = format!("cannot write {} ({e})", path.display());

@@ -39,7 +39,7 @@ pub fn page(story: &Story) -> String {
             verdict => context! { word, class, sign, said, why },
             findings => verdict.findings.iter().map(FindingView::of).collect::<Vec<_>>(),
             warnings => verdict.warnings,
-            folder => run.folder,
+            directory => run.directory,
             files => files.iter().map(FileView::of).collect::<Vec<_>>(),
             repeat => run.repeat,
             style => STYLE,

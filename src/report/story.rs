@@ -96,8 +96,9 @@ pub struct RunInfo {
     pub started: Option<String>,
     /// The duration of the run.
     pub length: Micros,
-    /// The run's folder.
-    pub folder: String,
+    /// The run's directory.
+    #[serde(rename = "folder")]
+    pub directory: String,
     /// Commands that repeat the run, or help to examine it.
     pub repeat: Vec<String>,
 }

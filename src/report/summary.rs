@@ -27,8 +27,8 @@ pub(super) type Contradiction<'a> = (usize, &'a str, &'a str, &'a Evidence);
 
 impl Known {
     /// Reads the summary; `None` if there is none. The error is one line.
-    pub(super) fn read(folder: &Path) -> Result<Option<Self>, String> {
-        let text = match input::document(&folder.join(SUMMARY)) {
+    pub(super) fn read(directory: &Path) -> Result<Option<Self>, String> {
+        let text = match input::document(&directory.join(SUMMARY)) {
             Ok(text) => text,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e.to_string()),
@@ -38,7 +38,7 @@ impl Known {
                 .map(|session| Some(Self::Session(Box::new(session))));
         }
         let plain = |why: String| why.lines().next().unwrap_or_default().to_owned();
-        Summary::read(folder).map(|summary| Some(Self::Run(Box::new(summary)))).map_err(plain)
+        Summary::read(directory).map(|summary| Some(Self::Run(Box::new(summary)))).map_err(plain)
     }
 
     /// Its clocks and phases. A summary from an older raftq has no nodes.

@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
-/// The name of the file in a run's folder.
+/// The name of the file in a run's directory.
 pub(super) const TRACE: &str = "trace.jsonl";
 
 /// The most packets of a page.
@@ -121,13 +121,13 @@ impl Places<'_> {
 impl Trace {
     /// Reads the trace, and looks for the fates of these messages.
     pub(super) fn read(
-        folder: &Path,
+        directory: &Path,
         clocks: Clocks,
         near: &Near,
         places: &Places<'_>,
         messages: &[Message],
     ) -> io::Result<Self> {
-        let mut file = BufReader::with_capacity(1 << 18, input::open(&folder.join(TRACE))?);
+        let mut file = BufReader::with_capacity(1 << 18, input::open(&directory.join(TRACE))?);
         let mut reading = Reading {
             thin: Thin::new(PACKETS_MAX),
             waiting: FxHashMap::default(),
@@ -333,14 +333,15 @@ mod tests {
     }
 
     fn read_text(text: &str, messages: &[Message]) -> Trace {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let text = text.replace("HEAD", HEAD).replace("DELAY", DELAY);
-        std::fs::write(folder.path().join(TRACE), text).expect("a file");
+        std::fs::write(directory.path().join(TRACE), text).expect("a file");
         let mut clocks = Clocks::default();
         clocks.learn(1_000_000_000);
         let (nodes, rules) = (["n1".into(), "n2".into()], ["cut".into(), "slow \"ly\"".into()]);
         let places = Places { nodes: &nodes, rules: &rules };
-        Trace::read(folder.path(), clocks, &Near::default(), &places, messages).expect("readable")
+        Trace::read(directory.path(), clocks, &Near::default(), &places, messages)
+            .expect("readable")
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The folder of a run or session: created for it, and removed if nothing was started.
+//! The directory of a run or session: created for it, and removed if nothing was started.
 //!
-//! raftq removes only what it has created. A folder that the user created stays, with its owner and
-//! mode.
+//! raftq removes only what it has created. A directory that the user created stays, with its owner
+//! and mode.
 
 use crate::results::junit::JUNIT;
 use crate::results::verdict_stored::SUMMARY;
@@ -17,7 +17,7 @@ pub const WIRE: &str = "wire.jsonl";
 /// The file of packets with their bytes.
 pub const PCAP: &str = "wire.pcapng";
 
-/// The page's name in a run's folder.
+/// The page's name in a run's directory.
 pub const REPORT: &str = "report.html";
 
 /// The subfolder for the logs of the nodes.
@@ -29,29 +29,29 @@ const FAILED_START: &str = "failed-start.txt";
 /// The first line of that file.
 const FAILED: &str = "This run did not start. The next run with this --out replaces these files:";
 
-/// A folder that is being filled.
+/// A directory that is being filled.
 #[derive(Debug)]
-pub struct RunFolder {
+pub struct RunDirectory {
     path: PathBuf,
-    /// The folders that were created for it, the outermost first.
+    /// The directories that were created for it, the outermost first.
     made: Vec<PathBuf>,
     /// Names of the files that were written into it.
     written: RefCell<BTreeSet<String>>,
 }
 
-impl RunFolder {
-    /// Creates the folder and its missing parents. Removes what a failed start has left in it.
+impl RunDirectory {
+    /// Creates the directory and its missing parents. Removes what a failed start has left in it.
     pub fn make(path: &Path) -> io::Result<Self> {
-        let missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
+        let missing = |directory: &&Path| !directory.as_os_str().is_empty() && !directory.exists();
         let missing: Vec<&Path> = path.ancestors().take_while(missing).collect();
-        let mut folder =
+        let mut directory =
             Self { path: path.to_owned(), made: Vec::new(), written: RefCell::default() };
         for one in missing.into_iter().rev() {
             match fs::create_dir(one) {
-                Ok(()) => folder.made.push(one.to_owned()),
+                Ok(()) => directory.made.push(one.to_owned()),
                 Err(e) if e.kind() == ErrorKind::AlreadyExists && one.is_dir() => {}
                 Err(e) => {
-                    folder.abandon();
+                    directory.abandon();
                     return Err(e);
                 }
             }
@@ -61,7 +61,7 @@ impl RunFolder {
                 remove(&path.join(name))?;
             }
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Its path.
@@ -88,14 +88,14 @@ impl RunFolder {
         self.written.borrow_mut().insert(name.to_owned());
     }
 
-    /// Removes the written files and the created folders, because there is no result. Folders with
-    /// other files in them stay.
+    /// Removes the written files and the created directories, because there is no result.
+    /// Directories with other files in them stay.
     pub fn abandon(&self) {
         for name in self.written.borrow().iter() {
             let _ = fs::remove_file(self.path.join(name));
         }
-        for folder in self.made.iter().rev() {
-            let _ = fs::remove_dir(folder);
+        for directory in self.made.iter().rev() {
+            let _ = fs::remove_dir(directory);
         }
     }
 
@@ -111,34 +111,35 @@ impl RunFolder {
     }
 }
 
-/// Checks that a folder can be filled: files of another run would be taken for this one's.
-pub fn is_free(folder: &Path) -> Result<(), String> {
-    match fs::read_dir(folder) {
+/// Checks that a directory can be filled: files of another run would be taken for this one's.
+pub fn is_free(directory: &Path) -> Result<(), String> {
+    match fs::read_dir(directory) {
         Ok(mut entries) => match entries.next() {
             None => Ok(()),
-            Some(_) if left_by_failed_start(folder).is_some() => Ok(()),
-            Some(_) => Err("this folder is not empty; choose another --out".into()),
+            Some(_) if left_by_failed_start(directory).is_some() => Ok(()),
+            Some(_) => Err("this directory is not empty; choose another --out".into()),
         },
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
         Err(e) if e.kind() == ErrorKind::NotADirectory => {
-            Err("this is a file; choose a folder with --out".into())
+            Err("this is a file; choose a directory with --out".into())
         }
         Err(e) => Err(format!("{e}; name another --out")),
     }
 }
 
-/// Whether a name is that of a file, without any folder.
+/// Whether a name is that of a file, without any directory.
 #[must_use]
 pub fn is_plain(name: &str) -> bool {
     let mut parts = Path::new(name).components();
     matches!((parts.next(), parts.next()), (Some(Component::Normal(one)), None) if one == name)
 }
 
-/// The names of all files in a folder, if a failed start has left them and there are no others.
-fn left_by_failed_start(folder: &Path) -> Option<Vec<String>> {
-    let text = fs::read_to_string(folder.join(FAILED_START)).ok()?;
+/// The names of all files in a directory, if a failed start has left them and there are no others.
+fn left_by_failed_start(directory: &Path) -> Option<Vec<String>> {
+    let text = fs::read_to_string(directory.join(FAILED_START)).ok()?;
     let listed: BTreeSet<&str> = text.strip_prefix(FAILED)?.lines().collect();
-    let names = fs::read_dir(folder).ok()?.map(|entry| entry.ok()?.file_name().into_string().ok());
+    let names =
+        fs::read_dir(directory).ok()?.map(|entry| entry.ok()?.file_name().into_string().ok());
     let names: Vec<String> = names.collect::<Option<_>>()?;
     let ours = |name: &String| {
         // These are written after the list.
@@ -148,7 +149,7 @@ fn left_by_failed_start(folder: &Path) -> Option<Vec<String>> {
     (names.iter().all(ours) && !names.iter().any(|name| name == SUMMARY)).then_some(names)
 }
 
-/// Removes a file, the folder of the nodes' logs, or that of another failed start.
+/// Removes a file, the directory of the nodes' logs, or that of another failed start.
 fn remove(path: &Path) -> io::Result<()> {
     if !path.is_dir() || path.is_symlink() {
         return fs::remove_file(path);
@@ -166,8 +167,8 @@ mod tests {
     use super::*;
     use raftq_harness::owner::Scratch;
 
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = fs::read_dir(folder).expect("a folder");
+    fn names(directory: &Path) -> Vec<String> {
+        let entries = fs::read_dir(directory).expect("a directory");
         let mut names: Vec<String> =
             entries.map(|e| e.expect("it").file_name().into_string().expect("text")).collect();
         names.sort();
@@ -176,34 +177,34 @@ mod tests {
 
     #[test]
     fn only_what_was_made_is_removed() {
-        let scratch = Scratch::new("rqunit").expect("a folder");
+        let scratch = Scratch::new("rqunit").expect("a directory");
         let own = scratch.path().join("own");
-        fs::create_dir(&own).expect("a folder");
+        fs::create_dir(&own).expect("a directory");
         let deep = own.join("a/b");
-        let folder = RunFolder::make(&deep).expect("a folder");
-        folder.write("seed", "1\n").expect("a file");
-        folder.abandon();
+        let directory = RunDirectory::make(&deep).expect("a directory");
+        directory.write("seed", "1\n").expect("a file");
+        directory.abandon();
         assert_eq!(names(&own), Vec::<String>::new());
-        let folder = RunFolder::make(&own).expect("it exists");
-        folder.write("seed", "1\n").expect("a file");
-        folder.abandon();
+        let directory = RunDirectory::make(&own).expect("it exists");
+        directory.write("seed", "1\n").expect("a file");
+        directory.abandon();
         assert_eq!(names(&own), Vec::<String>::new(), "it was the user's before");
-        let folder = RunFolder::make(&deep).expect("a folder");
+        let directory = RunDirectory::make(&deep).expect("a directory");
         fs::write(own.join("a/notes"), "mine").expect("a file");
-        folder.abandon();
+        directory.abandon();
         assert_eq!(names(&own.join("a")), ["notes"]);
     }
 
     #[test]
     fn a_failed_start_makes_room_for_the_next_run_and_nothing_else_does() {
-        let scratch = Scratch::new("rqunit").expect("a folder");
+        let scratch = Scratch::new("rqunit").expect("a directory");
         let path = scratch.path().join("run");
         let fail = || {
-            let folder = RunFolder::make(&path).expect("a folder");
-            folder.write("seed", "1\n").expect("a file");
-            fs::create_dir_all(path.join(NODES)).expect("a folder");
+            let directory = RunDirectory::make(&path).expect("a directory");
+            directory.write("seed", "1\n").expect("a file");
+            fs::create_dir_all(path.join(NODES)).expect("a directory");
             fs::write(path.join("nodes/n1.log"), "no such flag").expect("a log");
-            folder.keep_failed_start().expect("a file");
+            directory.keep_failed_start().expect("a file");
             fs::write(path.join(REPORT), "").expect("a file");
         };
         fail();
@@ -212,7 +213,7 @@ mod tests {
         fs::write(path.join("notes"), "mine").expect("a file");
         assert!(is_free(&path).is_err(), "there is a file of the user's");
         fs::remove_file(path.join("notes")).expect("it exists");
-        RunFolder::make(&path).expect("a folder");
+        RunDirectory::make(&path).expect("a directory");
         assert_eq!(names(&path), Vec::<String>::new());
         fs::write(path.join("seed"), "1\n").expect("a file");
         assert!(is_free(&path).is_err(), "a run that may be under way");
@@ -220,11 +221,11 @@ mod tests {
 
     #[test]
     fn two_files_of_one_name_are_an_error_unless_they_are_equal() {
-        let scratch = Scratch::new("rqunit").expect("a folder");
-        let folder = RunFolder::make(scratch.path()).expect("it exists");
-        folder.write("a.dist", "1\n").expect("a file");
-        folder.write("a.dist", "1\n").expect("the same");
-        let error = folder.write("a.dist", "2\n").expect_err("another").to_string();
+        let scratch = Scratch::new("rqunit").expect("a directory");
+        let directory = RunDirectory::make(scratch.path()).expect("it exists");
+        directory.write("a.dist", "1\n").expect("a file");
+        directory.write("a.dist", "1\n").expect("the same");
+        let error = directory.write("a.dist", "2\n").expect_err("another").to_string();
         assert!(error.contains("would have the name a.dist"), "{error}");
     }
 }

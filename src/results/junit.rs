@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
-/// The name of the file in a run's folder.
+/// The name of the file in a run's directory.
 pub const JUNIT: &str = "junit.xml";
 
 /// When a run was made, and how long it took.
@@ -57,16 +57,16 @@ pub fn document(suites: impl IntoIterator<Item = TestSuite>) -> String {
     text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1)
 }
 
-/// Writes a document with one suite into the run's folder.
-pub fn write(folder: &Path, suite: TestSuite) -> Result<(), String> {
-    let path = folder.join(JUNIT);
+/// Writes a document with one suite into the run's directory.
+pub fn write(directory: &Path, suite: TestSuite) -> Result<(), String> {
+    let path = directory.join(JUNIT);
     std::fs::write(&path, document([suite])).map_err(|e| format!("{}: {e}", path.display()))
 }
 
-/// Reads the suites from a run's folder; none if the file is missing or cannot be read.
+/// Reads the suites from a run's directory; none if the file is missing or cannot be read.
 #[must_use]
-pub fn read(folder: &Path) -> Option<Vec<TestSuite>> {
-    let text = input::document(&folder.join(JUNIT)).ok()?;
+pub fn read(directory: &Path) -> Option<Vec<TestSuite>> {
+    let text = input::document(&directory.join(JUNIT)).ok()?;
     Report::deserialize_from_str(&text).ok().map(|report| report.test_suites)
 }
 

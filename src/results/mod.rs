@@ -1,7 +1,7 @@
-//! The files of a run folder: their types, readers and writers.
+//! The files of a run directory: their types, readers and writers.
 //!
 //! ```text
-//! folder                       names of files; creating and removing the folder
+//! directory                       names of files; creating and removing the directory
 //! run_record gap               what was asked for, judged and missed; the verdict from that
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded

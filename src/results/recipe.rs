@@ -1,7 +1,7 @@
-//! `run.json`: what is needed to repeat a run, in addition to the texts in its folder.
+//! `run.json`: what is needed to repeat a run, in addition to the texts in its directory.
 //!
-//! The scenario, its rules and this file are enough, even if the folder was moved. The adapter is
-//! named, not copied: it describes the system, not the run.
+//! The scenario, its rules and this file are enough, even if the directory was moved. The adapter
+//! is named, not copied: it describes the system, not the run.
 
 use super::capture::CaptureWord;
 use super::directory::is_plain;
@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The name of the file in a run's folder.
+/// The name of the file in a run's directory.
 pub const RECIPE: &str = "run.json";
 
-/// The files with the scenario in a run's folder, and with its rules if they are separate.
+/// The files with the scenario in a run's directory, and with its rules if they are separate.
 const SCENARIO: &str = "scenario.yaml";
 const RULES: &str = "rules.yaml";
 
@@ -57,7 +57,7 @@ pub struct Recipe {
     /// Which packets were captured.
     #[serde(default)]
     pub capture: CaptureWord,
-    /// The folder of the run that this one repeats.
+    /// The directory of the run that this one repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
 }
@@ -90,18 +90,20 @@ impl Recipe {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// Reads the recipe from a run's folder. The error is written for users, and suggests what to
-    /// do.
-    pub fn read(folder: &Path) -> Result<Self, String> {
-        let at = folder.display();
-        let path = folder.join(RECIPE);
+    /// Reads the recipe from a run's directory. The error is written for users, and suggests what
+    /// to do.
+    pub fn read(directory: &Path) -> Result<Self, String> {
+        let at = directory.display();
+        let path = directory.join(RECIPE);
         let text = input::document(&path).map_err(|e| {
             let why = match e.kind() {
-                io::ErrorKind::NotFound if !folder.exists() => "there is no such folder".to_owned(),
-                io::ErrorKind::NotADirectory => {
-                    "this is a file, not the folder of a run".to_owned()
+                io::ErrorKind::NotFound if !directory.exists() => {
+                    "there is no such directory".to_owned()
                 }
-                io::ErrorKind::NotFound if folder.join(SCENARIO).is_file() => {
+                io::ErrorKind::NotADirectory => {
+                    "this is a file, not the directory of a run".to_owned()
+                }
+                io::ErrorKind::NotFound if directory.join(SCENARIO).is_file() => {
                     return format!(
                         "{at}: it has no {RECIPE}, since an older raftq made it\n  help: run it by \
                          hand: raftq run {at}/{SCENARIO} --seed $(cat {at}/seed), with the \
@@ -109,11 +111,13 @@ impl Recipe {
                     );
                 }
                 io::ErrorKind::NotFound => {
-                    format!("it has no {RECIPE}: it is not the folder of a run")
+                    format!("it has no {RECIPE}: it is not the directory of a run")
                 }
                 _ => format!("cannot read {RECIPE} ({e})"),
             };
-            format!("{at}: {why}\n  help: name a folder that `raftq run` has made, such as runs/*")
+            format!(
+                "{at}: {why}\n  help: name a directory that `raftq run` has made, such as runs/*"
+            )
         })?;
         let recipe: Self = serde_json::from_str(&text)
             .map_err(|e| format!("{}: it does not describe a run ({e})", path.display()))?;
@@ -128,23 +132,24 @@ impl Recipe {
         Ok(recipe)
     }
 
-    /// The scenario's file in a run's folder.
+    /// The scenario's file in a run's directory.
     #[must_use]
-    pub fn scenario_file(folder: &Path) -> PathBuf {
-        folder.join(SCENARIO)
+    pub fn scenario_file(directory: &Path) -> PathBuf {
+        directory.join(SCENARIO)
     }
 
     /// The replacements that turn the scenario's text into that of the run again.
-    pub fn replacements(&self, folder: &Path) -> Result<Replacements, String> {
-        let wrong =
-            |what: &str, why: String| format!("{}: `{what}`: {why}", folder.join(RECIPE).display());
+    pub fn replacements(&self, directory: &Path) -> Result<Replacements, String> {
+        let wrong = |what: &str, why: String| {
+            format!("{}: `{what}`: {why}", directory.join(RECIPE).display())
+        };
         let topology = self.topology.as_ref().map(|word| TopologyWord::from_str(word, false));
         let sets = self.sets.iter().map(|set| SetArg::parse(set));
         if !is_plain(&self.scenario) {
-            let why = "it would name a folder elsewhere; use a name without `/`";
+            let why = "it would name a directory elsewhere; use a name without `/`";
             return Err(wrong("scenario", why.to_owned()));
         }
-        let rules = folder.join(RULES);
+        let rules = directory.join(RULES);
         Ok(Replacements {
             adapter: self.adapter.clone(),
             nodes: self.nodes,

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Name of the file in a run's folder.
+/// Name of the file in a run's directory.
 pub const EVENTS: &str = "events.jsonl";
 
 /// The `rule` of events of the run itself.
@@ -71,8 +71,8 @@ fn is_empty(nodes: &&[String]) -> bool {
 
 impl Recorder {
     /// Creates the file in `folder`, for a run that began at `epoch` on this host's clock.
-    pub fn create(folder: &Path, epoch: Nanos) -> io::Result<Self> {
-        let path = folder.join(EVENTS);
+    pub fn create(directory: &Path, epoch: Nanos) -> io::Result<Self> {
+        let path = directory.join(EVENTS);
         let file = OpenOptions::new().create(true).append(true).open(&path)?;
         let started = clock::day_at(epoch);
         let recorder = Self {
@@ -222,8 +222,8 @@ mod tests {
 
     #[test]
     fn a_phase_lasts_until_the_next_one_begins() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let recorder = Recorder::create(folder.path(), clock::now_ns()).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        let recorder = Recorder::create(directory.path(), clock::now_ns()).expect("a file");
         recorder.phase("starting");
         recorder.phase("warming up");
         let Timeline { phases, length_ns, .. } = recorder.timeline();
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn lines_bear_both_clocks_and_those_before_the_rules_stand_at_zero() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let recorder = Recorder::create(folder.path(), Nanos(1_000)).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        let recorder = Recorder::create(directory.path(), Nanos(1_000)).expect("a file");
         recorder.put(Nanos(1_300), RUN, "warming up", &[], None);
         assert_eq!(recorder.rules_start_since(), None);
         recorder.rules_start(Nanos(1_500), vec!["n1".into()]);

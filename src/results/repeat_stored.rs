@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::Path;
 
-/// The name of the file in the folder of all runs.
+/// The name of the file in the directory of all runs.
 pub const REPEAT: &str = "repeat.json";
 
 /// The version of the format. It changes if a field is removed, or gets another meaning.
@@ -65,8 +65,9 @@ struct Head {
 /// One run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct One {
-    /// The folder of the run, next to this file.
-    pub folder: String,
+    /// The directory of the run, next to this file.
+    #[serde(rename = "folder")]
+    pub directory: String,
     /// The seed of the run.
     pub seed: u64,
     /// Whether the run has a verdict, and a `summary.json`.
@@ -105,10 +106,10 @@ pub struct Counts {
 }
 
 impl Repeat {
-    /// Whether a folder has a `repeat.json`.
+    /// Whether a directory has a `repeat.json`.
     #[must_use]
-    pub fn is_there(folder: &Path) -> bool {
-        folder.join(REPEAT).is_file()
+    pub fn is_there(directory: &Path) -> bool {
+        directory.join(REPEAT).is_file()
     }
 
     /// The text of the file.
@@ -117,18 +118,18 @@ impl Repeat {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// Writes the file into the folder of all runs. A reader never finds an incomplete file.
-    pub(crate) fn write(&self, folder: &Path) -> Result<(), String> {
-        let (path, new) = (folder.join(REPEAT), folder.join(".repeat.json"));
+    /// Writes the file into the directory of all runs. A reader never finds an incomplete file.
+    pub(crate) fn write(&self, directory: &Path) -> Result<(), String> {
+        let (path, new) = (directory.join(REPEAT), directory.join(".repeat.json"));
         let written = fs::write(&new, self.json()).and_then(|()| fs::rename(&new, &path));
         written.map_err(|e| format!("{}: {e}", path.display()))
     }
 
     /// Reads the file. The error is written for users, and suggests what to do.
-    pub fn read(folder: &Path) -> Result<Self, String> {
-        let path = folder.join(REPEAT);
+    pub fn read(directory: &Path) -> Result<Self, String> {
+        let path = directory.join(REPEAT);
         let at = path.display();
-        let help = "help: name the runs' own folders";
+        let help = "help: name the runs' own directories";
         let text =
             input::document(&path).map_err(|e| format!("{at}: cannot read it ({e})\n  {help}"))?;
         let head: Head = serde_json::from_str(&text)

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Name of the index of logs in a run's folder.
+/// Name of the index of logs in a run's directory.
 pub const LOGS: &str = "logs.jsonl";
 
 /// Sampling interval.
@@ -77,11 +77,11 @@ pub struct Sampler {
 impl Sampler {
     /// Starts the thread. It writes the index of logs into `folder`, and role changes to the
     /// recorder.
-    pub fn start(folder: &Path, watched: Watched, recorder: &Arc<Recorder>) -> io::Result<Self> {
+    pub fn start(directory: &Path, watched: Watched, recorder: &Arc<Recorder>) -> io::Result<Self> {
         let index = if watched.logs.is_empty() {
             None
         } else {
-            Some(Index::create(&folder.join(LOGS), watched.logs.len())?)
+            Some(Index::create(&directory.join(LOGS), watched.logs.len())?)
         };
         let nodes = watched.nodes.len();
         let recorder = Arc::clone(recorder);
@@ -230,15 +230,15 @@ mod tests {
 
     #[test]
     fn logs_are_indexed_as_they_grow_and_roles_reported_as_they_change() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let log = folder.path().join("n1.log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let log = directory.path().join("n1.log");
         fs::write(&log, "one\n").expect("a log");
         // Written as a node does: a file that is replaced is empty for a moment.
         let append = |text: &str| {
             let mut file = fs::File::options().append(true).open(&log).expect("a log");
             std::io::Write::write_all(&mut file, text.as_bytes()).expect("a log");
         };
-        let recorder = Recorder::create(folder.path(), Nanos(1)).expect("events");
+        let recorder = Recorder::create(directory.path(), Nanos(1)).expect("events");
         let recorder = Arc::new(recorder);
         let says = Arc::new(Mutex::new(view(false, 2)));
         let answers = Arc::clone(&says);
@@ -247,8 +247,8 @@ mod tests {
             logs: vec![log.clone()],
             view: Some(Box::new(move |_| answers.lock().expect("not poisoned").clone())),
         };
-        let sampler = Sampler::start(folder.path(), watched, &recorder).expect("a thread");
-        let read = |name: &str| fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+        let sampler = Sampler::start(directory.path(), watched, &recorder).expect("a thread");
+        let read = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap_or_default();
         let until = |word: &str| {
             let limit = Duration::from_secs(10);
             let step = Duration::from_millis(5);

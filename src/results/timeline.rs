@@ -1,4 +1,4 @@
-//! The phases of a run on one clock, with which the other files of its folder can be aligned.
+//! The phases of a run on one clock, with which the other files of its directory can be aligned.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

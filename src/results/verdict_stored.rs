@@ -24,7 +24,7 @@ use std::{fs, io};
 
 pub use super::run_record::Finding;
 
-/// Name of the file in a run's folder.
+/// Name of the file in a run's directory.
 pub const SUMMARY: &str = "summary.json";
 
 /// The version of the format. It changes if a field is removed, or gets another meaning.
@@ -54,7 +54,7 @@ pub struct Recovery {
     /// The longest allowed time.
     pub limit_ns: u64,
     /// How long raftq waited for such a write, if there was none. Longer than the limit if the host
-    /// was short of processor time.
+    /// was short of CPU time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waited_ns: Option<u64>,
     /// From when until when raftq waited in vain for writes to go on succeeding, after the first
@@ -107,7 +107,7 @@ pub struct Summary {
     /// The longest time without a successful write that `available` allows, and the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability_limit: Option<Limit>,
-    /// How short of processor time the host was in the fault phase.
+    /// How short of CPU time the host was in the fault phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<Starved>,
     /// Writes of the probe: the number sent, and acknowledged.
@@ -126,7 +126,8 @@ pub struct Summary {
     /// The checks of each history, with their evidence.
     pub histories: Vec<(String, Judgement)>,
     #[serde(skip)]
-    pub(crate) folder: String,
+    #[serde(rename = "folder")]
+    pub(crate) directory: String,
 }
 
 impl Summary {
@@ -136,19 +137,20 @@ impl Summary {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// Writes `summary.json` into the run's folder.
-    pub(crate) fn write(&self, folder: &Path) -> raftq_harness::Result<()> {
-        let path = folder.join(SUMMARY);
+    /// Writes `summary.json` into the run's directory.
+    pub(crate) fn write(&self, directory: &Path) -> raftq_harness::Result<()> {
+        let path = directory.join(SUMMARY);
         fs::write(&path, self.json())
             .map_err(|e| raftq_harness::Error::new(format!("{}: {e}", path.display())))
     }
 
-    /// Reads the file from a run's folder. The error is written for users, and suggests what to do.
-    pub fn read(folder: &Path) -> Result<Self, String> {
-        let path = folder.join(SUMMARY);
+    /// Reads the file from a run's directory. The error is written for users, and suggests what to
+    /// do.
+    pub fn read(directory: &Path) -> Result<Self, String> {
+        let path = directory.join(SUMMARY);
         let at = path.display();
-        let text = input::document(&path).map_err(|e| unreadable(folder, &e))?;
-        let again = format!("help: run it again: raftq replay {}", folder.display());
+        let text = input::document(&path).map_err(|e| unreadable(directory, &e))?;
+        let again = format!("help: run it again: raftq replay {}", directory.display());
         let head: Head = serde_json::from_str(&text).map_err(|e| {
             let why =
                 if e.is_eof() { "it ends too early, as if cut off" } else { "it is not JSON" };
@@ -170,30 +172,30 @@ impl Summary {
             }
             Head { version: None, verdict: None } => {
                 return Err(format!(
-                    "{at}: this is not the summary of a run\n  help: name a folder that `raftq \
+                    "{at}: this is not the summary of a run\n  help: name a directory that `raftq \
                      run` has made, such as runs/*"
                 ));
             }
         }
         let mut summary: Self = serde_json::from_str(&text)
             .map_err(|e| format!("{at}: this was not written by raftq ({e})\n  {again}"))?;
-        summary.folder = folder.display().to_string();
+        summary.directory = directory.display().to_string();
         Ok(summary)
     }
 }
 
-fn unreadable(folder: &Path, e: &io::Error) -> String {
-    let at = folder.display();
-    let help = "help: name a folder that `raftq run` has made, such as runs/*";
+fn unreadable(directory: &Path, e: &io::Error) -> String {
+    let at = directory.display();
+    let help = "help: name a directory that `raftq run` has made, such as runs/*";
     match e.kind() {
-        io::ErrorKind::NotFound if !folder.exists() => {
-            format!("{at}: there is no such folder\n  {help}")
+        io::ErrorKind::NotFound if !directory.exists() => {
+            format!("{at}: there is no such directory\n  {help}")
         }
         io::ErrorKind::NotADirectory => {
-            format!("{at}: this is a file, not the folder of a run\n  {help}")
+            format!("{at}: this is a file, not the directory of a run\n  {help}")
         }
         io::ErrorKind::NotFound => format!(
-            "{at}: it has no {SUMMARY}: the run did not finish, or it is not the folder of a \
+            "{at}: it has no {SUMMARY}: the run did not finish, or it is not the directory of a \
              run\n  help: raftq check {at}/history*.jsonl judges the calls made until then"
         ),
         _ => format!("{at}: cannot read {SUMMARY} ({e})\n  {help}"),
@@ -205,12 +207,12 @@ mod tests {
     use super::*;
 
     fn refused(text: Option<&str>) -> String {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         if let Some(text) = text {
-            fs::write(folder.path().join(SUMMARY), text).expect("a file");
+            fs::write(directory.path().join(SUMMARY), text).expect("a file");
         }
-        let why = Summary::read(folder.path()).expect_err("it is none");
-        assert!(why.contains(&folder.path().display().to_string()), "no place: {why}");
+        let why = Summary::read(directory.path()).expect_err("it is none");
+        assert!(why.contains(&directory.path().display().to_string()), "no place: {why}");
         assert!(why.contains("\n  help: "), "no way out: {why}");
         why
     }
@@ -228,7 +230,7 @@ mod tests {
         let message = refused(Some("{ \"version\": 1, \"verdict\": \"holds\" }"));
         assert!(message.contains("missing field `scenario`"), "{message}");
         let missing = Summary::read(Path::new("/no/such/run")).expect_err("nothing is there");
-        assert!(missing.contains("no such folder"), "{missing}");
+        assert!(missing.contains("no such directory"), "{missing}");
         let file = Summary::read(Path::new("/etc/hostname")).expect_err("a file");
         assert!(file.contains("this is a file"), "{file}");
     }

@@ -5,7 +5,7 @@ use super::*;
 fn read(text: &str) -> Result<Scenario, Report> {
     let scenario = Scenario::read(
         Source::new("s.yaml", text),
-        Path::new("folder/s.yaml"),
+        Path::new("directory/s.yaml"),
         &Replacements::default(),
     )?;
     let compiled = scenario.compile(&scenario.imagined_cluster(None))?;
@@ -116,13 +116,13 @@ fn more_random_nodes_than_there_are_cannot_be_meant() {
 fn a_rule_file_is_found_beside_the_scenario() {
     let scenario = Scenario::read(
         Source::new("s.yaml", LEAST.replace("[]", "rules/p.yaml")),
-        Path::new("folder/s.yaml"),
+        Path::new("directory/s.yaml"),
         &Replacements::default(),
     );
     let scenario = scenario.expect("the file itself is right");
-    assert_eq!(scenario.rules_file(), Some(&PathBuf::from("folder/rules/p.yaml")));
+    assert_eq!(scenario.rules_file(), Some(&PathBuf::from("directory/rules/p.yaml")));
     let message = scenario.compile("cluster: { nodes: { n1: 10.0.0.1:1 } }").expect_err("no file");
-    assert!(message.render(false).contains("folder/rules/p.yaml"));
+    assert!(message.render(false).contains("directory/rules/p.yaml"));
 }
 
 #[test]

@@ -7,8 +7,8 @@
 //! applied to processes. The output reports when they would be, and which packets of a silent node
 //! are dropped meanwhile.
 //!
-//! `roles.rs` binds rules that depend on roles and follows faults. `words.rs` describes what
-//! happened to a packet. `say.rs` writes the output.
+//! `roles.rs` binds rules that depend on roles and follows faults. `outcome_text.rs` describes what
+//! happened to a packet. `output.rs` writes the output.
 
 pub mod capture;
 pub mod outcome_text;

@@ -57,18 +57,18 @@ fn undecidable() -> String {
     [&HEADER.replace("register", "counter"), adds.as_str(), &read].concat()
 }
 
-fn file(folder: &Path, name: &str, text: &str) -> PathBuf {
-    let path = folder.join(name);
+fn file(directory: &Path, name: &str, text: &str) -> PathBuf {
+    let path = directory.join(name);
     fs::write(&path, text).expect("a file");
     path
 }
 
 #[test]
 fn each_verdict_has_its_exit_code_and_several_files_end_with_the_worst() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let holds = file(folder.path(), "a.jsonl", &holding());
-    let violated = file(folder.path(), "b.jsonl", &violating());
-    let undecided = file(folder.path(), "c.jsonl", &undecidable());
+    let directory = tempfile::tempdir().expect("a directory");
+    let holds = file(directory.path(), "a.jsonl", &holding());
+    let violated = file(directory.path(), "b.jsonl", &violating());
+    let undecided = file(directory.path(), "c.jsonl", &undecidable());
     let few: &[&Path] = &[Path::new("--budget"), Path::new("1000")];
     let codes = |paths: &[&PathBuf]| {
         let paths: Vec<&Path> = paths.iter().map(|path| path.as_path()).collect();
@@ -92,15 +92,15 @@ fn each_verdict_has_its_exit_code_and_several_files_end_with_the_worst() {
 }
 
 #[test]
-fn the_folder_of_a_run_means_its_histories() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (code, _, stderr) = judged(&[folder.path()]);
+fn the_directory_of_a_run_means_its_histories() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (code, _, stderr) = judged(&[directory.path()]);
     assert_eq!(code, Some(4));
     assert!(stderr.contains("has no history*.jsonl or wire.jsonl"), "{stderr}");
-    file(folder.path(), "history.jsonl", &holding());
-    file(folder.path(), "history-2.jsonl", &violating());
-    file(folder.path(), "report.json", "{}");
-    let (code, stdout, stderr) = judged(&[folder.path()]);
+    file(directory.path(), "history.jsonl", &holding());
+    file(directory.path(), "history-2.jsonl", &violating());
+    file(directory.path(), "report.json", "{}");
+    let (code, stdout, stderr) = judged(&[directory.path()]);
     assert_eq!((code, stderr.as_str()), (Some(1), ""));
     assert!(stdout.contains("history.jsonl: holds"), "{stdout}");
     assert!(stdout.contains("history-2.jsonl: violated"), "{stdout}");
@@ -108,14 +108,14 @@ fn the_folder_of_a_run_means_its_histories() {
 
 #[test]
 fn what_cannot_be_judged_is_reported_and_the_others_are_judged() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let holds = file(folder.path(), "holds.jsonl", &holding());
-    let broken = file(folder.path(), "broken.jsonl", &holding().replace("\"ok\"", "\"okay\""));
+    let directory = tempfile::tempdir().expect("a directory");
+    let holds = file(directory.path(), "holds.jsonl", &holding());
+    let broken = file(directory.path(), "broken.jsonl", &holding().replace("\"ok\"", "\"okay\""));
     let refused = [
-        (folder.path().join("missing.jsonl"), "missing.jsonl: No such file"),
-        (file(folder.path(), "empty.jsonl", ""), "empty.jsonl is empty"),
-        (file(folder.path(), "notes.txt", "hello\n"), "notes.txt is not a history"),
-        (file(folder.path(), "binary", "\u{0}\u{1}\u{2}"), "binary is not a history"),
+        (directory.path().join("missing.jsonl"), "missing.jsonl: No such file"),
+        (file(directory.path(), "empty.jsonl", ""), "empty.jsonl is empty"),
+        (file(directory.path(), "notes.txt", "hello\n"), "notes.txt is not a history"),
+        (file(directory.path(), "binary", "\u{0}\u{1}\u{2}"), "binary is not a history"),
         // Line 3 is the first answer; the parser has read to the end of the invalid word.
         (broken, "broken.jsonl:3:32: not a line of a history, such as {"),
     ];
@@ -129,9 +129,9 @@ fn what_cannot_be_judged_is_reported_and_the_others_are_judged() {
 
 #[test]
 fn a_file_that_is_cut_within_a_line_is_judged_as_far_as_it_goes() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let text = violating();
-    let cut = file(folder.path(), "cut.jsonl", &text[..text.len() - 10]);
+    let cut = file(directory.path(), "cut.jsonl", &text[..text.len() - 10]);
     let (code, stdout, _) = judged(&[&cut]);
     // The wrong answer is cut off, and no other read was answered.
     assert_eq!(code, Some(2), "{stdout}");
@@ -153,17 +153,17 @@ fn two_leaders() -> String {
 
 #[test]
 fn what_was_said_on_the_wire_is_judged_as_far_as_it_goes() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let whole = file(folder.path(), "wire.jsonl", &two_leaders());
+    let directory = tempfile::tempdir().expect("a directory");
+    let whole = file(directory.path(), "wire.jsonl", &two_leaders());
     let (code, stdout, stderr) = judged(&[&whole]);
     assert_eq!((code, stderr.as_str()), (Some(1), ""), "{stdout}");
     assert!(stdout.contains("VIOLATED: n1 and n2") && stdout.contains("not tested:"), "{stdout}");
     // The writer was killed while writing.
-    let cut = file(folder.path(), "cut.jsonl", &(two_leaders() + "{\"event\":\"se"));
+    let cut = file(directory.path(), "cut.jsonl", &(two_leaders() + "{\"event\":\"se"));
     let (code, stdout, _) = judged(&[&cut]);
     assert_eq!(code, Some(1), "{stdout}");
     assert!(stdout.contains("line 4, the last, is cut off"), "{stdout}");
-    let wrong = file(folder.path(), "wrong.jsonl", &(two_leaders() + "{\"event\":\"se\n"));
+    let wrong = file(directory.path(), "wrong.jsonl", &(two_leaders() + "{\"event\":\"se\n"));
     let (code, _, stderr) = judged(&[&wrong]);
     assert_eq!(code, Some(4));
     assert!(stderr.contains("wrong.jsonl: line 4: "), "{stderr}");
@@ -185,9 +185,9 @@ fn a_history_may_come_through_a_pipe() {
 
 #[test]
 fn the_last_run_of_a_test_of_jepsen_is_named_and_may_be_a_link() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = tempfile::tempdir().expect("a directory");
     let run = store.path().join("20260301T100000");
-    fs::create_dir(&run).expect("a folder");
+    fs::create_dir(&run).expect("a directory");
     let line = |kind: &str| format!("{{:process 0, :type {kind}, :f :cas, :value [nil 1]}}\n");
     file(&run, "history.edn", &[line(":invoke"), line(":ok")].concat());
     file(&run, "history.txt", "not read");
@@ -206,21 +206,21 @@ fn the_last_run_of_a_test_of_jepsen_is_named_and_may_be_a_link() {
 fn the_examples_of_the_documentation_are_judged() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/histories.md");
     let page = fs::read_to_string(page).expect("the page");
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let examples: Vec<&str> =
         page.split("```json\n").skip(1).filter_map(|text| text.split("```").next()).collect();
     assert_eq!(examples.len(), 5, "one for each workload");
     for example in examples {
-        let (code, stdout, stderr) = judged(&[&file(folder.path(), "example.jsonl", example)]);
+        let (code, stdout, stderr) = judged(&[&file(directory.path(), "example.jsonl", example)]);
         assert_eq!(code, Some(0), "{example}{stdout}{stderr}");
     }
 }
 
 #[test]
 fn the_json_document_has_every_file_with_its_judgement_or_error() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let violated = file(folder.path(), "v.jsonl", &violating());
-    let missing = folder.path().join("missing.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let violated = file(directory.path(), "v.jsonl", &violating());
+    let missing = directory.path().join("missing.jsonl");
     let (code, stdout, _) = judged(&[Path::new("--json"), &violated, &missing]);
     assert_eq!(code, Some(4));
     let all: Value = serde_json::from_str(&stdout).expect("one document");
@@ -233,8 +233,8 @@ fn the_json_document_has_every_file_with_its_judgement_or_error() {
 
 #[test]
 fn a_reader_that_went_away_changes_nothing_but_the_output() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let violated = file(folder.path(), "v.jsonl", &violating());
+    let directory = tempfile::tempdir().expect("a directory");
+    let violated = file(directory.path(), "v.jsonl", &violating());
     let mut child = check()
         .arg(&violated)
         .args(vec![&violated; 50])
@@ -259,8 +259,8 @@ fn a_budget_bounds_the_memory_of_what_cannot_be_decided() {
     let letter = |i: u32| char::from_u32(u32::from(b'a') + i).expect("a letter");
     let adds = (0..30).map(|i| line(i, "invoke", "append", &format!("\"{}\"", letter(i))));
     let read = [line(99, "invoke", "get", "nil"), line(99, "ok", "get", "\"?\"")];
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = file(folder.path(), "texts.edn", &adds.chain(read).collect::<String>());
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = file(directory.path(), "texts.edn", &adds.chain(read).collect::<String>());
     let peak = |budget: usize| {
         let mut child = check()
             .args([Path::new("--budget"), Path::new(&budget.to_string()), &path])

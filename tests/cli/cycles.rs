@@ -1,12 +1,12 @@
-//! Checks that the modules of a folder never import from each other in a circle, so that each can
-//! be read and changed with only those it imports from.
+//! Checks that the modules of a directory never import from each other in a circle, so that each
+//! can be read and changed with only those it imports from.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use syn::visit::{self, Visit};
 
-/// The source folders of the packages.
+/// The source directories of the packages.
 const PACKAGES: [&str; 12] = [
     "src",
     "src/crates/api",
@@ -67,8 +67,8 @@ impl Visit<'_> for Paths {
 }
 
 /// The files of a package by module, without tests and other packages.
-fn modules(root: &Path, folder: &Path, found: &mut BTreeMap<Module, PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a folder of the project").flatten() {
+fn modules(root: &Path, directory: &Path, found: &mut BTreeMap<Module, PathBuf>) {
+    for entry in fs::read_dir(directory).expect("a directory of the project").flatten() {
         let path = entry.path();
         let inside = path.strip_prefix(root).expect("inside its package").with_extension("");
         let mut module: Module =
@@ -117,13 +117,13 @@ fn reached(from: &Module, imports: &BTreeMap<Module, BTreeSet<Module>>) -> BTree
 }
 
 #[test]
-fn modules_of_a_folder_do_not_import_in_a_circle() {
+fn modules_of_a_directory_do_not_import_in_a_circle() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     for package in PACKAGES {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(package);
         let mut files = BTreeMap::new();
         modules(&root, &root, &mut files);
-        // Between the entries of one folder. An import deep inside an entry is one of the entry.
+        // Between the entries of one directory. An import deep inside an entry is one of the entry.
         let mut imports: BTreeMap<Module, BTreeSet<Module>> = BTreeMap::new();
         for (module, file) in &files {
             let text = fs::read_to_string(file).expect("a source file");

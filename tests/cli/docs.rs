@@ -13,8 +13,8 @@ fn root() -> &'static Path {
 }
 
 fn pages() -> Vec<(PathBuf, String)> {
-    let docs = fs::read_dir(root().join("docs")).expect("a folder of the project");
-    let docs = docs.map(|entry| entry.expect("a readable folder").path());
+    let docs = fs::read_dir(root().join("docs")).expect("a directory of the project");
+    let docs = docs.map(|entry| entry.expect("a readable directory").path());
     let single = ["README.md", "ARCHITECTURE.md", "SECURITY.md", "adapters/README.md"];
     let all = single.iter().map(|name| root().join(name)).chain(docs);
     let all = all.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
@@ -51,8 +51,8 @@ fn links_lead_somewhere() {
             }
             checked += 1;
             let (file, place) = link.split_once('#').unwrap_or((link, ""));
-            let folder = path.parent().expect("a page is in a folder");
-            let target = if file.is_empty() { path.clone() } else { folder.join(file) };
+            let directory = path.parent().expect("a page is in a directory");
+            let target = if file.is_empty() { path.clone() } else { directory.join(file) };
             let exists = target.exists()
                 && (place.is_empty()
                     || fs::read_to_string(&target).is_ok_and(|text| {
@@ -69,7 +69,7 @@ fn links_lead_somewhere() {
 
 #[test]
 fn rules_and_scenarios_are_accepted() {
-    let folder = tempfile::tempdir().expect("a scratch folder");
+    let directory = tempfile::tempdir().expect("a scratch directory");
     let mut counts = HashMap::new();
     for (path, text) in pages().iter().filter(|(path, _)| !path.ends_with("adapters/README.md")) {
         for block in blocks(text, "yaml") {
@@ -80,7 +80,7 @@ fn rules_and_scenarios_are_accepted() {
             }
             if has("load:") || has("checks:") {
                 let rest = "cluster: { adapter: embedded }\nload: { workload: register }\n";
-                let file = folder.path().join("scenario.yaml");
+                let file = directory.path().join("scenario.yaml");
                 let rest = if has("load:") { "" } else { rest };
                 fs::write(&file, format!("{rest}{block}")).expect("a file is written");
                 let loaded = Scenario::load(&file, &Replacements::default());
@@ -121,9 +121,9 @@ fn commands(text: &str) -> Vec<String> {
 
 #[test]
 fn commands_are_understood() {
-    let folder = tempfile::tempdir().expect("a scratch folder");
+    let directory = tempfile::tempdir().expect("a scratch directory");
     // The only file that is read while the arguments are parsed.
-    let token = folder.path().join("token");
+    let token = directory.path().join("token");
     fs::write(&token, "0123456789abcdef").expect("a file is written");
     fs::set_permissions(&token, Permissions::from_mode(0o600)).expect("its mode is set");
     let mut checked = 0;
@@ -133,7 +133,7 @@ fn commands_are_understood() {
             // only prints what it would do.
             let (line, place) = match command.strip_prefix("raftq ") {
                 Some(arguments) => {
-                    (format!("set -f; exec \"$RAFTQ\" {arguments} --help"), folder.path())
+                    (format!("set -f; exec \"$RAFTQ\" {arguments} --help"), directory.path())
                 }
                 None => (command.replacen("make", "make --dry-run", 1), root()),
             };

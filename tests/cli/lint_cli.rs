@@ -30,8 +30,8 @@ fn adapters_are_checked_as_well() {
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let expected = "adapters/etcd/adapter.yaml: an adapter that offers read, write, cas, create";
     assert!(text(&output.stdout).starts_with(expected), "{}", text(&output.stdout));
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("a.yaml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("a.yaml");
     std::fs::write(&file, "about: x\nnode: { program: x }\noperations: {}\n").expect("a file");
     let output = lint(&[file.to_str().expect("UTF-8")]);
     assert_eq!(output.status.code(), Some(4));
@@ -76,8 +76,8 @@ fn a_set_need_not_concern_every_file() {
 
 #[test]
 fn a_cluster_of_ones_own() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("cluster.yaml");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("cluster.yaml");
     std::fs::write(&path, "cluster: { nodes: { a: 127.0.0.1:1, b: 127.0.0.1:2 } }\n")
         .expect("a temporary file");
     let path = path.to_str().expect("a plain path");

@@ -64,19 +64,19 @@ fn admin(nodes: &[usize], what: &str, body: &Value) -> Value {
     .unwrap_or_else(|e| panic!("{what} {body}: {e}"))
 }
 
-fn start(folder: &Scratch, node: usize, of: RangeInclusive<usize>, join: bool) -> Process {
+fn start(directory: &Scratch, node: usize, of: RangeInclusive<usize>, join: bool) -> Process {
     let peers: Vec<String> = of.map(|i| format!("n{i}={}", address(i, 2380))).collect();
     let mut args = vec![
         "node".to_owned(),
         format!("--name=n{node}"),
-        format!("--data={}", folder.path().join(format!("n{node}")).display()),
+        format!("--data={}", directory.path().join(format!("n{node}")).display()),
         format!("--peers={}", peers.join(",")),
         format!("--listen-client={}", client(node)),
         "--snapshot-every=500".to_owned(),
         "--election-ms=1000".to_owned(),
     ];
     args.extend(join.then(|| "--join".to_owned()));
-    let log = folder.path().join(format!("n{node}.log"));
+    let log = directory.path().join(format!("n{node}.log"));
     Process::spawn(Launch {
         name: format!("n{node}"),
         program: env!("CARGO_BIN_EXE_raftq").into(),
@@ -164,14 +164,14 @@ fn members(node: usize) -> Vec<(String, u64)> {
 
 #[test]
 fn members_change_while_a_client_writes() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let mut nodes: Vec<Process> = (1..=3).map(|i| start(&folder, i, 1..=3, false)).collect();
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let mut nodes: Vec<Process> = (1..=3).map(|i| start(&directory, i, 1..=3, false)).collect();
     leader(&[1, 2, 3]);
     let writer = Writer::start(3);
     writer.goes_on();
 
     // From 3 to 4 members: the new node is started before it is added, and gets a snapshot.
-    nodes.push(start(&folder, 4, 1..=4, true));
+    nodes.push(start(&directory, 4, 1..=4, true));
     wait_for("n4 to wait", LIMIT, STEP, || (status(4)["role"] == "joining").then_some(()))
         .expect("n4 waits");
     let (code, refused) = call(4, "PUT", "/kv/x", &json!({ "value": "x" })).expect("an answer");
@@ -218,8 +218,8 @@ fn members_change_while_a_client_writes() {
 
     // n2 comes back with empty data, started before it is added, and gets a new id.
     nodes[1].kill().expect("n2 ends");
-    std::fs::remove_dir_all(folder.path().join("n2")).expect("its data is gone");
-    nodes[1] = start(&folder, 2, 1..=4, true);
+    std::fs::remove_dir_all(directory.path().join("n2")).expect("its data is gone");
+    nodes[1] = start(&directory, 2, 1..=4, true);
     let n2 = json!({ "name": "n2", "address": address(2, 2380) });
     assert_eq!(admin(&[1, 3, 4], "add", &n2)["id"], 5);
     caught_up(2, &[1, 2, 3, 4]);
@@ -231,8 +231,8 @@ fn members_change_while_a_client_writes() {
     // All nodes are killed and restart from their data; the first ones know only three nodes from
     // their arguments.
     nodes.clear();
-    let mut nodes: Vec<Process> = (1..=3).map(|i| start(&folder, i, 1..=3, false)).collect();
-    nodes.push(start(&folder, 4, 1..=4, true));
+    let mut nodes: Vec<Process> = (1..=3).map(|i| start(&directory, i, 1..=3, false)).collect();
+    nodes.push(start(&directory, 4, 1..=4, true));
     leader(&[1, 2, 3, 4]);
     assert_eq!(members(3), all, "addresses and ids outlive a restart");
     writer.goes_on();
@@ -253,9 +253,9 @@ fn members_change_while_a_client_writes() {
 
 #[test]
 fn a_compacted_log_is_gone_and_wiped_data_does_not_come_back_under_its_id() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     // This test has its own addresses, so that both tests may run at once.
-    let mut nodes: Vec<Process> = (11..=13).map(|i| start(&folder, i, 11..=13, false)).collect();
+    let mut nodes: Vec<Process> = (11..=13).map(|i| start(&directory, i, 11..=13, false)).collect();
     let all = [11, 12, 13];
     leader(&all);
     for i in 0..30 {
@@ -264,13 +264,13 @@ fn a_compacted_log_is_gone_and_wiped_data_does_not_come_back_under_its_id() {
     let (code, said) = call(11, "POST", "/admin/compact", &Value::Null).expect("an answer");
     assert_eq!((code, &said["done"]), (200, &json!(true)), "{said}");
     assert_eq!(said["snapshot"], status(11)["applied"], "{said}");
-    let log = std::fs::metadata(folder.path().join("n11/wal")).expect("a log").len();
+    let log = std::fs::metadata(directory.path().join("n11/wal")).expect("a log").len();
     assert!(log < 200, "{log} bytes of log are left");
 
     // The data is wiped, but the node was not removed: its id still belongs to the lost data.
     nodes[1].kill().expect("n12 ends");
-    std::fs::remove_dir_all(folder.path().join("n12")).expect("its data is gone");
-    nodes[1] = start(&folder, 12, 11..=13, true);
+    std::fs::remove_dir_all(directory.path().join("n12")).expect("its data is gone");
+    nodes[1] = start(&directory, 12, 11..=13, true);
     let refused = "n12 is a member with its own data";
     wait_for(refused, LIMIT, STEP, || nodes[1].stderr().contains(refused).then_some(()))
         .expect("the old id is refused");
@@ -284,9 +284,10 @@ fn a_compacted_log_is_gone_and_wiped_data_does_not_come_back_under_its_id() {
 
 #[test]
 fn a_member_that_missed_its_removal_disturbs_no_other() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let all = [21, 22, 23];
-    let mut nodes: Vec<Process> = all.iter().map(|i| start(&folder, *i, 21..=23, false)).collect();
+    let mut nodes: Vec<Process> =
+        all.iter().map(|i| start(&directory, *i, 21..=23, false)).collect();
     let leads = leader(&all);
     let gone = if leads == 23 { 22 } else { 23 };
     let others: Vec<usize> = all.iter().copied().filter(|i| *i != gone).collect();
@@ -295,7 +296,7 @@ fn a_member_that_missed_its_removal_disturbs_no_other() {
     admin(&others, "remove", &json!({ "name": format!("n{gone}") }));
     let term = status(leads)["term"].clone();
 
-    nodes[gone - 21] = start(&folder, gone, 21..=23, false);
+    nodes[gone - 21] = start(&directory, gone, 21..=23, false);
     wait_for("it to stand", LIMIT, STEP, || {
         let log = nodes[gone - 21].stderr();
         let (_, of_this_life) = log.rsplit_once("listens for peers")?;

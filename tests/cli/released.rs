@@ -14,28 +14,28 @@ fn raftq(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_raftq")).args(args).output().expect("raftq runs")
 }
 
-/// Unpacks the released folder `name` into a scratch folder.
+/// Unpacks the released directory `name` into a scratch directory.
 fn unpacked(name: &str) -> (TempDir, String) {
-    let scratch = tempfile::tempdir().expect("a folder");
+    let scratch = tempfile::tempdir().expect("a directory");
     let archive = released(&format!("{name}.tar.gz"));
     let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
     assert!(done.expect("tar runs").success());
-    let folder = scratch.path().join(name).display().to_string();
-    (scratch, folder)
+    let directory = scratch.path().join(name).display().to_string();
+    (scratch, directory)
 }
 
-fn files(folder: &str) -> Vec<String> {
-    let entries = fs::read_dir(released(folder)).expect("a folder").flatten();
+fn files(directory: &str) -> Vec<String> {
+    let entries = fs::read_dir(released(directory)).expect("a directory").flatten();
     let paths = entries.map(|entry| entry.path());
     let yaml = paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml"));
     let mut files: Vec<String> = yaml.map(|path| path.display().to_string()).collect();
     files.sort();
-    assert!(!files.is_empty(), "{folder}");
+    assert!(!files.is_empty(), "{directory}");
     files
 }
 
 #[test]
-fn run_folders_are_judged_and_reported() {
+fn run_directories_are_judged_and_reported() {
     for (name, runs) in [
         ("attached", vec![""]),
         ("run-embedded", vec![""]),
@@ -44,9 +44,9 @@ fn run_folders_are_judged_and_reported() {
         ("run-power", vec![""]),
         ("run-workloads", vec![""]),
     ] {
-        let (_scratch, folder) = unpacked(name);
+        let (_scratch, directory) = unpacked(name);
         for run in runs {
-            let run = folder.clone() + run;
+            let run = directory.clone() + run;
             let checked = raftq(&["check", &run]);
             assert_eq!(checked.status.code(), Some(0), "{run}: {checked:?}");
             let report = Path::new(&run).join("report.html");
@@ -67,9 +67,9 @@ fn the_violation_of_a_hunt_is_judged_and_reported() {
 
 #[test]
 fn repeated_runs_are_compared() {
-    let (_scratch, folder) = unpacked("repeat-stale");
+    let (_scratch, directory) = unpacked("repeat-stale");
     let (_other, embedded) = unpacked("run-embedded");
-    let compared = raftq(&["report", "--json", &folder, &embedded]);
+    let compared = raftq(&["report", "--json", &directory, &embedded]);
     assert!(compared.status.success(), "{compared:?}");
     let groups: serde_json::Value = serde_json::from_slice(&compared.stdout).expect("JSON");
     assert!(groups.to_string().contains("short"), "{groups}");
@@ -77,8 +77,8 @@ fn repeated_runs_are_compared() {
 
 #[test]
 fn rule_and_scenario_files_are_accepted() {
-    for folder in ["rules", "scenarios", "scenarios/bugs", "scenarios/wire"] {
-        for file in files(folder) {
+    for directory in ["rules", "scenarios", "scenarios/bugs", "scenarios/wire"] {
+        for file in files(directory) {
             // This file gets its cluster from --attach.
             let is_whole = !file.ends_with("rules/leader.yaml");
             let linted = raftq(&["lint", &file]);

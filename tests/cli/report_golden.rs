@@ -1,4 +1,4 @@
-//! Trimmed folders of real runs give the stories in `tests/golden/report/`. Missing or cut-off
+//! Trimmed directories of real runs give the stories in `tests/golden/report/`. Missing or cut-off
 //! files are reported, and the rest is still shown.
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
@@ -17,17 +17,17 @@ fn tests() -> &'static Path {
 }
 
 fn runs() -> Vec<String> {
-    let entries = fs::read_dir(tests().join("report_runs")).expect("folders of runs").flatten();
+    let entries = fs::read_dir(tests().join("report_runs")).expect("directories of runs").flatten();
     let mut names: Vec<String> =
         entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();
     names
 }
 
-/// The story of a folder, independent of its path.
-fn story(folder: &Path) -> Story {
-    let mut story = read_story(folder).unwrap_or_else(|why| panic!("{why}"));
-    let place = std::mem::replace(&mut story.run.folder, "RUN".into());
+/// The story of a directory, independent of its path.
+fn story(directory: &Path) -> Story {
+    let mut story = read_story(directory).unwrap_or_else(|why| panic!("{why}"));
+    let place = std::mem::replace(&mut story.run.directory, "RUN".into());
     for command in &mut story.run.repeat {
         *command = command.replace(&place, "RUN");
     }
@@ -58,13 +58,13 @@ fn rendered(story: &Story) -> String {
     text
 }
 
-/// A copy of a run's folder.
+/// A copy of a run's directory.
 fn copy(name: &str) -> TempDir {
-    let copy = tempfile::tempdir().expect("a folder");
+    let copy = tempfile::tempdir().expect("a directory");
     let from = tests().join("report_runs").join(name);
-    fs::create_dir(copy.path().join("nodes")).expect("a folder");
-    for folder in [from.clone(), from.join("nodes")] {
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
+    fs::create_dir(copy.path().join("nodes")).expect("a directory");
+    for directory in [from.clone(), from.join("nodes")] {
+        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
             let path = entry.path();
             if path.is_file() {
                 let to = copy.path().join(path.strip_prefix(&from).expect("inside"));
@@ -86,7 +86,7 @@ fn shown(path: &Path) -> String {
 }
 
 #[test]
-fn each_folder_gives_the_expected_story() {
+fn each_directory_gives_the_expected_story() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let names = runs();
     assert!(names.len() >= 2, "only {names:?} were found");
@@ -113,10 +113,10 @@ const RUN: &str = "cut-and-kill";
 
 #[test]
 fn a_killed_run_shows_everything_but_its_verdict() {
-    let folder = copy(RUN);
-    let whole = story(folder.path());
-    fs::remove_file(folder.path().join("summary.json")).expect("it was there");
-    let killed = story(folder.path());
+    let directory = copy(RUN);
+    let whole = story(directory.path());
+    fs::remove_file(directory.path().join("summary.json")).expect("it was there");
+    let killed = story(directory.path());
     assert_eq!((killed.verdict.word.as_str(), killed.verdict.exit_code), ("undecided", 2));
     assert!(killed.verdict.findings[0].detail.contains("the run has no summary"));
     assert_eq!(killed.bands, whole.bands);
@@ -146,9 +146,9 @@ fn a_killed_run_shows_everything_but_its_verdict() {
 
 #[test]
 fn without_the_wire_roles_are_what_nodes_said_when_they_were_asked() {
-    let folder = copy(RUN);
-    fs::remove_file(folder.path().join("wire.jsonl")).expect("it was there");
-    let story = story(folder.path());
+    let directory = copy(RUN);
+    fs::remove_file(directory.path().join("wire.jsonl")).expect("it was there");
+    let story = story(directory.path());
     assert!(story.messages.at.is_empty());
     let leads = |node: &raftq::report::story::NodeLane| {
         node.roles.iter().any(|span| span.role == "leader" && span.term.is_some())
@@ -161,9 +161,9 @@ fn without_the_wire_roles_are_what_nodes_said_when_they_were_asked() {
 
 #[test]
 fn without_events_the_rest_is_shown_and_the_missing_file_is_named() {
-    let folder = copy(RUN);
-    fs::remove_file(folder.path().join("events.jsonl")).expect("it was there");
-    let story = story(folder.path());
+    let directory = copy(RUN);
+    fs::remove_file(directory.path().join("events.jsonl")).expect("it was there");
+    let story = story(directory.path());
     assert_eq!(story.verdict.word, "holds");
     assert!(story.bands.is_empty() && !story.messages.at.is_empty());
     let named = |warning: &String| warning.starts_with("cannot read events.jsonl");
@@ -171,14 +171,14 @@ fn without_events_the_rest_is_shown_and_the_missing_file_is_named() {
 }
 
 #[test]
-fn folders_of_older_versions_are_shown_as_far_as_possible() {
-    let folder = copy(RUN);
-    let path = folder.path().join("summary.json");
+fn directories_of_older_versions_are_shown_as_far_as_possible() {
+    let directory = copy(RUN);
+    let path = directory.path().join("summary.json");
     let text = fs::read_to_string(&path).expect("a summary");
     let mut summary: Value = serde_json::from_str(&text).expect("JSON");
     summary.as_object_mut().expect("an object").remove("version");
     fs::write(&path, summary.to_string()).expect("a file");
-    let events = folder.path().join("events.jsonl");
+    let events = directory.path().join("events.jsonl");
     let old: Vec<String> = fs::read_to_string(&events)
         .expect("events")
         .lines()
@@ -191,7 +191,7 @@ fn folders_of_older_versions_are_shown_as_far_as_possible() {
         })
         .collect();
     fs::write(&events, old.join("\n") + "\n").expect("a file");
-    let story = story(folder.path());
+    let story = story(directory.path());
     assert_eq!(story.verdict.word, "undecided");
     let warnings = story.verdict.warnings.join("\n");
     assert!(warnings.contains("since an older raftq made it"), "{warnings}");
@@ -202,36 +202,36 @@ fn folders_of_older_versions_are_shown_as_far_as_possible() {
 /// A killed process may have left any file incomplete.
 #[test]
 fn a_file_truncated_anywhere_does_not_hide_the_rest() {
-    let folder = copy(RUN);
-    let entries = fs::read_dir(folder.path()).expect("a folder").flatten();
+    let directory = copy(RUN);
+    let entries = fs::read_dir(directory.path()).expect("a directory").flatten();
     let files: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|p| p.is_file()).collect();
     assert!(files.len() >= 8, "{files:?}");
     for path in files {
         let whole = fs::read(&path).expect("a file");
         for part in [0, 1, 3, 5, 7] {
             fs::write(&path, &whole[..whole.len() * part / 8]).expect("a file");
-            let story = story(folder.path());
+            let story = story(directory.path());
             assert_eq!(story.nodes.len(), 3, "{} at {part}/8", path.display());
             let parts = [&story.calls.end.len(), &story.calls.text.len(), &story.calls.lane.len()];
             assert!(parts.iter().all(|len| **len == story.calls.begin.len()));
         }
         // Also with contents that raftq never writes.
         fs::write(&path, b"\xff\xfe{\"t_ns\":null}\n[]\n").expect("a file");
-        let _ = story(folder.path());
+        let _ = story(directory.path());
         fs::write(&path, whole).expect("as it was");
     }
 }
 
 #[test]
 fn the_command_makes_the_page_and_refuses_with_a_hint() {
-    let folder = copy(RUN);
-    let at = shown(folder.path());
+    let directory = copy(RUN);
+    let at = shown(directory.path());
     let (code, stdout, stderr) = raftq(&["report", &at]);
-    let page = folder.path().join(REPORT);
+    let page = directory.path().join(REPORT);
     assert_eq!((code, stdout.trim()), (Some(0), shown(&page).as_str()), "{stderr}");
     let first = fs::read(&page).expect("the page");
     assert!(first.starts_with(b"<!doctype html>"));
-    let other = folder.path().join("other.html");
+    let other = directory.path().join("other.html");
     let (code, _, stderr) = raftq(&["report", &at, "--out", &shown(&other)]);
     assert_eq!(code, Some(0), "{stderr}");
     assert!(fs::read(&other).expect("the page") == first, "the same bytes");
@@ -239,15 +239,15 @@ fn the_command_makes_the_page_and_refuses_with_a_hint() {
     let printed: Value = serde_json::from_str(&stdout).expect("JSON");
     assert_eq!((code, &printed["verdict"]["word"]), (Some(0), &Value::from("holds")));
 
-    let empty = tempfile::tempdir().expect("a folder");
-    let nowhere = shown(&folder.path().join("no/such/place.html"));
+    let empty = tempfile::tempdir().expect("a directory");
+    let nowhere = shown(&directory.path().join("no/such/place.html"));
     let refused = |args: &[&str], code: i32, word: &str| {
         let (got, _, stderr) = raftq(&[&["report"], args].concat());
         assert_eq!(got, Some(code), "{args:?}: {stderr}");
         assert!(stderr.contains(word) && stderr.contains("help: "), "{args:?}: {stderr}");
     };
-    refused(&[&shown(&folder.path().join("none"))], 4, "there is no such folder");
-    refused(&[&shown(empty.path())], 4, "it is not the folder of a run");
+    refused(&[&shown(&directory.path().join("none"))], 4, "there is no such directory");
+    refused(&[&shown(empty.path())], 4, "it is not the directory of a run");
     refused(&[&shown(&page)], 4, "this is a file");
     refused(&[&at, "--out", &nowhere], 5, "cannot write");
 }

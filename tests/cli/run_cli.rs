@@ -19,8 +19,8 @@ fn raftq(args: &[&str]) -> (Option<i32>, String, String) {
 }
 
 fn refused(text: &str) -> String {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("s.yaml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("s.yaml");
     fs::write(&path, text).expect("a scenario");
     let (code, _, stderr) = raftq(&["run", path.to_str().expect("a path")]);
     assert_eq!(code, Some(4), "{stderr}");
@@ -72,9 +72,9 @@ fn an_adapter_that_is_unknown_is_shown_in_its_line() {
 }
 
 #[test]
-fn a_folder_that_has_files_already_or_is_one_is_not_written_to() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("notes");
+fn a_directory_that_has_files_already_or_is_one_is_not_written_to() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("notes");
     fs::write(&file, "mine").expect("a file");
     let refuse = |out: &Path| {
         let out = out.to_str().expect("a path");
@@ -83,23 +83,23 @@ fn a_folder_that_has_files_already_or_is_one_is_not_written_to() {
         assert!(stderr.contains(out), "{stderr}");
         stderr
     };
-    assert!(refuse(folder.path()).contains("is not empty"));
+    assert!(refuse(directory.path()).contains("is not empty"));
     assert!(refuse(&file).contains("this is a file"));
     assert_eq!(fs::read_to_string(&file).expect("it"), "mine");
     let (code, _, stderr) =
-        raftq(&["run", "tests/scenarios/sanity.yaml", "--out", "/proc/no/folder"]);
+        raftq(&["run", "tests/scenarios/sanity.yaml", "--out", "/proc/no/directory"]);
     assert_eq!(code, Some(5), "{stderr}");
-    assert!(stderr.contains("the run folder /proc/no/folder"), "{stderr}");
+    assert!(stderr.contains("the run directory /proc/no/directory"), "{stderr}");
 }
 
 #[test]
 fn files_that_are_no_scenario_are_recognized() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| folder.path().join(name).display().to_string();
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| directory.path().join(name).display().to_string();
     fs::write(path("empty.yaml"), "").expect("a file");
     fs::write(path("binary.yaml"), [0xff, 0xfe, 0]).expect("a file");
     for (file, part) in [
-        (folder.path().display().to_string(), "it is a directory"),
+        (directory.path().display().to_string(), "it is a directory"),
         (path("missing.yaml"), "there is no such file"),
         (path("empty.yaml"), "the file is empty"),
         (path("binary.yaml"), "not valid UTF-16LE"),
@@ -114,8 +114,8 @@ fn files_that_are_no_scenario_are_recognized() {
 
 #[test]
 fn a_system_without_an_operation_is_refused_by_name() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let adapter = folder.path().join("a.yaml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let adapter = directory.path().join("a.yaml");
     fs::write(
         &adapter,
         "about: reads only\nnode: { program: sh, ports: { peer: 1, client: 2 } }\nbase: http://x\n\
@@ -132,8 +132,8 @@ fn a_system_without_an_operation_is_refused_by_name() {
 
 #[test]
 fn an_attached_raftq_does_nothing_to_processes_and_knows_no_leader() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("r.yaml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("r.yaml");
     let nodes = "cluster: { nodes: { n1: 127.0.0.1:1, n2: 127.0.0.2:1 } }\n";
     for (rule, part) in [
         ("{ from: leader, do: drop }", "`leader` depends on which node leads"),
@@ -198,9 +198,9 @@ fn a_misspelt_action_or_wrong_duration_is_reported_with_the_valid_ones() {
 }
 
 #[test]
-fn a_replay_needs_the_folder_of_a_run() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("run");
+fn a_replay_needs_the_directory_of_a_run() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("run");
     let at = path.to_str().expect("a path");
     let refused = || {
         let (code, _, stderr) = raftq(&["replay", at]);
@@ -209,11 +209,11 @@ fn a_replay_needs_the_folder_of_a_run() {
     };
     let message = refused();
     assert!(
-        message.contains("there is no such folder") && message.contains("help: name a"),
+        message.contains("there is no such directory") && message.contains("help: name a"),
         "{message}"
     );
-    fs::create_dir(&path).expect("a folder");
-    assert!(refused().contains("it has no run.json: it is not the folder of a run"));
+    fs::create_dir(&path).expect("a directory");
+    assert!(refused().contains("it has no run.json: it is not the directory of a run"));
     fs::write(path.join("scenario.yaml"), "").expect("a file");
     assert!(refused().contains("run it by hand: raftq run"), "an older raftq's");
     fs::write(path.join("run.json"), "{}").expect("a file");
@@ -235,21 +235,21 @@ fn a_replay_needs_the_folder_of_a_run() {
     );
     fs::remove_dir_all(&path).expect("it can be removed");
     fs::write(&path, "").expect("a file");
-    assert!(refused().contains("this is a file, not the folder of a run"));
+    assert!(refused().contains("this is a file, not the directory of a run"));
 }
 
 #[test]
-fn several_runs_are_compared_and_other_folders_are_reported() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn several_runs_are_compared_and_other_directories_are_reported() {
+    let directory = tempfile::tempdir().expect("a directory");
     let run = |name: &str, summary: &str| {
-        let run = folder.path().join(name);
-        fs::create_dir(&run).expect("a folder");
+        let run = directory.path().join(name);
+        fs::create_dir(&run).expect("a directory");
         fs::copy(Path::new("tests/summaries").join(summary), run.join("summary.json"))
             .expect("a summary");
         run.to_str().expect("a path").to_owned()
     };
     let (held, bad) = (run("held", "holds.json"), run("bad", "violated.json"));
-    let page = folder.path().join("page.html");
+    let page = directory.path().join("page.html");
     let at = page.to_str().expect("a path");
     let (code, stdout, stderr) = raftq(&["report", &held, &bad, "--html", at]);
     assert_eq!(code, Some(0), "{stderr}");
@@ -270,11 +270,11 @@ fn several_runs_are_compared_and_other_folders_are_reported() {
     );
 
     // The others are still compared, and the end reports that one was not.
-    let none = folder.path().join("none");
+    let none = directory.path().join("none");
     let none = none.to_str().expect("a path");
     let (code, stdout, stderr) = raftq(&["report", none, "--baseline", &held, &bad, "--json"]);
     assert_eq!(code, Some(4), "{stderr}");
-    assert!(stderr.contains("no such folder") && stderr.contains("help: "), "{stderr}");
+    assert!(stderr.contains("no such directory") && stderr.contains("help: "), "{stderr}");
     let compared: serde_json::Value = serde_json::from_str(&stdout).expect("JSON");
     assert_eq!(compared["groups"][0]["runs"].as_array().map(Vec::len), Some(2));
     let refused = |args: &[&str], why: &str| {

@@ -42,18 +42,18 @@ fn frames() -> Vec<Frame> {
 }
 
 struct Lab {
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Lab {
     fn new() -> Self {
-        let lab = Self { folder: tempfile::tempdir().expect("a temporary folder") };
+        let lab = Self { directory: tempfile::tempdir().expect("a temporary directory") };
         lab.rules(RULES);
         lab
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     fn rules(&self, text: &str) {
@@ -63,7 +63,7 @@ impl Lab {
     fn run(&self, pcap: &str) -> Output {
         Command::new(env!("CARGO_BIN_EXE_raftq"))
             .args(["simulate", "rules.yaml", pcap])
-            .current_dir(self.folder.path())
+            .current_dir(self.directory.path())
             .output()
             .expect("raftq can be started")
     }

@@ -56,10 +56,10 @@ fn render(rules: &Path) -> String {
 #[test]
 fn the_same_packets_rules_and_seed_give_the_same_output() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
-    let folder = tests().join("golden/simulate");
-    let mut names: Vec<_> = fs::read_dir(&folder)
+    let directory = tests().join("golden/simulate");
+    let mut names: Vec<_> = fs::read_dir(&directory)
         .expect("the rule files are there")
-        .map(|entry| entry.expect("a readable folder").path())
+        .map(|entry| entry.expect("a readable directory").path())
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
         .collect();
     names.sort();
@@ -99,8 +99,8 @@ fn another_seed_draws_other_values() {
 
 #[test]
 fn a_group_may_be_given() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let rules = folder.path().join("rules.yaml");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let rules = directory.path().join("rules.yaml");
     let text = "cluster: { nodes: { n1: 10.77.0.1:7000, n3: 10.77.0.3:7000 } }\n\
                 groups: { victim: }\n\
                 rules: [{ name: cut, from: victim, to: any, do: { drop: { what: packets } } }]\n";

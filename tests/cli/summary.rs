@@ -1,7 +1,6 @@
 //! The machine-readable results of a run: summaries of real runs are read again, checked against
 //! their schema, and converted to `JUnit` test suites.
 
-
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite, XmlString};
 use raftq::experiment::verdict::{SUMMARY, Summary};
 use raftq::results::junit::{self, JUNIT, Made};
@@ -17,23 +16,23 @@ fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/summaries").join(format!("{name}.json"))
 }
 
-/// A run's folder with only its summary. If the format has new fields, `UPDATE_GOLDEN=1` writes the
-/// files as this version would.
-fn folder(name: &str) -> TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::copy(path(name), folder.path().join(SUMMARY)).expect("a summary");
+/// A run's directory with only its summary. If the format has new fields, `UPDATE_GOLDEN=1` writes
+/// the files as this version would.
+fn directory(name: &str) -> TempDir {
+    let directory = tempfile::tempdir().expect("a directory");
+    fs::copy(path(name), directory.path().join(SUMMARY)).expect("a summary");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let summary = Summary::read(folder.path()).expect("new fields have defaults");
-        fs::write(folder.path().join(SUMMARY), summary.json()).expect("it");
+        let summary = Summary::read(directory.path()).expect("new fields have defaults");
+        fs::write(directory.path().join(SUMMARY), summary.json()).expect("it");
         fs::write(path(name), summary.json()).expect("it");
     }
-    folder
+    directory
 }
 
 #[test]
 fn a_run_that_held_is_read_again() {
-    let folder = folder("holds");
-    let summary = stored(folder.path());
+    let directory = directory("holds");
+    let summary = stored(directory.path());
     assert_eq!((summary.verdict, summary.exit_code), (RunVerdict::Holds, 0));
     assert_eq!((summary.nodes, summary.seed), (3, 7));
     assert!(summary.findings.iter().all(|finding| finding.verdict == CheckVerdict::Holds));
@@ -48,8 +47,8 @@ fn a_run_that_held_is_read_again() {
 #[test]
 fn a_violation_is_read_with_its_evidence() {
     use raftq_harness::check::Verdict;
-    let folder = folder("violated");
-    let summary = stored(folder.path());
+    let directory = directory("violated");
+    let summary = stored(directory.path());
     assert_eq!((summary.verdict, summary.exit_code), (RunVerdict::Violated, 1));
     let (history, judgement) = &summary.histories[0];
     assert_eq!(history, "history.jsonl");
@@ -92,12 +91,12 @@ fn suite(name: &str, changes: &[(&str, Value)]) -> TestSuite {
     for (place, value) in changes {
         *document.pointer_mut(place).unwrap_or_else(|| panic!("{place} is gone")) = value.clone();
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join(SUMMARY), document.to_string()).expect("a file");
-    let summary = Summary::read(folder.path()).expect("a summary");
+    let directory = tempfile::tempdir().expect("a directory");
+    fs::write(directory.path().join(SUMMARY), document.to_string()).expect("a file");
+    let summary = Summary::read(directory.path()).expect("a summary");
     let made = Made { began: "2026-11-27T02:00:00.5Z".into(), took: Duration::from_millis(14_250) };
-    junit::write(folder.path(), junit::suite(&summary, &made)).expect("a file");
-    let text = fs::read_to_string(folder.path().join(JUNIT)).expect("it");
+    junit::write(directory.path(), junit::suite(&summary, &made)).expect("a file");
+    let text = fs::read_to_string(directory.path().join(JUNIT)).expect("it");
     allowed(&text);
     let mut report = quick_junit::Report::deserialize_from_str(&text).expect("JUnit's XML");
     let counted = (report.tests, report.failures, report.errors);

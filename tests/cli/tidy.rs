@@ -12,9 +12,9 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder of the project").flatten() {
+    for entry in fs::read_dir(directory).expect("a directory of the project").flatten() {
         let path = entry.path();
         if path.is_dir() {
             found.extend(files(&path, extension));
@@ -27,10 +27,10 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
 }
 
 fn sources() -> Vec<(PathBuf, String)> {
-    let folders = ["src", "adapters", "harness/src", "harness/tests", "bench/src", "tests"];
-    folders
+    let directories = ["src", "adapters", "harness/src", "harness/tests", "bench/src", "tests"];
+    directories
         .iter()
-        .flat_map(|folder| files(&root().join(folder), "rs"))
+        .flat_map(|directory| files(&root().join(directory), "rs"))
         .map(|path| {
             let text = fs::read_to_string(&path).expect("a source file");
             (path.strip_prefix(root()).expect("inside the project").to_owned(), text)
@@ -80,7 +80,7 @@ fn product<'t>(path: &Path, text: &'t str) -> &'t str {
     text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default()
 }
 
-/// The folders that a line of code names: `crate::NAME`, `raftq_core::NAME` or `raftq_NAME::`.
+/// The directories that a line of code names: `crate::NAME`, `raftq_core::NAME` or `raftq_NAME::`.
 fn imports(code: &str) -> impl Iterator<Item = &str> {
     let word =
         |text: &'_ str| text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
@@ -92,7 +92,7 @@ fn imports(code: &str) -> impl Iterator<Item = &str> {
 
 /// Prints the graph with `--nocapture`.
 #[test]
-fn folders_import_only_from_those_below() {
+fn directories_import_only_from_those_below() {
     let place = |name: &str| LAYERS.iter().position(|layer| *layer == name);
     let mut graph = vec![BTreeSet::new(); LAYERS.len()];
     let mut wrong = Vec::new();
@@ -118,7 +118,7 @@ fn folders_import_only_from_those_below() {
         println!("{layer:<10} -> {}", uses.iter().copied().collect::<Vec<_>>().join(" "));
     }
     assert!(graph.iter().map(BTreeSet::len).sum::<usize>() > 60, "the imports are not found");
-    assert!(wrong.is_empty(), "imports from a higher folder:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "imports from a higher directory:\n{}", wrong.join("\n"));
 }
 
 #[test]
@@ -205,9 +205,9 @@ fn every_shipped_rule_file_compiles_and_names_its_schema() {
 
 #[test]
 fn every_shipped_scenario_loads_with_its_adapter() {
-    let folders = ["tests/scenarios", "finds"];
+    let directories = ["tests/scenarios", "finds"];
     let shipped: Vec<PathBuf> =
-        folders.iter().flat_map(|folder| files(&root().join(folder), "yaml")).collect();
+        directories.iter().flat_map(|directory| files(&root().join(directory), "yaml")).collect();
     assert!(shipped.len() >= 20, "the shipped files are found: {shipped:?}");
     for path in shipped {
         let loaded = Scenario::load(&path, &Replacements::default());

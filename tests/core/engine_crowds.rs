@@ -1,7 +1,6 @@
 //! Thousands of packets and rules at one moment: the engine looks at each of them once, and
 //! regularly lets its caller show that it is alive.
 
-
 use raftq::engine::held::HELD_MAX;
 use raftq::engine::{
     Changes, Content, Engine, Limits, Outlet, Prepared, Question, Release, SocketOwner, Token,

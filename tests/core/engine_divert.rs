@@ -1,7 +1,6 @@
 //! Which packets have to be queued again as single segments: only those of links whose rules need
 //! it, and those that follow them.
 
-
 use raftq::engine::{Engine, Limits, Prepared, Release};
 use raftq::packet::{PacketView, tcp_flags};
 use raftq::rules;

@@ -1,18 +1,18 @@
 //! The engine's golden scripts: each file in `tests/engine/` tests one claim, which is its name.
 //!
 //! A script consists of a table, packets and times, with the result under each line. The language
-//! is described in `engine_support/script.rs`. `UPDATE_GOLDEN=1` writes the current results; check
+//! is described in `kit/engine/script.rs`. `UPDATE_GOLDEN=1` writes the current results; check
 //! the difference before you commit it.
-
 
 use raftq_testkit::engine::script;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 fn scripts() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engine");
-    let entries = fs::read_dir(&folder).expect("the scripts are there");
-    let mut paths: Vec<_> = entries.map(|entry| entry.expect("a readable folder").path()).collect();
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engine");
+    let entries = fs::read_dir(&directory).expect("the scripts are there");
+    let mut paths: Vec<_> =
+        entries.map(|entry| entry.expect("a readable directory").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ext| ext == "txt"));
     paths.sort();
     paths

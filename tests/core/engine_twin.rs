@@ -1,7 +1,6 @@
 //! The engine against its naive twin: random tables, packets, times and reloads must give
 //! the same verdicts, the same packets leaving in the same order, and the same counts.
 
-
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 use raftq::engine::{Changes, Content, Engine, Keep, Limits, Prepared, Release, Token, Verdict};

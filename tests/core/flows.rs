@@ -1,6 +1,5 @@
 //! The full flow table: which flow is removed, and what distinguishes two flows in one slot.
 
-
 use raftq::engine::flows::{Dialler, FlowKey, Flows, Touched};
 use raftq::packet::{NodeId, PacketView, Proto};
 use raftq::time::Nanos;

@@ -22,7 +22,7 @@ macro_rules! fixtures {
         #[test]
         fn every_file_is_a_test() {
             let known = [$(stringify!($name)),+];
-            for entry in fs::read_dir(folder()).expect("tests/lint can be listed") {
+            for entry in fs::read_dir(directory()).expect("tests/lint can be listed") {
                 let path = entry.expect("tests/lint can be listed").path();
                 let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
                 assert!(known.contains(&name), "add {name} to the list in tests/lint.rs");
@@ -133,12 +133,12 @@ fixtures! {
     wrong_type_in_rule,
 }
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lint")
 }
 
 fn check(name: &str) {
-    let path = folder().join(format!("{name}.yaml"));
+    let path = directory().join(format!("{name}.yaml"));
     let text = fs::read_to_string(&path).expect("the fixture can be read");
     let said = |key: &str| -> Vec<String> {
         text.lines().filter_map(|line| line.strip_prefix(key)).map(str::to_owned).collect()

@@ -1,6 +1,5 @@
 //! Metrics as documents, and the dashboard for them.
 
-
 use raftq::control::api::metrics::{Format, Metrics};
 use raftq::engine::lateness::BOUNDS;
 use raftq_testkit::metrics::{Exposition, dashboard, must_please_promtool, queries, read};
@@ -139,8 +138,8 @@ fn prometheus_can_read_each_query_of_the_dashboard() {
     });
     let groups = json!({ "groups": [{ "name": "dashboard", "rules": rules.collect::<Vec<_>>() }] });
     // JSON is also valid YAML.
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("rules.yml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("rules.yml");
     fs::write(&path, groups.to_string()).expect("a file");
     must_please_promtool(&["check", "rules", &path.display().to_string()], "");
 }

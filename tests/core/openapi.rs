@@ -1,6 +1,5 @@
 //! Compares `docs/openapi.yaml` with the code: exactly its paths and methods are supported.
 
-
 use raftq::control::api::{JSON, PATHS, Routed, YAML, route};
 use raftq::kernel::control_socket::http::Request;
 use raftq::kernel::control_socket::listener::Visitor;

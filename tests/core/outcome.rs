@@ -59,7 +59,7 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
         traced: None,
         captured: None,
         watched: None,
-        troubles: Vec::new(),
+        errors: Vec::new(),
         rules_removed: false,
         released: None,
     };
@@ -166,7 +166,7 @@ fn what_the_host_failed_at_comes_before_everything_else() {
     let outcome = outcome("", |run, detached| {
         run.counters.rules[0].matched.set(0);
         detached.losses.user_dropped = 3;
-        detached.troubles.push("rules stay behind in netns n1".into());
+        detached.errors.push("rules stay behind in netns n1".into());
     });
     must_say(&outcome, ENVIRONMENT, "rules stay behind");
     must_say(&outcome, ENVIRONMENT, "never matched");

@@ -1,6 +1,5 @@
 //! The checked packet view and the changes made to packets, compared with bytes built by hand.
 
-
 use proptest::prelude::*;
 use raftq::engine::mangle::{HEADERS_MAX, can_reset, can_trim, copy, reset, trim};
 use raftq::packet::{PacketView, Proto, Unreadable, tcp_flags};

@@ -1,7 +1,6 @@
 //! The report's page, opened in a browser: what a reader sees, can reach with keys and can print,
 //! and that hostile names have no effect.
 
-
 use fantoccini::Client;
 use fantoccini::actions::{InputSource, WheelAction, WheelActions};
 use fantoccini::key::Key;

@@ -1,7 +1,6 @@
 //! Rules about Raft messages, from their text to the verdicts: the engine does what the words in a
 //! file mean.
 
-
 use raftq::engine::{Content, Edge, Engine, Limits, Prepared, Release, Silenced, Verdict};
 use raftq::packet::{NodeId, PacketView};
 use raftq::rules::table::{Action, Bounds, Event, OpenWord, Role, RoleWord};

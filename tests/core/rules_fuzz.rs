@@ -109,10 +109,10 @@ fn apply(text: &mut Vec<u8>, change: &Change) {
 fn seeds() -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut seeds = Vec::new();
-    for folder in ["rules", "tests/lint"] {
-        let mut paths: Vec<_> = fs::read_dir(root.join(folder))
-            .expect("the folder can be listed")
-            .map(|entry| entry.expect("the folder can be listed").path())
+    for directory in ["rules", "tests/lint"] {
+        let mut paths: Vec<_> = fs::read_dir(root.join(directory))
+            .expect("the directory can be listed")
+            .map(|entry| entry.expect("the directory can be listed").path())
             .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
             .collect();
         paths.sort();

@@ -1,22 +1,21 @@
 //! Every shipped rule file compiles without a warning, and does what its name describes.
 
 use raftq::packet::{LinkId, NodeId};
-use raftq::rules::output::matrix;
 use raftq::rules::table::binding::Draws;
 use raftq::rules::table::{Action, Bounds, Dropped, Event, Meant, OpenSides};
-use raftq::rules::{self, Inputs, SetArg, Source, Table};
+use raftq::rules::{self, Inputs, SetArg, Source, Table, matrix};
 use raftq::time::Nanos;
 use raftq::wire::{Kind, protocols};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("rules")
 }
 
 fn shipped(name: &str, sets: &[&str]) -> Table {
     let sets: Vec<SetArg> = sets.iter().map(|arg| SetArg::parse(arg).expect(arg)).collect();
-    match rules::load(&folder().join(format!("{name}.yaml")), &sets) {
+    match rules::load(&directory().join(format!("{name}.yaml")), &sets) {
         Ok(compiled) => {
             assert!(compiled.warnings.is_empty(), "{}", compiled.warnings.render(false));
             compiled.table
@@ -32,7 +31,7 @@ fn link(table: &Table, from: u16, to: u16) -> LinkId {
 #[test]
 fn each_names_its_schema_and_says_what_it_does() {
     let mut count = 0;
-    for entry in fs::read_dir(folder()).expect("rules/ can be listed") {
+    for entry in fs::read_dir(directory()).expect("rules/ can be listed") {
         let path = entry.expect("rules/ can be listed").path();
         if path.extension().is_none_or(|extension| extension != "yaml") {
             continue;
@@ -54,7 +53,7 @@ fn each_names_its_schema_and_says_what_it_does() {
 fn leader_cuts_off_who_leads_in_whatever_cluster_is_found() {
     let cluster = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1, c: 10.0.0.3:1 } }";
     let inputs = Inputs {
-        rules: Source::read(&folder().join("leader.yaml")).expect("the file"),
+        rules: Source::read(&directory().join("leader.yaml")).expect("the file"),
         cluster: Some(Source::new("found", cluster)),
         sets: Vec::new(),
         seed: None,
@@ -88,7 +87,7 @@ fn partition_cuts_the_victim_off_both_ways() {
 fn partition_cuts_the_leader_by_default() {
     let inputs = Inputs {
         knows_leader: true,
-        ..Inputs::read(&folder().join("partition.yaml"), None, &[]).expect("the file")
+        ..Inputs::read(&directory().join("partition.yaml"), None, &[]).expect("the file")
     };
     let table = inputs.compile().expect("it compiles").table;
     let cut = [(1, 2), (2, 1), (2, 3), (3, 2)].map(|(from, to)| link(&table, from, to));
@@ -144,7 +143,7 @@ fn one_way_leaves_acknowledgements() {
 
 #[test]
 fn the_same_text_gives_the_same_table() {
-    let path = folder().join("tour.yaml");
+    let path = directory().join("tour.yaml");
     let one = rules::load(&path, &[]).expect("the tour compiles");
     for _ in 0..5 {
         let other = rules::load(&path, &[]).expect("the tour compiles");

@@ -23,14 +23,14 @@ fn missing_file() {
 
 #[test]
 fn directory() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    assert!(refused(folder.path()).ends_with("it is a directory"));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    assert!(refused(directory.path()).ends_with("it is a directory"));
 }
 
 #[test]
 fn a_hundred_megabytes() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("large.yaml");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("large.yaml");
     let file = File::create(&path).expect("a temporary file");
     // A sparse file: it is refused because of its length, without reading the zeros.
     file.set_len(100 << 20).expect("a sparse file");
@@ -44,8 +44,8 @@ fn endless() {
 
 #[test]
 fn not_utf8() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("latin1.yaml");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("latin1.yaml");
     fs::write(&path, b"rules: []\n# caf\xe9\n").expect("a temporary file");
     assert!(refused(&path).ends_with("line 2: the byte 0xe9 is not UTF-8; save the file as UTF-8"));
 }
@@ -170,19 +170,19 @@ fn set_arguments() {
 
 #[test]
 fn a_table_of_delays_is_found_beside_its_rules_and_kept_under_its_name() {
-    let folder = tempfile::tempdir().expect("a scratch folder");
-    let tables = folder.path().join("tables");
-    fs::create_dir(&tables).expect("a folder");
+    let directory = tempfile::tempdir().expect("a scratch directory");
+    let tables = directory.path().join("tables");
+    fs::create_dir(&tables).expect("a directory");
     fs::write(tables.join("steps.dist"), "# two steps\n-8192 8192\n").expect("a table");
     let text = "cluster: { nodes: { n1: 10.0.0.1:1, n2: 10.0.0.2:1 } }\nrules:\n  - { do: { delay: \
                 { by: 10ms, jitter: 5ms, table: tables/steps.dist } } }\n";
-    let rules = folder.path().join("rules.yaml");
+    let rules = directory.path().join("rules.yaml");
     fs::write(&rules, text).expect("rules");
     let table = rules::load(&rules, &[]).expect("good rules").table;
     let [dist] = table.distributions.as_slice() else { panic!("{table:?}") };
     assert_eq!((dist.values(), dist.file_name()), ([-8192, 8192].as_slice(), Some("steps.dist")));
-    // As in a run's folder: the table is copied next to the rules, without its folder.
-    let kept = tempfile::tempdir().expect("a scratch folder");
+    // As in a run's directory: the table is copied next to the rules, without its directory.
+    let kept = tempfile::tempdir().expect("a scratch directory");
     fs::write(kept.path().join("steps.dist"), dist.text()).expect("a table");
     fs::write(kept.path().join("rules.yaml"), text).expect("rules");
     let again = rules::load(&kept.path().join("rules.yaml"), &[]).expect("good rules").table;

@@ -173,9 +173,9 @@ fn a_refused_body_is_answered_although_it_is_still_being_sent() {
 #[test]
 fn no_address_but_the_loopback_is_listened_at() {
     for address in ["0.0.0.0:0", "192.0.2.1:80", "[::]:0"] {
-        let trouble = Door::loopback(self::address(address)).expect_err(address);
-        assert!(trouble.message.contains("not a loopback address"), "{trouble}");
-        assert!(trouble.hint.contains("127.0.0.1:"), "{trouble}");
+        let error = Door::loopback(self::address(address)).expect_err(address);
+        assert!(error.message.contains("not a loopback address"), "{error}");
+        assert!(error.hint.contains("127.0.0.1:"), "{error}");
     }
     let (_server, at) = start();
     let taken = Door::loopback(at.into()).expect_err("another program listens there");

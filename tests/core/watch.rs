@@ -28,7 +28,7 @@ const RING: u64 = 65_536;
 
 /// A cluster whose nodes listen at these endpoints.
 fn table(protocol: Protocol, peers: &[Endpoint]) -> Table {
-    let mut text = format!("cluster:\n  protocol: {}\n  nodes:\n", protocol.word());
+    let mut text = format!("cluster:\n  protocol: {}\n  nodes:\n", protocol.name);
     for (i, peer) in peers.iter().enumerate() {
         let _ = writeln!(text, "    n{}: \"{}\"", i + 1, peer.socket_addr());
     }
@@ -44,10 +44,11 @@ fn link(peers: &[Endpoint], src: Endpoint, dst: Endpoint) -> Option<LinkId> {
     Some(LinkId::new(from, to, peers.len()))
 }
 
-/// The loop's `MessageReader` with its watcher, and an observer with its own reader, with the same input.
+/// The loop's `MessageReader` with its watcher, and an observer with its own reader, with the same
+/// input.
 struct Both {
     peers: Vec<Endpoint>,
-    ear: MessageReader,
+    message_reader: MessageReader,
     watcher: Watcher,
     reader: Reader,
     events: Vec<Event>,
@@ -57,15 +58,22 @@ struct Both {
 impl Both {
     fn new(protocol: Protocol, peers: &[Endpoint], file: Option<&Path>) -> Self {
         let table = table(protocol, peers);
-        let (ear, watcher) = monitor::open(&table, file.map(monitor::Copy::File))
+        let (message_reader, watcher) = monitor::open(&table, file.map(monitor::Copy::File))
             .expect("it opens")
             .expect("a protocol");
         let reader = Reader::new(protocol, peers);
-        Self { peers: peers.to_vec(), ear, watcher, reader, events: Vec::new(), now: START }
+        Self {
+            peers: peers.to_vec(),
+            message_reader,
+            watcher,
+            reader,
+            events: Vec::new(),
+            now: START,
+        }
     }
 
     fn receive(&mut self, one: &Captured) {
-        let Self { peers, ear, reader, events, now, .. } = self;
+        let Self { peers, message_reader, reader, events, now, .. } = self;
         *now = START + one.at;
         let (src, dst) = (one.src.socket_addr(), one.dst.socket_addr());
         let mut packet = Build::new(src, dst, Proto::Tcp, one.flags, 0);
@@ -74,8 +82,8 @@ impl Both {
         let len = bytes.len() as u32;
         let view = PacketView::parse(&bytes, len, 0).expect("a packet");
         let link = link(peers, one.src, one.dst);
-        ear.listen(*now, &view, &bytes);
-        ear.pass_on(*now, link);
+        message_reader.listen(*now, &view, &bytes);
+        message_reader.pass_on(*now, link);
         let ends = link.map(|link| link.ends(peers.len()));
         let (from, to) = (ends.map(|(from, _)| from), ends.map(|(_, to)| to));
         reader.take(&one.segment(), &mut |origin, message, entries| {
@@ -94,9 +102,9 @@ impl Both {
 
     /// Ends both. Returns the results of the watcher and of the observer alone.
     fn end(self) -> (WatcherResults, Observer, Vec<Event>) {
-        let Self { mut ear, watcher, reader, mut events, now, .. } = self;
-        ear.finish(now);
-        drop(ear);
+        let Self { mut message_reader, watcher, reader, mut events, now, .. } = self;
+        message_reader.finish(now);
+        drop(message_reader);
         let ended = watcher.finish().expect("its thread is well").expect("it watched");
         events.push(Event::Coverage(reader.coverage(now.saturating_sub(START))));
         let nodes = (1..=self.peers.len()).map(|i| format!("n{i}")).collect();
@@ -133,20 +141,20 @@ fn as_recorded(mut events: Vec<Event>) -> Vec<Event> {
 
 #[test]
 fn what_is_watched_is_what_an_observer_alone_sees() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut messages = 0;
     for name in names() {
         let capture = capture(&name);
-        let path = folder.path().join(&name);
+        let path = directory.path().join(&name);
         let mut both = Both::new(capture.protocol, &capture.peers, Some(&path));
-        both.ear.start(START);
+        both.message_reader.start(START);
         capture.segments.iter().filter(|one| one.whole).for_each(|one| both.receive(one));
         let (ended, observer, events) = both.end();
         is_the_same(&ended, &observer);
         assert_eq!(ended.unwritten, None);
         assert_eq!(ended.watched.missed, 0, "{name}");
         let (header, recorded) = record(&path);
-        assert_eq!(header.protocol, capture.protocol.word());
+        assert_eq!(header.protocol, capture.protocol.name);
         assert_eq!(recorded, as_recorded(events), "{name}");
         messages += ended.watched.messages;
     }
@@ -220,7 +228,7 @@ fn vote(from: u8, to: u8, term: u8) -> Vec<u8> {
 #[test]
 fn a_violation_is_reported_at_once_with_its_evidence() {
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
-    both.ear.start(START);
+    both.message_reader.start(START);
     let mut first = Talk::open(&mut both, 1, (1, 3), 40_000);
     let mut second = Talk::open(&mut both, 2, (2, 3), 40_000);
     first.say(&mut both, 10, heartbeat(1, 3, 7));
@@ -237,7 +245,7 @@ fn a_violation_is_reported_at_once_with_its_evidence() {
 /// n3 votes twice in a term, on two connections: one before and one after what `restart` reports.
 fn votes_again(restart: impl Fn(&Watcher, Nanos)) -> WatcherResults {
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
-    both.ear.start(START);
+    both.message_reader.start(START);
     for candidate in [1, 2] {
         let mut asks = Talk::open(&mut both, 1, (candidate, 3), 40_000);
         asks.say(&mut both, 2, ask(candidate as u8, 3, 7));
@@ -273,8 +281,8 @@ fn who_is_gone_and_may_come_back_without_data_testifies_to_nothing() {
 /// Nothing is read until the clock starts, so the ring can be made to overflow.
 #[test]
 fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("wire");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("wire");
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), Some(&path));
     let mut talk = Talk::open(&mut both, 0, (1, 2), 40_000);
     // Each message has entries of term 1: type, term, index, data.
@@ -288,7 +296,7 @@ fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
     for n in 0..all {
         talk.say(&mut both, 1, append(n));
     }
-    both.ear.start(START);
+    both.message_reader.start(START);
     let (ended, _, events) = both.end();
     let watched = &ended.watched;
     // Each message takes three places, and one is reserved for the number of missed ones.
@@ -309,7 +317,7 @@ fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
 #[test]
 fn all_messages_that_fit_into_one_packet_are_reported() {
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
-    both.ear.start(START);
+    both.message_reader.start(START);
     let mut talk = Talk::open(&mut both, 0, (1, 2), 40_000);
     let one = heartbeat(1, 2, 3);
     let all = 65_000 / one.len();
@@ -328,7 +336,7 @@ fn a_record_on_a_full_disk_is_reported_and_nothing_else_is_lost() {
         let capture = capture(name);
         let full = Path::new("/dev/full");
         let mut both = Both::new(capture.protocol, &capture.peers, Some(full));
-        both.ear.start(START);
+        both.message_reader.start(START);
         capture.segments.iter().for_each(|one| both.receive(one));
         let (ended, observer, _) = both.end();
         is_the_same(&ended, &observer);
@@ -351,13 +359,13 @@ fn a_table_without_a_protocol_is_not_watched() {
 #[test]
 fn a_watcher_does_not_wait_for_a_loop_that_never_ends() {
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
-    both.ear.start(START);
+    both.message_reader.start(START);
     let mut talk = Talk::open(&mut both, 1, (1, 3), 40_000);
     talk.say(&mut both, 10, heartbeat(1, 3, 7));
-    let Both { ear, watcher, .. } = both;
+    let Both { message_reader, watcher, .. } = both;
     let ended = watcher.finish().expect("its thread is well").expect("it watched");
     assert_eq!(ended.watched.messages, 1, "what is in the ring is watched");
-    drop(ear);
+    drop(message_reader);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! The messages of a capture do not depend on how its bytes are split into segments, repeated and
 //! reordered.
 
-
 use proptest::prelude::*;
 use raftq::wire::{Entry, Message};
 use raftq_testkit::captures::recut::{Dice, recut};

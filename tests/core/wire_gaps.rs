@@ -3,7 +3,6 @@
 //! message takes from others may be unknown: terms, members and positions that etcd's appends
 //! inherit, and the subject of an answer of hashicorp/raft or NATS if its request was lost.
 
-
 use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::wire::{Group, Kind, Message};

@@ -4,8 +4,8 @@
 
 use raftq::wire::protocols;
 
-use raftq::wire::{Kind, Protocol};
-use raftq_testkit::captures::{capture, folder, golden, names, read};
+use raftq::wire::Kind;
+use raftq_testkit::captures::{capture, directory, golden, names, read};
 use std::collections::HashSet;
 use std::fs;
 
@@ -17,7 +17,7 @@ fn every_capture_is_read_as_its_text_says() {
     let mut wrong = Vec::new();
     for name in names {
         let got = golden::render(&capture(&name));
-        let path = folder().join("golden/wire").join(format!("{name}.txt"));
+        let path = directory().join("golden/wire").join(format!("{name}.txt"));
         if update {
             fs::write(&path, &got).expect("the text can be written");
             continue;
@@ -52,5 +52,9 @@ fn each_protocol_names_the_candidate_that_got_a_vote() {
             }
         }
     }
-    assert_eq!(voted, protocols::ALL.iter().map(|it| it.name).collect(), "captures with a granted vote");
+    assert_eq!(
+        voted,
+        protocols::ALL.iter().map(|it| it.name).collect(),
+        "captures with a granted vote"
+    );
 }

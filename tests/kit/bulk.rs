@@ -25,8 +25,8 @@ pub fn transfer(from: &Namespace, to: &Namespace, at: SocketAddr, len: usize) {
     });
 }
 
-/// Lets one processor receive all packets of a link, which keeps them in order.
-pub fn one_processor(net: &Net, nodes: usize) {
+/// Lets one CPU receive all packets of a link, which keeps them in order.
+pub fn one_cpu(net: &Net, nodes: usize) {
     for i in 0..nodes {
         let device = "echo 1 >/sys/class/net/eth0/queues/rx-0/rps_cpus";
         net.node(i).run("sh", &["-ec", device]).expect("the device is there");
@@ -37,7 +37,7 @@ pub fn one_processor(net: &Net, nodes: usize) {
 
 /// The same, and also prevents retransmissions that only a slow answer of a busy machine causes.
 pub fn be_patient(net: &Net, nodes: usize) {
-    one_processor(net, nodes);
+    one_cpu(net, nodes);
     for i in 0..nodes {
         let script = format!(
             "sysctl -qw net.ipv4.tcp_early_retrans=0; \

@@ -2,7 +2,7 @@
 //! contains only raftq and the libraries that it needs.
 //!
 //! podman keeps its records in `/var/lib`, so this runs in `tools/sandbox.sh`, which mounts other
-//! folders there. Control groups are the host's, and are removed here.
+//! directories there. Control groups are the host's, and are removed here.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
@@ -22,7 +22,7 @@ pub const CONTAINERS: [&str; 3] = ["raft1", "raft2", "raft3"];
 
 /// A cluster in containers; removed on drop.
 pub struct Pod {
-    folder: Scratch,
+    directory: Scratch,
     /// The control group of all containers.
     group: String,
 }
@@ -34,15 +34,15 @@ impl Pod {
             std::env::var_os("RAFTQ_SANDBOX").is_some(),
             "this test starts containers: run it by `make test`, or in tools/sandbox.sh"
         );
-        let folder = Scratch::new("rqpod").expect("a folder");
-        let pod = Self { folder, group: unique("rqpod") };
+        let directory = Scratch::new("rqpod").expect("a directory");
+        let pod = Self { directory, group: unique("rqpod") };
         fs::write(
             pod.file("containers.conf"),
             "[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n\
              runtime = \"runc\"\n[containers]\nlog_driver = \"k8s-file\"\n",
         )
         .expect("a file");
-        fs::create_dir_all("/run/netns").expect("a folder for namespaces");
+        fs::create_dir_all("/run/netns").expect("a directory for namespaces");
         for i in 1..=3 {
             root_file_system(&pod.file(&format!("root{i}")));
             pod.run(i, i, args);
@@ -78,9 +78,9 @@ impl Pod {
         succeed(run.arg(format!("--listen-client=10.88.0.1{at}:2379")));
     }
 
-    /// A path in the folder of the cluster.
+    /// A path in the directory of the cluster.
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// A podman command that uses the configuration of these containers.
@@ -197,8 +197,8 @@ impl Attached {
 
 /// Copies raftq's libraries to where its loader looks for them, and makes empty mount points.
 fn root_file_system(root: &Path) {
-    for folder in ["data", "dev", "etc", "proc", "run", "sys", "tmp"] {
-        fs::create_dir_all(root.join(folder)).expect("a folder");
+    for directory in ["data", "dev", "etc", "proc", "run", "sys", "tmp"] {
+        fs::create_dir_all(root.join(directory)).expect("a directory");
     }
     // A line is `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x...)`; for the loader only its
     // path.
@@ -206,7 +206,7 @@ fn root_file_system(root: &Path) {
     let libraries = listed.split_whitespace().filter(|word| word.starts_with('/'));
     for library in libraries {
         let to = root.join(library.trim_start_matches('/'));
-        fs::create_dir_all(to.parent().expect("it has a folder")).expect("a folder");
+        fs::create_dir_all(to.parent().expect("it has a directory")).expect("a directory");
         fs::copy(library, to).expect("a library can be copied");
     }
 }

@@ -28,11 +28,11 @@ pub const QUICK: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500
 
 /// A cluster and its logs. Nodes are counted from 0 and named from n1.
 pub struct Etcd {
-    // Dropped first: the nodes write their logs into the folder.
+    // Dropped first: the nodes write their logs into the directory.
     pub cluster: Cluster,
     local: Adapter,
     topology: Topology,
-    _folder: Scratch,
+    _directory: Scratch,
 }
 
 /// A call on a thread of its own.
@@ -44,11 +44,11 @@ pub fn name(i: usize) -> String {
 }
 
 /// The adapter, but the cluster may take longer to start.
-fn adapter(folder: &Path, variant: &str) -> Adapter {
+fn adapter(directory: &Path, variant: &str) -> Adapter {
     let path = Path::new(env!("RAFTQ_ROOT")).join("adapters/etcd/adapter.yaml");
     let text = fs::read_to_string(path).expect("the adapter");
     assert!(text.contains("start_within: 20s"), "it has a time limit");
-    let own = folder.join("etcd.yaml");
+    let own = directory.join("etcd.yaml");
     let patient = format!("start_within: {}s", CLUSTER_MAX.as_secs());
     fs::write(&own, text.replace("start_within: 20s", &patient)).expect("a file");
     let adapter = Adapter::load(&format!("{}{variant}", own.display()));
@@ -63,12 +63,17 @@ impl Etcd {
 
     /// The same with more arguments for each node.
     pub fn start_with(topology: Topology, args: &[&str]) -> Self {
-        let folder = Scratch::new("rqetcd").expect("a folder");
+        let directory = Scratch::new("rqetcd").expect("a directory");
         let args: Vec<String> = args.iter().map(|&arg| arg.into()).collect();
-        let own = adapter(folder.path(), "").with_extra(&args);
-        let options = Options { nodes: NODES, topology, folder: folder.path().to_owned() };
+        let own = adapter(directory.path(), "").with_extra(&args);
+        let options = Options { nodes: NODES, topology, directory: directory.path().to_owned() };
         let cluster = Cluster::start(&own, &options).unwrap_or_else(|e| panic!("{e}"));
-        Self { cluster, local: adapter(folder.path(), ":serializable"), topology, _folder: folder }
+        Self {
+            cluster,
+            local: adapter(directory.path(), ":serializable"),
+            topology,
+            _directory: directory,
+        }
     }
 
     /// Waits until all nodes that run follow one leader.

@@ -43,7 +43,7 @@ pub fn others(node: usize) -> [usize; 2] {
 /// A raftq that reads etcd's messages.
 pub struct Wired<'n> {
     pub raftq: Raftq<'n>,
-    folder: Scratch,
+    directory: Scratch,
 }
 
 /// The results of a raftq.
@@ -63,15 +63,15 @@ pub struct Line {
 impl<'n> Wired<'n> {
     /// Attaches, and waits until it is attached.
     pub fn attach(etcd: &'n Etcd, cluster: &str, rules: &str, args: &[&str]) -> Self {
-        let folder = Scratch::new("rqlive").expect("a folder");
-        let file = |name: &str| folder.path().join(name).display().to_string();
+        let directory = Scratch::new("rqlive").expect("a directory");
+        let file = |name: &str| directory.path().join(name).display().to_string();
         let (trace, wire) = (file("trace"), file("wire"));
         let own = ["--json", "--trace", &trace, "--wire", &wire];
         let all: Vec<&str> = own.into_iter().chain(args.iter().copied()).collect();
         let spaces = etcd.cluster.namespaces();
         let mut raftq = Raftq::start_with(cluster, spaces, None, rules, &all);
         raftq.await_line("attached to ");
-        Self { raftq, folder }
+        Self { raftq, directory }
     }
 
     /// The same with the protocol of etcd.
@@ -81,7 +81,7 @@ impl<'n> Wired<'n> {
 
     /// Waits until the recorded messages fit; the last ones may not be written yet.
     pub fn await_messages(&self, what: &str, mut fit: impl FnMut(&[Line]) -> bool) {
-        let path = self.folder.path().join("wire");
+        let path = self.directory.path().join("wire");
         let found = wait_for(what, LIMIT, STEP, || fit(&messages(&path)).then_some(()));
         found.unwrap_or_else(|e| panic!("{e}:\n{}", self.raftq.stderr()));
     }
@@ -98,14 +98,14 @@ impl<'n> Wired<'n> {
 
     /// Sends SIGINT, then as [`Wired::end`].
     pub fn interrupt(self) -> Left {
-        let Self { raftq, folder } = self;
-        Left::read(raftq.interrupt(), folder.path())
+        let Self { raftq, directory } = self;
+        Left::read(raftq.interrupt(), directory.path())
     }
 
     /// Waits until it has ended by itself.
     pub fn end(self) -> Left {
-        let Self { raftq, folder } = self;
-        Left::read(raftq.end(), folder.path())
+        let Self { raftq, directory } = self;
+        Left::read(raftq.end(), directory.path())
     }
 }
 
@@ -128,12 +128,12 @@ fn messages(path: &Path) -> Vec<Line> {
 }
 
 impl Left {
-    fn read(ending: Ending, folder: &Path) -> Self {
-        let trace = parsed(&folder.join("trace")).into_iter();
+    fn read(ending: Ending, directory: &Path) -> Self {
+        let trace = parsed(&directory.join("trace")).into_iter();
         // The trace's times are off by a fraction of a nanosecond.
         let at = |it: &Value| (it["t"].as_f64().unwrap_or(-1.0) * 1e9).round() as i64;
         let trace = trace.map(|it| Line { at: at(&it), it }).collect();
-        Self { ending, trace, wire: messages(&folder.join("wire")) }
+        Self { ending, trace, wire: messages(&directory.join("wire")) }
     }
 
     /// Packets on which a rule acted; held packets have no second line here.

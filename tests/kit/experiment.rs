@@ -36,7 +36,7 @@ settle: 200ms
 rules: []
 ";
 
-/// The folder of the project.
+/// The directory of the project.
 #[must_use]
 pub fn root() -> &'static Path {
     Path::new(env!("RAFTQ_ROOT"))
@@ -61,10 +61,10 @@ pub fn marked(name: &str, fits: impl Fn(&str) -> bool) -> Vec<u32> {
 pub struct Run {
     /// The process.
     pub process: Process,
-    /// The folder of the run.
+    /// The directory of the run.
     pub out: PathBuf,
     mark: String,
-    folder: Scratch,
+    directory: Scratch,
 }
 
 /// A run that has ended.
@@ -75,27 +75,27 @@ pub struct Ran {
     pub stdout: String,
     /// Its standard error.
     pub stderr: String,
-    /// The folder of the run.
+    /// The directory of the run.
     pub out: PathBuf,
-    folder: Scratch,
+    _directory: Scratch,
 }
 
 impl Run {
     /// Starts the scenario in a file.
     #[must_use]
-    pub fn start(folder: Scratch, scenario: &Path, args: &[&str]) -> Self {
-        Self::start_in(None, folder, scenario, args)
+    pub fn start(directory: Scratch, scenario: &Path, args: &[&str]) -> Self {
+        Self::start_in(None, directory, scenario, args)
     }
 
     /// The same in a network namespace.
     #[must_use]
     pub fn start_in(
         netns: Option<PathBuf>,
-        folder: Scratch,
+        directory: Scratch,
         scenario: &Path,
         args: &[&str],
     ) -> Self {
-        let (out, mark) = (folder.path().join("run"), unique("rqtest"));
+        let (out, mark) = (directory.path().join("run"), unique("rqtest"));
         let mut all: Vec<OsString> = vec!["run".into(), scenario.into()];
         all.extend(["--out".into(), out.clone().into()]);
         all.extend(args.iter().map(Into::into));
@@ -106,11 +106,11 @@ impl Run {
             args: all,
             env: vec![("RAFTQ_ADAPTERS".into(), adapters), (MARK.into(), mark.clone())],
             netns,
-            stdout: folder.path().join("out"),
-            stderr: folder.path().join("err"),
+            stdout: directory.path().join("out"),
+            stderr: directory.path().join("err"),
             ended_by: Signal::SIGKILL,
         });
-        Self { process: process.expect("raftq starts"), out, mark, folder }
+        Self { process: process.expect("raftq starts"), out, mark, directory }
     }
 
     /// Waits until its standard error contains this.
@@ -129,14 +129,14 @@ impl Run {
         marked(MARK, |mark| mark == self.mark)
     }
 
-    /// What is left of it: processes, namespaces, folders.
+    /// What is left of it: processes, namespaces, directories.
     #[must_use]
     pub fn left_behind(&self) -> Vec<String> {
         let mut left: Vec<String> =
             self.processes().iter().map(|pid| format!("process {pid}")).collect();
         let owner = format!("-{}-", self.process.pid());
-        for folder in [Path::new("/run/netns"), Path::new("/dev/shm"), &std::env::temp_dir()] {
-            let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        for directory in [Path::new("/run/netns"), Path::new("/dev/shm"), &std::env::temp_dir()] {
+            let entries = fs::read_dir(directory).into_iter().flatten().flatten();
             let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
             left.extend(names.filter(|name| name.starts_with("rq") && name.contains(&owner)));
         }
@@ -157,8 +157,8 @@ impl Run {
         let status: ExitStatus = self.process.wait(LIMIT * 2).expect("it ends");
         self.nothing_is_left();
         let (stdout, stderr) = (self.process.stdout(), self.process.stderr());
-        let Self { out, folder, .. } = self;
-        Ran { code: status.code(), stdout, stderr, out, folder }
+        let Self { out, directory, .. } = self;
+        Ran { code: status.code(), stdout, stderr, out, _directory: directory }
     }
 }
 
@@ -195,11 +195,11 @@ impl Ran {
 /// Runs a shipped scenario to its end.
 #[must_use]
 pub fn run(scenario: &str, args: &[&str]) -> Ran {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    Run::start(folder, &root().join("tests/scenarios").join(scenario), args).ends()
+    let directory = Scratch::new("rqunit").expect("a directory");
+    Run::start(directory, &root().join("tests/scenarios").join(scenario), args).ends()
 }
 
-/// The same with a fifth of its calls. At the full rate a debug build needs both processors of a
+/// The same with a fifth of its calls. At the full rate a debug build needs both CPUs of a
 /// small machine, and beside other tests its nodes miss their heartbeats.
 #[must_use]
 pub fn run_lightly(scenario: &str, args: &[&str]) -> Ran {
@@ -214,10 +214,10 @@ pub fn run_lightly(scenario: &str, args: &[&str]) -> Ran {
 /// Starts a scenario that is given as text.
 #[must_use]
 pub fn start_text(text: &str, args: &[&str]) -> Run {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let path = folder.path().join("s.yaml");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let path = directory.path().join("s.yaml");
     fs::write(&path, text).expect("a scenario");
-    Run::start(folder, &path, args)
+    Run::start(directory, &path, args)
 }
 
 /// Runs a scenario that is given as text to its end.
@@ -256,9 +256,9 @@ pub fn clean() -> String {
 /// ignores SIGTERM, another one with its own session, and then the real node. It is written to
 /// `folder`. Returns its path.
 #[must_use]
-pub fn script_adapter(folder: &Scratch) -> PathBuf {
+pub fn script_adapter(directory: &Scratch) -> PathBuf {
     let stubborn = "trap '' TERM; while :; do sleep 1; done";
-    let script = folder.path().join("node.sh");
+    let script = directory.path().join("node.sh");
     let text = format!(
         "sh -c \"{stubborn}\" &\nsetsid sh -c \"{stubborn}\" &\n'{RAFTQ}' \"$@\" &\nwait\n"
     );
@@ -267,7 +267,7 @@ pub fn script_adapter(folder: &Scratch) -> PathBuf {
     let own = own.replace("program: \"{{ raftq }}\"", "program: sh");
     let text = own.replace("    - node\n", &format!("    - {}\n    - node\n", script.display()));
     assert!(text.contains("program: sh") && text.contains("node.sh"), "the adapter has changed");
-    let path = folder.path().join("script.yaml");
+    let path = directory.path().join("script.yaml");
     fs::write(&path, text).expect("an adapter");
     path
 }

@@ -32,7 +32,7 @@ pub struct Server(RefCell<Process>);
 pub struct Host {
     agent: Option<Process>,
     init: Process,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// Hosts that are named h1, h2 and so on, with the node of the same number.
@@ -40,7 +40,7 @@ pub struct Fleet {
     pub hosts: Vec<Host>,
     pub servers: Vec<Server>,
     pub net: Net,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Fleet {
@@ -52,9 +52,9 @@ impl Fleet {
     /// Hosts on which nothing runs.
     pub fn bare(hosts: usize) -> Self {
         let net = Net::new(Shape::Namespaces, hosts);
-        let folder = tempfile::tempdir().expect("a folder");
-        let hosts = (0..hosts).map(|i| Host::new(net.node(i), folder.path(), i)).collect();
-        let fleet = Self { hosts, servers: Vec::new(), net, folder };
+        let directory = tempfile::tempdir().expect("a directory");
+        let hosts = (0..hosts).map(|i| Host::new(net.node(i), directory.path(), i)).collect();
+        let fleet = Self { hosts, servers: Vec::new(), net, directory };
         let (public, seed) = SigningKey::create().expect("a key");
         fleet.write("controller.pub", &public);
         fleet.write("controller.key", &seed);
@@ -103,7 +103,7 @@ impl Fleet {
 
     /// The path of a file that all hosts see.
     pub fn file(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.directory.path().join(name).display().to_string()
     }
 
     /// Writes such a file, and returns its path.
@@ -116,10 +116,10 @@ impl Fleet {
     /// Starts `raftq run` on this fleet.
     pub fn run(&self, scenario: &str, args: &[&str]) -> Run {
         let (url, scenario) = (self.url(), self.write("scenario.yaml", scenario));
-        let folder = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
         let key = self.file("controller.key");
         let args = [&["--fleet", &url, "--fleet-signing-key", &key], args].concat();
-        Run::start_in(Some(self.net.outside().path()), folder, Path::new(&scenario), &args)
+        Run::start_in(Some(self.net.outside().path()), directory, Path::new(&scenario), &args)
     }
 
     /// The `cluster` section, with nodes at this port.
@@ -210,31 +210,31 @@ impl Server {
 }
 
 impl Host {
-    fn new(space: &Namespace, folder: &Path, i: usize) -> Self {
+    fn new(space: &Namespace, directory: &Path, i: usize) -> Self {
         let name = format!("h{}", i + 1);
-        let folder = folder.join(&name);
-        fs::create_dir(&folder).expect("a folder");
+        let directory = directory.join(&name);
+        fs::create_dir(&directory).expect("a directory");
         let apart = ["--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"];
         // As if the hosts had been booted at different times.
         let ahead = format!("--monotonic={}", 1_000 * (i + 1));
         let args = apart.into_iter().chain(["--time", &ahead, "sh", "-c", INIT, &name]);
-        let unshare = launch(&folder, "init", "unshare", args.map(Into::into).collect());
+        let unshare = launch(&directory, "init", "unshare", args.map(Into::into).collect());
         let init = Process::spawn(Launch { netns: Some(space.path()), ..unshare });
         let init = init.expect("a host starts");
         let up = || init.stdout().contains("up").then_some(());
         wait_for("a host", LIMIT, STEP, up).unwrap_or_else(|e| panic!("{e}\n{}", init.stderr()));
-        Self { agent: None, init, folder }
+        Self { agent: None, init, directory }
     }
 
     /// Starts a program on this host.
     pub fn start(&self, name: &str, command: &[&str]) -> Process {
-        let launch = launch(&self.folder, name, "nsenter", enter(child(&self.init), command));
+        let launch = launch(&self.directory, name, "nsenter", enter(child(&self.init), command));
         Process::spawn(launch).expect("it starts")
     }
 
-    /// The names in a folder of this host.
-    pub fn list(&self, folder: &str) -> Vec<String> {
-        let all = fs::read_dir(format!("/proc/{}/root{folder}", child(&self.init)));
+    /// The names in a directory of this host.
+    pub fn list(&self, directory: &str) -> Vec<String> {
+        let all = fs::read_dir(format!("/proc/{}/root{directory}", child(&self.init)));
         let all = all.into_iter().flatten().flatten();
         all.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
     }
@@ -281,7 +281,7 @@ impl Host {
     /// Starts another agent with the same options, and waits until it is ready.
     pub fn restart_agent(&self, name: &str) -> Process {
         let former = self.agent.as_ref().expect("it has an agent").launch();
-        let agent = Process::spawn(launch(&self.folder, name, "nsenter", former.args.clone()));
+        let agent = Process::spawn(launch(&self.directory, name, "nsenter", former.args.clone()));
         let agent = agent.expect("it starts");
         let ready = || agent.stderr().contains("serves the fleet").then_some(());
         wait_for("an agent", LIMIT, STEP, ready)
@@ -321,16 +321,17 @@ pub fn child(of: &Process) -> Pid {
     Pid::from_raw(wait_for("a forked process", LIMIT, STEP, read).expect("it forks"))
 }
 
-fn launch(folder: &Path, name: &str, program: &str, args: Vec<OsString>) -> Launch {
+fn launch(directory: &Path, name: &str, program: &str, args: Vec<OsString>) -> Launch {
     Launch {
         name: name.into(),
         program: program.into(),
         args,
-        // In /tmp, raftq would take the folders of other hosts' processes for those of dead ones.
+        // In /tmp, raftq would take the directories of other hosts' processes for those of dead
+        // ones.
         env: vec![("TMPDIR".into(), "/run".into())],
         netns: None,
-        stdout: folder.join(format!("{name}.out")),
-        stderr: folder.join(format!("{name}.err")),
+        stdout: directory.join(format!("{name}.out")),
+        stderr: directory.join(format!("{name}.err")),
         ended_by: Signal::SIGKILL,
     }
 }

@@ -60,7 +60,7 @@ pub fn count(net: &Net, node: usize, name: &str) -> u64 {
 }
 
 /// Prevents retransmissions that only a slow answer of a busy machine causes, and lets one
-/// processor receive all packets of a link, so that only the rules of a test reorder them.
+/// CPU receive all packets of a link, so that only the rules of a test reorder them.
 pub fn be_patient(net: &Net, nodes: usize) {
     for i in 0..nodes {
         let script = format!(
@@ -88,7 +88,7 @@ pub fn await_matched(raftq: &Raftq<'_>, rule: &str, count: u32) {
 }
 
 fn await_answer(raftq: &Raftq<'_>, target: &str, field: &str, enough: impl Fn(u64) -> bool) {
-    let files = fs::read_dir(raftq.file("run")).expect("its folder").flatten();
+    let files = fs::read_dir(raftq.file("run")).expect("its directory").flatten();
     let mut paths = files.map(|file| file.path());
     let socket = paths.find(|path| path.extension().is_some_and(|e| e == "sock"));
     let socket = socket.expect("a control socket");

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// A program of Prometheus, from the folder of `make setup-dev`.
+/// A program of Prometheus, from the directory of `make setup-dev`.
 fn program(name: &str) -> PathBuf {
-    let folder = Path::new(env!("RAFTQ_ROOT")).join(".tools/prometheus/usr/bin");
-    let own = folder.join(name);
+    let directory = Path::new(env!("RAFTQ_ROOT")).join(".tools/prometheus/usr/bin");
+    let own = directory.join(name);
     if own.is_file() { own } else { name.into() }
 }
 
@@ -136,20 +136,20 @@ pub fn free() -> String {
 pub struct Prometheus {
     at: String,
     process: Process,
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
 }
 
 impl Prometheus {
     /// Starts Prometheus, and waits until it has scraped.
     pub fn start(raftq: &str) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (config, at) = (folder.path().join("prometheus.yml"), free());
+        let directory = tempfile::tempdir().expect("a directory");
+        let (config, at) = (directory.path().join("prometheus.yml"), free());
         let scrape = format!(
             "scrape_configs:\n  - job_name: raftq\n    scrape_interval: 200ms\n    \
              scrape_timeout: 200ms\n    static_configs: [{{ targets: [\"{raftq}\"] }}]\n"
         );
         fs::write(&config, scrape).expect("a file");
-        let path = |name: &str| folder.path().join(name);
+        let path = |name: &str| directory.path().join(name);
         let process = Process::spawn(Launch {
             name: "prometheus".into(),
             program: program("prometheus"),
@@ -165,7 +165,7 @@ impl Prometheus {
             ended_by: Signal::SIGKILL,
         });
         let process = process.expect("`make setup-dev` unpacks it");
-        let prometheus = Self { at, process, _folder: folder };
+        let prometheus = Self { at, process, _directory: directory };
         let limit = Duration::from_secs(30);
         wait_for("a scrape", limit, Duration::from_millis(20), || {
             let up = prometheus.try_ask("up")?;

@@ -187,7 +187,7 @@ impl Net {
 /// A raftq process controlled by a test.
 pub struct Raftq<'n> {
     process: Process,
-    folder: Scratch,
+    directory: Scratch,
     before: Before<'n>,
 }
 
@@ -222,25 +222,25 @@ impl<'n> Raftq<'n> {
         rules: &str,
         args: &[&str],
     ) -> Self {
-        let folder = Scratch::new("rqlive").expect("a folder");
+        let directory = Scratch::new("rqlive").expect("a directory");
         let before = Before::look(watched);
-        let process = Process::spawn(launch(&folder, cluster, inside, rules, args));
-        Self { process: process.expect("raftq can be started"), folder, before }
+        let process = Process::spawn(launch(&directory, cluster, inside, rules, args));
+        Self { process: process.expect("raftq can be started"), directory, before }
     }
 
     /// The rule file.
     pub fn rules(&self) -> PathBuf {
-        self.folder.path().join("rules.yaml")
+        self.directory.path().join("rules.yaml")
     }
 
     /// The file with the cluster section.
     pub fn cluster(&self) -> PathBuf {
-        self.folder.path().join("cluster.yaml")
+        self.directory.path().join("cluster.yaml")
     }
 
-    /// A path in the folder of this raftq.
+    /// A path in the directory of this raftq.
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     pub fn process(&mut self) -> &mut Process {
@@ -292,7 +292,7 @@ impl<'n> Raftq<'n> {
         let status = self.process.wait(LIMIT).expect("raftq ends");
         let (stdout, stderr) = (self.process.stdout(), self.process.stderr());
         self.before.must_be_back(&stderr);
-        let records = records(self.folder.path());
+        let records = records(self.directory.path());
         assert!(records.is_empty(), "records stay: {records:?}\n{stderr}");
         let code = status.code().unwrap_or_else(|| panic!("raftq ended with {status}\n{stderr}"));
         let json = serde_json::from_str(&stdout).unwrap_or(Value::Null);
@@ -401,16 +401,16 @@ impl<'n> Before<'n> {
 }
 
 fn launch(
-    folder: &Scratch,
+    directory: &Scratch,
     cluster: &str,
     inside: Option<&Namespace>,
     rules: &str,
     args: &[&str],
 ) -> Launch {
-    let file = |name: &str| folder.path().join(name);
+    let file = |name: &str| directory.path().join(name);
     fs::write(file("rules.yaml"), rules).expect("a file");
     fs::write(file("cluster.yaml"), cluster).expect("a file");
-    // A test that shares its records with another raftq passes that one's folder.
+    // A test that shares its records with another raftq passes that one's directory.
     let own = format!("RAFTQ_RUN_DIR={}", file("run").display());
     let mut all: Vec<OsString> = vec![own.into()];
     let (settings, options): (Vec<&str>, Vec<&str>) =
@@ -432,9 +432,9 @@ fn launch(
     }
 }
 
-/// The records in the run folder of a raftq, and its control sockets.
-fn records(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder.join("run")).into_iter().flatten().flatten();
+/// The records in the run directory of a raftq, and its control sockets.
+fn records(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory.join("run")).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
     paths.filter(|path| path.extension().is_some_and(|e| e == "json" || e == "sock")).collect()
 }

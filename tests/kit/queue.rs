@@ -107,7 +107,7 @@ impl Lab {
 
     /// Sets loopback to the MTU of Ethernet, so that bulk data is segmented. Makes TCP patient: on
     /// a busy machine acknowledgements may come late, and that alone must not cause
-    /// retransmissions. One processor receives all packets: loopback itself reorders packets sent
+    /// retransmissions. One CPU receives all packets: loopback itself reorders packets sent
     /// from two.
     pub fn be_ethernet(&self) {
         self.run("ip link set lo mtu 1500; sysctl -qw net.ipv4.tcp_early_retrans=0");

@@ -6,13 +6,14 @@ use serde_json::Value;
 use std::fs;
 use std::path::Path;
 
-/// Reads the summary in a run's folder with raftq's own reader, and checks it against its schema.
-pub fn stored(folder: &Path) -> Summary {
-    let text = fs::read_to_string(folder.join(verdict::SUMMARY)).expect("a summary");
+/// Reads the summary in a run's directory with raftq's own reader, and checks it against its
+/// schema.
+pub fn stored(directory: &Path) -> Summary {
+    let text = fs::read_to_string(directory.join(verdict::SUMMARY)).expect("a summary");
     let document: Value = serde_json::from_str(&text).expect("JSON");
     let wrong = strangers(&document);
     assert!(wrong.is_empty(), "not as the schema says:\n{}\n{text}", wrong.join("\n"));
-    let summary = Summary::read(folder).expect("a summary");
+    let summary = Summary::read(directory).expect("a summary");
     // A field that is only written, or only read, would be lost here.
     assert!(summary.json() == text, "read and written again it differs:\n{}", summary.json());
     summary

@@ -43,8 +43,8 @@ pub fn socket(raftq: &Raftq<'_>) -> PathBuf {
         .expect("it exists")
 }
 
-pub fn sockets(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+pub fn sockets(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
     paths.filter(|path| path.extension().is_some_and(|e| e == "sock")).collect()
 }

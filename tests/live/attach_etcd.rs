@@ -29,8 +29,8 @@ struct Ending {
 
 /// Runs a raftq with these rules in a namespace.
 fn raftq(inside: &Namespace, rules: &str, args: &[&str]) -> Ending {
-    let folder = Scratch::new("rqlive").expect("a folder");
-    let file = folder.path().join("rules.yaml");
+    let directory = Scratch::new("rqlive").expect("a directory");
+    let file = directory.path().join("rules.yaml");
     fs::write(&file, rules).expect("a file");
     let own: [OsString; 4] = ["--json".into(), "--rules".into(), file.into(), "--adapter".into()];
     let mut process = Process::spawn(Launch {
@@ -39,8 +39,8 @@ fn raftq(inside: &Namespace, rules: &str, args: &[&str]) -> Ending {
         args: own.into_iter().chain(args.iter().map(Into::into)).collect(),
         env: Vec::new(),
         netns: Some(inside.path()),
-        stdout: folder.path().join("out"),
-        stderr: folder.path().join("err"),
+        stdout: directory.path().join("out"),
+        stderr: directory.path().join("err"),
         ended_by: Signal::SIGKILL,
     })
     .expect("raftq starts");

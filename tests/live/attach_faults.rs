@@ -2,7 +2,6 @@
 //! gets them, and a paused process continues, whatever happens to raftq. Needs root; run it by
 //! `make test`.
 
-
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
@@ -45,7 +44,7 @@ fn paused(net: &Net, n1: u32, n2: u32) -> Raftq<'_> {
 fn await_no_record(raftq: &Raftq<'_>) {
     let of_run = |path: &std::path::Path| path.extension().is_some_and(|e| e != "lock");
     wait_for("raftq's records to be gone", LIMIT, STEP, || {
-        let entries = fs::read_dir(raftq.file("run")).expect("its folder").flatten();
+        let entries = fs::read_dir(raftq.file("run")).expect("its directory").flatten();
         let mut paths = entries.map(|entry| entry.path());
         (!paths.any(|path| of_run(&path))).then_some(())
     })

@@ -1,7 +1,6 @@
 //! Whole experiments that fail or are interrupted: a clear message, the right exit code, and
 //! nothing left behind. Needs root; run it by `make test`.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
@@ -35,37 +34,41 @@ fn patient(warm_up: &str, lasts: &str, settle: &str) -> String {
     PATIENT.replace("WARM", warm_up).replace("LASTS", lasts).replace("SETTLE", settle)
 }
 
-fn scenario(folder: &Scratch, text: &str) -> PathBuf {
-    let path = folder.path().join("s.yaml");
+fn scenario(directory: &Scratch, text: &str) -> PathBuf {
+    let path = directory.path().join("s.yaml");
     fs::write(&path, text).expect("a scenario");
     path
 }
 
-fn command(folder: &Scratch, text: &str) -> Command {
+fn command(directory: &Scratch, text: &str) -> Command {
     let mut command = Command::new(RAFTQ);
-    command.arg("run").arg(scenario(folder, text)).arg("--out").arg(folder.path().join("run"));
+    command
+        .arg("run")
+        .arg(scenario(directory, text))
+        .arg("--out")
+        .arg(directory.path().join("run"));
     command.env("RAFTQ_ADAPTERS", root().join("adapters"));
     command
 }
 
-fn start(folder: &Scratch, program: &str, args: Vec<String>) -> Process {
+fn start(directory: &Scratch, program: &str, args: Vec<String>) -> Process {
     Process::spawn(Launch {
         name: "raftq".into(),
         program: program.into(),
         args: args.into_iter().map(Into::into).collect(),
         env: vec![("RAFTQ_ADAPTERS".into(), root().join("adapters").display().to_string())],
         netns: None,
-        stdout: folder.path().join("out"),
-        stderr: folder.path().join("err"),
+        stdout: directory.path().join("out"),
+        stderr: directory.path().join("err"),
         ended_by: Signal::SIGKILL,
     })
     .expect("it starts")
 }
 
-fn words(folder: &Scratch, text: &str) -> Vec<String> {
+fn words(directory: &Scratch, text: &str) -> Vec<String> {
     let word = |path: PathBuf| path.display().to_string();
-    let out = word(folder.path().join("run"));
-    vec!["run".into(), word(scenario(folder, text)), "--out".into(), out]
+    let out = word(directory.path().join("run"));
+    vec!["run".into(), word(scenario(directory, text)), "--out".into(), out]
 }
 
 fn await_word(file: &Path, word: &str) {
@@ -76,9 +79,9 @@ fn await_word(file: &Path, word: &str) {
 
 /// Interrupts a run when it has printed `word`. Returns its exit code and its output.
 fn interrupted(text: &str, word: &str, signals: &[Signal]) -> (Option<i32>, String) {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let mut process = start(&folder, RAFTQ, words(&folder, text));
-    await_word(&folder.path().join("err"), word);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let mut process = start(&directory, RAFTQ, words(&directory, text));
+    await_word(&directory.path().join("err"), word);
     for signal in signals {
         process.signal(*signal).expect("a signal");
     }
@@ -86,7 +89,7 @@ fn interrupted(text: &str, word: &str, signals: &[Signal]) -> (Option<i32>, Stri
     let status = process.wait(LIMIT).expect("it ends");
     assert!(since(begin) < SOON, "{word}: {:?}", since(begin));
     no_orphans();
-    let said = |name: &str| fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+    let said = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap_or_default();
     let junit = quick_junit::Report::deserialize_from_str(&said("run/junit.xml"));
     let junit = junit.expect("junit.xml is written as well");
     assert!(junit.errors > 0 && junit.failures == 0, "it did not pass: {junit:?}");
@@ -100,16 +103,16 @@ exec \"$@\"";
 
 #[test]
 fn without_iptables_nothing_is_started() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", WITHOUT_IPTABLES, "-", RAFTQ]);
-    command.args(words(&folder, &patient("0s", "1s", "0s")));
+    command.args(words(&directory, &patient("0s", "1s", "0s")));
     let output = command.env("RAFTQ_ADAPTERS", root().join("adapters")).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{said}");
     assert!(said.contains("iptables is not installed"), "{said}");
     assert!(!said.contains("starting"), "{said}");
-    assert!(!folder.path().join("run").exists());
+    assert!(!directory.path().join("run").exists());
 }
 
 #[test]
@@ -140,8 +143,8 @@ fn an_interrupt_among_faults_judges_what_was_called_and_a_second_one_does_no_har
 
 #[test]
 fn unknown_answers_are_no_success() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let file = folder.path().join("a.yaml");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("a.yaml");
     let own = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
     // The answer there is not JSON.
     fs::write(&file, own.replace("\"/kv", "\"/nowhere")).expect("an adapter");
@@ -150,7 +153,7 @@ fn unknown_answers_are_no_success() {
          warm_up: 0s\nlasts: 1s\nsettle: 0s\nrecovers_within: 1s\nrules: []\n",
         file.display()
     );
-    let output = command(&folder, &text).output().expect("raftq runs");
+    let output = command(&directory, &text).output().expect("raftq runs");
     no_orphans();
     let said = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(2), "{said}");
@@ -166,7 +169,7 @@ struct Disk(PathBuf);
 
 impl Disk {
     fn full(at: PathBuf) -> Self {
-        fs::create_dir_all(&at).expect("a folder");
+        fs::create_dir_all(&at).expect("a directory");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=256k", "tmpfs"]).arg(&at);
         assert!(mount.status().expect("mount runs").success());
@@ -184,12 +187,12 @@ impl Drop for Disk {
 
 #[test]
 fn a_disk_that_fills_up_ends_the_run_with_the_file_s_name() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let disk = Disk::full(folder.path().join("disk"));
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let disk = Disk::full(directory.path().join("disk"));
     let text = patient("60s", "1s", "0s").replace("rate: 50, ", "");
     let begin = now();
     let mut command = Command::new(RAFTQ);
-    command.arg("run").arg(scenario(&folder, &text)).arg("--out").arg(disk.0.join("run"));
+    command.arg("run").arg(scenario(&directory, &text)).arg("--out").arg(disk.0.join("run"));
     let output = command.current_dir(root()).output().expect("raftq runs");
     no_orphans();
     let said = String::from_utf8_lossy(&output.stderr);
@@ -201,30 +204,30 @@ fn a_disk_that_fills_up_ends_the_run_with_the_file_s_name() {
 
 #[test]
 fn a_reader_that_has_gone_away_changes_nothing() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let text = patient("200ms", "300ms", "0s").replace("rules:\n", "rules: []\n");
     let text = text.lines().filter(|line| !line.contains("name:")).collect::<Vec<_>>().join("\n");
-    let mut command = command(&folder, &text);
+    let mut command = command(&directory, &text);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("raftq");
     drop((child.stdout.take(), child.stderr.take()));
     assert_eq!(child.wait().expect("it ends").code(), Some(0));
     no_orphans();
-    assert!(folder.path().join("run/summary.json").is_file());
+    assert!(directory.path().join("run/summary.json").is_file());
 }
 
 /// A program, and arguments for a short run of the embedded cluster, that any user may use. The
 /// results go into `out`.
-fn for_anybody(folder: &Scratch, out: &Path) -> (PathBuf, Vec<PathBuf>) {
-    let program = folder.path().join("raftq");
+fn for_anybody(directory: &Scratch, out: &Path) -> (PathBuf, Vec<PathBuf>) {
+    let program = directory.path().join("raftq");
     fs::copy(RAFTQ, &program).expect("a copy that anybody may run");
-    let chmod = Command::new("chmod").arg("a+rwx").args([folder.path(), out]).status();
+    let chmod = Command::new("chmod").arg("a+rwx").args([directory.path(), out]).status();
     assert!(chmod.expect("chmod runs").success());
-    let adapter = folder.path().join("a.yaml");
+    let adapter = directory.path().join("a.yaml");
     fs::copy(root().join("adapters/embedded/adapter.yaml"), &adapter).expect("an adapter");
     // Without checks that depend on how fast the host is.
     let text = patient("1s", "1s", "1s") + "checks: [linearizable, durable]\n";
     let text = text.replace("embedded", &adapter.display().to_string());
-    let args = ["run".into(), scenario(folder, &text), "--out".into(), out.join("run")];
+    let args = ["run".into(), scenario(directory, &text), "--out".into(), out.join("run")];
     (program, args.to_vec())
 }
 
@@ -236,10 +239,10 @@ fn may_create_namespaces() -> bool {
 
 #[test]
 fn an_ordinary_user_can_run_experiments() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     // raftq then has a `/run` of its own, but results in the host's are not lost.
-    let out = tempfile::tempdir_in("/run").expect("a folder");
-    let (program, args) = for_anybody(&folder, out.path());
+    let out = tempfile::tempdir_in("/run").expect("a directory");
+    let (program, args) = for_anybody(&directory, out.path());
     let mut command = Command::new(program);
     let output = command.args(args).uid(65_534).gid(65_534).current_dir("/").output();
     let output = output.expect("it runs");
@@ -258,8 +261,8 @@ fn an_ordinary_user_can_run_experiments() {
 
 #[test]
 fn root_of_a_rootless_container_can_run_experiments() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let (program, args) = for_anybody(&folder, folder.path());
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (program, args) = for_anybody(&directory, directory.path());
     // Such a root has no power over networks, and may not mount a /sys whose parts are hidden.
     let contain = "mount -t tmpfs tmpfs /sys/firmware &&
         exec setpriv --bounding-set -sys_admin,-net_admin \"$@\"";
@@ -274,8 +277,8 @@ fn root_of_a_rootless_container_can_run_experiments() {
 
 #[test]
 fn where_the_host_forbids_it_nothing_is_left_and_the_setting_is_named() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let (program, args) = for_anybody(&folder, folder.path());
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (program, args) = for_anybody(&directory, directory.path());
     // A user who is not root, in a namespace that allows no others inside it.
     let forbid = "echo 0 >/proc/sys/user/max_user_namespaces &&
         exec setpriv --ambient-caps -all --inh-caps -all \"$@\"";
@@ -286,36 +289,36 @@ fn where_the_host_forbids_it_nothing_is_left_and_the_setting_is_named() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{said}");
     assert!(said.contains("sudo sysctl user.max_user_namespaces=10000"), "{said}");
-    assert!(!folder.path().join("run").exists(), "a folder of nothing is left");
+    assert!(!directory.path().join("run").exists(), "a directory of nothing is left");
     no_orphans();
 }
 
 /// Runs raftq on a terminal with this number of columns, whose output is recorded.
-fn on_a_terminal(folder: &Scratch, text: &str, columns: u16) -> Process {
+fn on_a_terminal(directory: &Scratch, text: &str, columns: u16) -> Process {
     let raftq =
-        format!("stty rows 24 cols {columns}; exec {RAFTQ} {}", words(folder, text).join(" "));
-    let typescript = folder.path().join("screen").display().to_string();
-    start(folder, "script", vec!["-q".into(), "-f".into(), "-c".into(), raftq, typescript])
+        format!("stty rows 24 cols {columns}; exec {RAFTQ} {}", words(directory, text).join(" "));
+    let typescript = directory.path().join("screen").display().to_string();
+    start(directory, "script", vec!["-q".into(), "-f".into(), "-c".into(), raftq, typescript])
 }
 
 #[test]
 fn a_terminal_that_is_closed_ends_the_run() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let mut terminal = on_a_terminal(&folder, &patient("300ms", "60s", "60s"), 80);
-    await_word(&folder.path().join("screen"), "\" active");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let mut terminal = on_a_terminal(&directory, &patient("300ms", "60s", "60s"), 80);
+    await_word(&directory.path().join("screen"), "\" active");
     terminal.kill().expect("the terminal goes");
-    let over = || folder.path().join("run/summary.json").is_file().then_some(());
+    let over = || directory.path().join("run/summary.json").is_file().then_some(());
     wait_for("a verdict", LIMIT, STEP, over).expect("it is judged without a terminal");
     no_orphans();
 }
 
 #[test]
 fn a_narrow_terminal_shows_phase_time_left_and_throughput_in_one_line() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let mut terminal = on_a_terminal(&folder, &patient("2s", "2s", "2s"), 40);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let mut terminal = on_a_terminal(&directory, &patient("2s", "2s", "2s"), 40);
     terminal.wait(LIMIT).expect("it ends");
     no_orphans();
-    let screen = fs::read_to_string(folder.path().join("screen")).expect("what was shown");
+    let screen = fs::read_to_string(directory.path().join("screen")).expect("what was shown");
     let lines: Vec<&str> = screen.split("\r\u{1b}[K").skip(1).collect();
     assert!(lines.iter().any(|line| line.contains("\u{1b}[1m")), "a terminal has colours");
     let lines: Vec<String> =

@@ -24,9 +24,9 @@ fn scripts() -> [(&'static str, String); 2] {
 }
 
 /// Runs a script in `folder`, with this program as `raftq`. Returns its exit code and its output.
-fn job(folder: &Path, script: &str, raftq: &str) -> (Option<i32>, String) {
-    let bin = folder.join("bin");
-    fs::create_dir_all(&bin).expect("a folder");
+fn job(directory: &Path, script: &str, raftq: &str) -> (Option<i32>, String) {
+    let bin = directory.join("bin");
+    fs::create_dir_all(&bin).expect("a directory");
     for (name, text) in [("raftq", raftq), ("sudo", "exec \"$@\"")] {
         let file = bin.join(name);
         fs::write(&file, format!("#!/bin/sh\n{text}\n")).expect("a program");
@@ -34,7 +34,7 @@ fn job(folder: &Path, script: &str, raftq: &str) -> (Option<i32>, String) {
     }
     let path = format!("{}:{}", bin.display(), std::env::var("PATH").expect("a PATH"));
     let mut command = Command::new("bash");
-    command.args(["-e", "-c", script]).current_dir(folder).env("PATH", path);
+    command.args(["-e", "-c", script]).current_dir(directory).env("PATH", path);
     let output = command.env("SCENARIO", "s.yaml").output().expect("bash");
     let said = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8_lossy(&said).into_owned())
@@ -43,15 +43,15 @@ fn job(folder: &Path, script: &str, raftq: &str) -> (Option<i32>, String) {
 #[test]
 fn jobs_run_the_experiment_and_keep_its_report() {
     for (name, script) in scripts() {
-        let folder = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
         let scenario = "cluster: { adapter: embedded }\n\
                         load: { workload: set, clients: 2, rate: 50 }\n\
                         warm_up: 200ms\nlasts: 1s\nsettle: 200ms\nrules: []\n";
-        fs::write(folder.path().join("s.yaml"), scenario).expect("a scenario");
-        let (code, said) = job(folder.path(), &script, &format!("exec {RAFTQ} \"$@\""));
+        fs::write(directory.path().join("s.yaml"), scenario).expect("a scenario");
+        let (code, said) = job(directory.path(), &script, &format!("exec {RAFTQ} \"$@\""));
         assert_eq!(code, Some(0), "{name}: {said}");
         for file in ["junit.xml", "report.html", "summary.json"] {
-            assert!(folder.path().join("raftq-run").join(file).is_file(), "{name}: {file}");
+            assert!(directory.path().join("raftq-run").join(file).is_file(), "{name}: {file}");
         }
     }
 }
@@ -61,12 +61,12 @@ fn jobs_repeat_only_what_is_undecided_and_say_so() {
     for (name, script) in scripts() {
         for (codes, expected, runs) in [("1 0", 1, 1), ("2 0", 0, 2), ("2 2", 2, 2), ("2 1", 1, 2)]
         {
-            let folder = Scratch::new("rqunit").expect("a folder");
+            let directory = Scratch::new("rqunit").expect("a directory");
             let raftq = format!(
                 "mkdir raftq-run-$$; echo run; set -- {codes}; \
                  [ -e first ] && shift; touch first; exit $1"
             );
-            let (code, said) = job(folder.path(), &script, &raftq);
+            let (code, said) = job(directory.path(), &script, &raftq);
             let repeated = said.contains("repeated with another seed");
             assert_eq!(
                 (code, said.matches("run\n").count()),

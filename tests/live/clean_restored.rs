@@ -1,7 +1,6 @@
 //! `raftq clean` finds rules of raftq that were restored from an old `iptables-save`, and does not
 //! touch those of a running raftq whose records are elsewhere. Needs root; run it by `make test`.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::netns::Namespace;
 use raftq_testkit::shutdown::{DELAY, Lab, Raftq, exe};
@@ -11,7 +10,7 @@ use std::process::{Command, Stdio};
 
 const FLAVOURS: [&str; 2] = ["nft", "legacy"];
 
-/// Runs `raftq clean` with the default folder of records, which all raftqs of a host share.
+/// Runs `raftq clean` with the default directory of records, which all raftqs of a host share.
 fn clean() -> String {
     let output = Command::new(exe()).arg("clean").env_remove("RAFTQ_RUN_DIR").output();
     let output = output.expect("it starts");
@@ -35,7 +34,7 @@ impl Restored {
         let mut raftq = made.attach();
         let save = made.save();
         assert!(save.contains("NFQUEUE"), "{save}");
-        // Its records are in another folder.
+        // Its records are in another directory.
         assert!(!clean().contains("no record"), "a raftq that lives is left alone");
         raftq.signal(Signal::SIGINT);
         assert_eq!(raftq.exit_code(), Some(0), "{}", raftq.process.log_tail());

@@ -1,7 +1,6 @@
 //! Actions of rules on nodes and on the cluster's members are carried out and reported. Needs root;
 //! run it by `make test`.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
 use raftq_testkit::experiment::{run, run_lightly, run_text, start_text};

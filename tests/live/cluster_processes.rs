@@ -20,11 +20,11 @@ use std::time::Duration;
 const FAMILY_MIN: usize = 4;
 
 fn start(topology: Topology) -> (Cluster, Scratch) {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let adapter = script_adapter(&folder);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let adapter = script_adapter(&directory);
     let adapter = Adapter::load(adapter.to_str().expect("a path")).expect("an adapter");
-    let options = Options { nodes: 3, topology, folder: folder.path().to_owned() };
-    (Cluster::start(&adapter, &options).expect("a cluster"), folder)
+    let options = Options { nodes: 3, topology, directory: directory.path().to_owned() };
+    (Cluster::start(&adapter, &options).expect("a cluster"), directory)
 }
 
 /// The processes of each node of this process, grouped by their common mark, oldest first.
@@ -61,7 +61,7 @@ fn states(pids: &[u32]) -> String {
 
 #[test]
 fn a_node_is_paused_resumed_and_killed_with_all_that_it_started() {
-    let (cluster, _folder) = start(Topology::Namespaces);
+    let (cluster, _directory) = start(Topology::Namespaces);
     let before = families();
     assert_eq!(before.len(), 3, "{before:?}");
     assert!(before.iter().all(|family| family.len() >= FAMILY_MIN), "{before:?}");
@@ -86,7 +86,7 @@ fn a_node_is_paused_resumed_and_killed_with_all_that_it_started() {
 
 #[test]
 fn a_process_that_ignores_sigterm_is_killed_in_the_end_and_this_is_reported() {
-    let (cluster, _folder) = start(Topology::Loopback);
+    let (cluster, _directory) = start(Topology::Loopback);
     let at = now();
     let said = cluster.stop(1).expect("a stop").expect("it had to be killed");
     assert!(said.contains("was still running 10s after SIGTERM, and was killed"), "{said}");
@@ -98,7 +98,7 @@ fn a_process_that_ignores_sigterm_is_killed_in_the_end_and_this_is_reported() {
 
 #[test]
 fn an_unexpected_death_is_reported_when_it_happens() {
-    let (cluster, _folder) = start(Topology::Addresses127);
+    let (cluster, _directory) = start(Topology::Addresses127);
     let (sender, reports) = channel();
     cluster.on_death(move |death| {
         let _ = sender.send((death.clone(), now()));
@@ -151,15 +151,15 @@ rules: []
 }
 
 /// A process with this mark in its environment, which must not be ended.
-fn bystander(folder: &Scratch, mark: &str) -> Process {
+fn bystander(directory: &Scratch, mark: &str) -> Process {
     Process::spawn(Launch {
         name: "a bystander".into(),
         program: "sleep".into(),
         args: vec!["600".into()],
         env: vec![("RAFTQ_NODE".into(), mark.into())],
         netns: None,
-        stdout: folder.path().join("out"),
-        stderr: folder.path().join("err"),
+        stdout: directory.path().join("out"),
+        stderr: directory.path().join("err"),
         ended_by: Signal::SIGKILL,
     })
     .expect("sleep exists")
@@ -173,10 +173,10 @@ fn scenario(adapter: &std::path::Path) -> String {
 
 #[test]
 fn after_a_sigkill_clean_ends_only_processes_of_the_run() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let text = scenario(&script_adapter(&folder));
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let text = scenario(&script_adapter(&directory));
     // A node of a running owner, and an unrelated value of the same variable.
-    let mut others = [bystander(&folder, &unique("rqnode")), bystander(&folder, "blue")];
+    let mut others = [bystander(&directory, &unique("rqnode")), bystander(&directory, "blue")];
     // In another pid namespace the same number is another process: the owner may be running there.
     let name = format!("RAFTQ_NODE=rqnode-{}-1-0", std::process::id());
     let elsewhere = Launch {
@@ -207,12 +207,15 @@ fn after_a_sigkill_clean_ends_only_processes_of_the_run() {
 
 #[test]
 fn a_killed_shell_does_not_take_the_experiment_along() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let path = folder.path().join("s.yaml");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let path = directory.path().join("s.yaml");
     fs::write(&path, experiment::SHORT).expect("a scenario");
     let mark = unique("rqtest");
-    let line =
-        format!("'{RAFTQ}' run '{}' --out '{}/run'; exit", path.display(), folder.path().display());
+    let line = format!(
+        "'{RAFTQ}' run '{}' --out '{}/run'; exit",
+        path.display(),
+        directory.path().display()
+    );
     let mut shell = Command::new("sh")
         .args(["-c", &line])
         .env("RAFTQ_TEST_SHELL", &mark)
@@ -229,5 +232,5 @@ fn a_killed_shell_does_not_take_the_experiment_along() {
     shell.wait().expect("it is gone");
     wait_for("the experiment's own end", LIMIT, STEP, || processes().is_empty().then_some(()))
         .expect("nothing runs on");
-    assert!(folder.path().join("run/summary.json").is_file(), "it was judged all the same");
+    assert!(directory.path().join("run/summary.json").is_file(), "it was judged all the same");
 }

@@ -1,15 +1,14 @@
 //! Clusters that cannot start: raftq reports the node, the cause and the end of its log, the exit
 //! code shows the kind of problem, and nothing is left running. Needs root; run it by `make test`.
 
-
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, SHORT, root, run_text};
 use std::fs;
 
 /// Runs a short experiment with this text as its adapter.
 fn with_adapter(text: &str, args: &[&str]) -> Ran {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let file = folder.path().join("a.yaml");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("a.yaml");
     fs::write(&file, text).expect("an adapter");
     let load = "{ workload: register, mix: { read: 1, write: 1 }, clients: 2, rate: 50 }";
     let text = SHORT.replace("embedded", &file.display().to_string());

@@ -2,7 +2,6 @@
 //! trace, a second raftq, other programs that change the firewall, and refusals. Needs root; run it
 //! by `make test`.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
 use raftq_harness::netns::Namespace;
@@ -157,8 +156,8 @@ fn a_trace_has_every_packet() {
     let (mut late, gone) = (sink(1), sink(2));
     let rules = "rules:\n  - { name: late, from: n1, to: n2, do: { delay: 5ms } }\n  \
                  - { name: gone, from: n1, to: n3, do: drop }\n";
-    let folder = Scratch::new("rqlive").expect("a folder");
-    let file = folder.path().join("trace.jsonl");
+    let directory = Scratch::new("rqlive").expect("a directory");
+    let file = directory.path().join("trace.jsonl");
     let args = ["--json", "--trace", file.to_str().expect("a plain path")];
     let raftq = Raftq::attach(&net, rules, &args);
     for to in [1, 2] {
@@ -415,13 +414,13 @@ fn a_cluster_that_is_not_there_is_refused() {
 fn without_privileges_it_says_so() {
     let net = Net::new(Shape::Namespaces, 2);
     let before = Before::look(vec![net.node(0), net.node(1)]);
-    let folder = Scratch::new("rqlive").expect("a folder");
-    let file = |name: &str| folder.path().join(name);
+    let directory = Scratch::new("rqlive").expect("a directory");
+    let file = |name: &str| directory.path().join(name);
     fs::copy(RAFTQ, file("raftq")).expect("a copy");
     fs::write(file("rules.yaml"), NOTHING).expect("a file");
     for cluster in [net.cluster(), "cluster: { nodes: { n1: \"127.0.0.1:1\" } }\n".into()] {
         fs::write(file("cluster.yaml"), cluster).expect("a file");
-        for path in [folder.path().to_owned(), file("raftq")] {
+        for path in [directory.path().to_owned(), file("raftq")] {
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("chmod");
         }
         let output = Command::new("setpriv")

@@ -1,7 +1,6 @@
 //! If `raftq doctor` reports that raftq can work, attaching works: for a user with exactly the
 //! capabilities that it names, and for root of a user namespace. Needs root; run it by `make test`.
 
-
 use raftq_testkit::network::{Family, Net, RAFTQ, Shape};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -15,16 +14,18 @@ const RULES: &str = "rules: [{ name: late, do: { delay: 1ms }, optional: true, f
 /// Two nodes on a loopback, and a raftq that any user may run.
 struct Lab {
     net: Net,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Lab {
     fn new() -> Self {
-        let lab =
-            Self { net: Net::new(Shape::Ports, 2), folder: tempfile::tempdir().expect("a folder") };
+        let lab = Self {
+            net: Net::new(Shape::Ports, 2),
+            directory: tempfile::tempdir().expect("a directory"),
+        };
         fs::copy(RAFTQ, lab.file("raftq")).expect("a copy");
         fs::write(lab.file("rules.yaml"), lab.net.cluster() + RULES).expect("a file");
-        fs::create_dir(lab.file("run")).expect("a folder");
+        fs::create_dir(lab.file("run")).expect("a directory");
         chown(lab.file("run"), Some(NOBODY), Some(NOBODY)).expect("root may");
         for name in [".", "raftq", "rules.yaml"] {
             fs::set_permissions(lab.file(name), fs::Permissions::from_mode(0o755)).expect("chmod");
@@ -33,14 +34,14 @@ impl Lab {
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// Runs raftq with this command before it, in the namespace of the nodes.
     fn run(&self, before: &[&str], args: &[&str]) -> Output {
         let mut command = Command::new(before[0]);
         command.args(&before[1..]).arg(self.file("raftq")).args(args);
-        command.env("RAFTQ_RUN_DIR", self.file("run")).current_dir(self.folder.path());
+        command.env("RAFTQ_RUN_DIR", self.file("run")).current_dir(self.directory.path());
         self.net.node(0).inside(|| command.output()).expect("entering").expect("it can be run")
     }
 
@@ -95,7 +96,7 @@ fn root_of_a_user_namespace_can_attach_to_nodes_in_its_network() {
     let script = "ip link set lo up && ./raftq doctor && exec ./raftq --rules rules.yaml";
     let mut command = Command::new("unshare");
     command.args(["--user", "--map-root-user", "--net", "sh", "-c", script]);
-    command.env("RAFTQ_RUN_DIR", lab.file("own")).current_dir(lab.folder.path());
+    command.env("RAFTQ_RUN_DIR", lab.file("own")).current_dir(lab.directory.path());
     let output = command.output().expect("unshare runs");
     let log = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}\n{log}", String::from_utf8_lossy(&output.stdout));

@@ -32,13 +32,13 @@ fn launch(scratch: &Scratch, args: &[&str]) -> Launch {
 }
 
 #[test]
-fn a_panic_leaves_no_namespace_no_process_and_no_folder() {
+fn a_panic_leaves_no_namespace_no_process_and_no_directory() {
     let mut made: Vec<PathBuf> = Vec::new();
     let mut pid = 0;
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         let net = Bridged::new("rqtest", 2, BridgeOptions::default()).expect("a bridge");
         let stack = Stack::new("rqtest").expect("a namespace");
-        let scratch = Scratch::new("rqtest").expect("a folder");
+        let scratch = Scratch::new("rqtest").expect("a directory");
         let at = SocketAddr::new(Bridged::v4(0), 7000);
         let mut sink = Probe::listen(&net.nodes()[0], "sink", "tcp", at).expect("a sink");
         pid = sink.process().pid();
@@ -56,7 +56,7 @@ fn a_panic_leaves_no_namespace_no_process_and_no_folder() {
 #[test]
 fn a_killed_owner_leaves_no_process_and_what_it_leaves_is_cleaned() {
     let mine = Stack::new("rqtest").expect("a namespace");
-    let scratch = Scratch::new("rqtest").expect("a folder");
+    let scratch = Scratch::new("rqtest").expect("a directory");
     let mut owner = Process::spawn(launch(&scratch, &["hold"])).expect("it starts");
     let held = wait_for("two sinks", LIMIT, STEP, || {
         let lines: Vec<_> = owner.stdout().lines().map(str::to_owned).collect();

@@ -122,8 +122,8 @@ fn a_time_lets_them_go() {
     let at = net.peer(1, Family::V4);
     let mut sink = Probe::listen(net.node(1), "sink", "udp", at).expect("it listens");
     let rules = "rules: [{ name: keep, from: n1, to: n2, do: { hold: { until: 3s } } }]\n";
-    let folder = tempfile::tempdir().expect("a folder");
-    let trace = folder.path().join("trace.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let trace = directory.path().join("trace.jsonl");
     let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
     let raftq = Raftq::attach(&net, rules, &args);
     // All held packets are released at once, and have to fit into the sink's buffer.
@@ -155,7 +155,7 @@ fn a_time_lets_them_go() {
 fn tcp_comes_out_of_it_whole() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 2);
-        bulk::one_processor(&net, 2);
+        bulk::one_cpu(&net, 2);
         for &family in net.families() {
             for (where_, release) in [
                 ("where: { payload: \">0\" }, ", "in_order"),

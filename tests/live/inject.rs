@@ -4,7 +4,6 @@
 //! The queues here are bound, but read only when a test does so: an injected packet that is queued
 //! by mistake would remain there. Reverse path filters are as strict as possible.
 
-
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour};
 use raftq::kernel::net::topology::{self, Plan};

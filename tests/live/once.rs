@@ -2,7 +2,6 @@
 //! raftq's totals with known numbers of datagrams, and with separate counting rules. Needs root;
 //! run it by `make test`.
 
-
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;
 use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};

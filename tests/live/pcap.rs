@@ -100,29 +100,29 @@ fn everywhere(test: impl Fn(&Net, Family)) {
     }
 }
 
-/// A raftq that captures packets, and the folder of its files.
+/// A raftq that captures packets, and the directory of its files.
 struct Capturing<'n> {
     raftq: Raftq<'n>,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl<'n> Capturing<'n> {
     fn attach(net: &'n Net, rules: &str, args: &[&str]) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [pcap, trace] = ["wire.pcapng", "trace.jsonl"].map(|name| folder.path().join(name));
+        let directory = tempfile::tempdir().expect("a directory");
+        let [pcap, trace] = ["wire.pcapng", "trace.jsonl"].map(|name| directory.path().join(name));
         let files = ["--json", "--pcap", pcap.to_str().expect("UTF-8")];
         let lines = ["--trace", trace.to_str().expect("UTF-8")];
         let raftq = Raftq::attach(net, rules, &[&files[..], &lines, args].concat());
-        Self { raftq, folder }
+        Self { raftq, directory }
     }
 
     fn end(self) -> (Ending, Vec<Frame>, Vec<Value>) {
         let ending = self.raftq.interrupt();
-        let frames = frames(&self.folder.path().join("wire.pcapng"));
+        let frames = frames(&self.directory.path().join("wire.pcapng"));
         let capture = &ending.json["capture"];
         assert_eq!(capture["packets"], frames.len(), "{ending}");
         assert_eq!((&capture["lost"], &capture["untold"]), (&0.into(), &0.into()), "{ending}");
-        let text = fs::read_to_string(self.folder.path().join("trace.jsonl")).expect("a trace");
+        let text = fs::read_to_string(self.directory.path().join("trace.jsonl")).expect("a trace");
         let lines = text.lines().map(|line| serde_json::from_str(line).expect("JSON"));
         (ending, frames, lines.collect())
     }
@@ -272,8 +272,8 @@ fn packets_that_are_not_queued_are_captured_as_well() {
     let rules = "rules:\n  \
         - { name: slow, at: 2s, for: 300ms, from: n1, to: n2, do: { delay: 5ms } }\n";
     everywhere(|net, family| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("wire.pcapng");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wire.pcapng");
         let file = path.to_str().expect("UTF-8");
         let mut raftq = Raftq::attach(net, rules, &["--json", "--pcap", file, "--capture", "all"]);
         let mut pair = pair(net, (0, 1), family);
@@ -346,8 +346,8 @@ fn changed_packets_are_there_as_they_went_on() {
 fn a_full_file_is_reported() {
     let net = Net::new(Shape::Namespaces, 2);
     let rules = "rules: [{ name: slow, from: n1, to: n2, do: { delay: 5ms } }]\n";
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("wire.pcapng");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("wire.pcapng");
     let pcap = path.to_str().expect("UTF-8");
     let args = ["--json", "--pcap", pcap, "--capture-max", "10kB"];
     let raftq = Raftq::attach(&net, rules, &args);
@@ -375,7 +375,7 @@ rules:
   - { name: slow, between: [leader, rest], do: { delay: 3ms }, for: 1s }
 ";
 
-/// The folder of a run contains the packets of its fault phase, unless that is turned off.
+/// The directory of a run contains the packets of its fault phase, unless that is turned off.
 #[test]
 fn a_run_leaves_its_disturbed_packets() {
     let ran = experiment::run_text(SLOW_RUN, &[]);

@@ -1,7 +1,6 @@
 //! Privileges of an attached raftq: each thread keeps only the capabilities that it still needs,
 //! and everything works with them. Needs root; run it by `make test`.
 
-
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};
 use raftq_testkit::probe::What;
@@ -50,8 +49,8 @@ fn held(pid: u32) -> BTreeMap<String, (u64, u64)> {
 fn each_thread_keeps_what_it_needs_and_everything_works_with_it() {
     let net = Net::new(Shape::Ports, 2);
     let _server = net.serve(1, "tcp", Family::V4);
-    let folder = tempfile::tempdir().expect("a folder");
-    let trace = folder.path().join("trace.jsonl").display().to_string();
+    let directory = tempfile::tempdir().expect("a directory");
+    let trace = directory.path().join("trace.jsonl").display().to_string();
     let args = ["--json", "--allow-process-faults", "--for", "120s", "--trace", &trace];
     let mut raftq = Raftq::attach(&net, RULES, &args);
     let guardian = raftq.await_line("guardian ");

@@ -1,7 +1,6 @@
 //! Repeats a scenario with real clusters: a deliberate bug is found and its rate is bounded, each
 //! run is independent, runs are compared, and an interrupted repetition gives the results so far.
 
-
 use nix::sys::signal::Signal;
 use raftq::experiment::repeat::{self, Repeat};
 use raftq::results::verdicts::RunVerdict;
@@ -27,7 +26,7 @@ warm_up: 500ms
 settle: 500ms
 ";
 
-/// The document in the folder, checked against its schema.
+/// The document in the directory, checked against its schema.
 fn repeated(ran: &Ran) -> Repeat {
     let text = fs::read_to_string(ran.out.join(repeat::REPEAT)).expect("a document");
     let document: Value = serde_json::from_str(&text).expect("JSON");
@@ -50,29 +49,29 @@ fn a_deliberate_bug_is_found_and_each_run_is_independent() {
     assert!(repeat.violated.times >= 1 && repeat.violated.high > 0.5, "{repeat:?}");
     assert_ne!(repeat.runs[0].seed, repeat.runs[1].seed);
     for one in &repeat.runs {
-        let summary = stored(&ran.out.join(&one.folder));
+        let summary = stored(&ran.out.join(&one.directory));
         assert_eq!((summary.seed, Some(summary.verdict)), (one.seed, one.verdict));
         let cut = &summary.network.rules[0];
         assert!(cut.activations == 1 && cut.acted > 0, "the cut acted: {cut:?}");
         assert!(ran.stderr.contains(&format!("seed {}", one.seed)), "{}", ran.stderr);
-        assert!(ran.out.join(&one.folder).join("report.html").is_file());
+        assert!(ran.out.join(&one.directory).join("report.html").is_file());
     }
     let bad = repeat.runs.iter().find(|one| one.verdict == Some(RunVerdict::Violated));
     let bad = bad.expect("one was violated");
-    let again = format!("raftq replay {}/{}", ran.out.display(), bad.folder);
+    let again = format!("raftq replay {}/{}", ran.out.display(), bad.directory);
     assert!(ran.stdout.contains(&again), "{}", ran.stdout);
     assert!(ran.stdout.contains("with 95 % confidence"), "{}", ran.stdout);
     let junit = fs::read_to_string(ran.out.join("junit.xml")).expect("a document");
     for one in &repeat.runs {
-        assert!(junit.contains(&format!("<testsuite name=\"{}\"", one.folder)), "{junit}");
+        assert!(junit.contains(&format!("<testsuite name=\"{}\"", one.directory)), "{junit}");
     }
     assert!(junit.contains("<failure"), "{junit}");
 
-    // Compares both runs, from their folders.
+    // Compares both runs, from their directories.
     let page = ran.out.join("compared.html");
     let compared = Command::new(RAFTQ)
         .arg("report")
-        .args(repeat.runs.iter().map(|one| ran.out.join(&one.folder)))
+        .args(repeat.runs.iter().map(|one| ran.out.join(&one.directory)))
         .args(["--json", "--html"])
         .arg(&page)
         .output()
@@ -91,10 +90,10 @@ fn a_deliberate_bug_is_found_and_each_run_is_independent() {
     assert!(said.contains("one run each: no conclusion is possible"), "{said}");
     let page = fs::read_to_string(page).expect("a page");
     // The link is encoded as a URL, and then escaped as HTML.
-    let link = format!("{}&#x2f;report%2Ehtml", bad.folder).replace('-', "%2D");
+    let link = format!("{}&#x2f;report%2Ehtml", bad.directory).replace('-', "%2D");
     assert!(page.contains(&link), "{page}");
 
-    // The parent folder can be given instead of its runs.
+    // The parent directory can be given instead of its runs.
     let all = |args: &[&str]| {
         let all = Command::new(RAFTQ).arg("report").arg(&ran.out).args(args).output();
         let all = all.expect("raftq runs");
@@ -105,7 +104,7 @@ fn a_deliberate_bug_is_found_and_each_run_is_independent() {
     assert!(all(&[]).contains("the leader alone"), "a table for people");
     // In the table a long path may be wrapped.
     let printed = all(&["--json"]);
-    assert!(printed.contains(&bad.folder), "{printed}");
+    assert!(printed.contains(&bad.directory), "{printed}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The report of a real run: its bands, roles, states and log excerpts are compared with the
-//! events, the summary, the histories and the logs in the same folder. Needs root and `make setup`;
-//! run it by `make test`.
+//! events, the summary, the histories and the logs in the same directory. Needs root and `make
+//! setup`; run it by `make test`.
 
 use raftq_testkit::etcd::{Etcd, name};
 
@@ -33,15 +33,15 @@ rules:
 ";
 
 /// Runs `raftq report`. Returns its exit code and its output.
-fn report(folder: &Path, args: &[&str]) -> (Option<i32>, String, String) {
-    let done = Command::new(RAFTQ).arg("report").arg(folder).args(args).output();
+fn report(directory: &Path, args: &[&str]) -> (Option<i32>, String, String) {
+    let done = Command::new(RAFTQ).arg("report").arg(directory).args(args).output();
     let done = done.expect("raftq runs");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("UTF-8");
     (done.status.code(), text(done.stdout), text(done.stderr))
 }
 
-fn story(folder: &Path) -> Value {
-    let (code, stdout, stderr) = report(folder, &["--json"]);
+fn story(directory: &Path) -> Value {
+    let (code, stdout, stderr) = report(directory, &["--json"]);
     assert_eq!(code, Some(0), "{stderr}");
     serde_json::from_str(&stdout).expect("JSON")
 }
@@ -274,15 +274,15 @@ fn a_run_with_cuts_and_a_kill_is_shown_as_it_was() {
 }
 
 #[test]
-fn an_attached_session_leaves_a_folder_with_its_report() {
+fn an_attached_session_leaves_a_directory_with_its_report() {
     const RULES: &str = "\
 rules:
   - { name: cut the leader off, between: [leader, rest], do: drop, at: 500ms, for: 3s }
 ";
     let etcd = Etcd::start(Topology::Namespaces);
     let leader = etcd.leader();
-    let folder = Scratch::new("rqrep").expect("a folder");
-    let (file, out) = (folder.path().join("slow.yaml"), folder.path().join("session"));
+    let directory = Scratch::new("rqrep").expect("a directory");
+    let (file, out) = (directory.path().join("slow.yaml"), directory.path().join("session"));
     fs::write(&file, RULES).expect("a file");
     let url = etcd.url(0);
     let attach = |out: &Path| {
@@ -295,8 +295,8 @@ rules:
                 .collect(),
             env: Vec::new(),
             netns: Some(etcd.cluster.clients().path()),
-            stdout: folder.path().join("out"),
-            stderr: folder.path().join("err"),
+            stdout: directory.path().join("out"),
+            stderr: directory.path().join("err"),
             ended_by: Signal::SIGKILL,
         })
         .expect("raftq starts");
@@ -333,7 +333,7 @@ rules:
     let messages = lines(&out.join("wire.jsonl")).iter().filter(|l| l["event"] == "seen").count();
     assert_eq!(list(&story["messages"]["at"]).len(), messages);
     assert!(messages > 0 && list(&story["calls"]["begin"]).is_empty());
-    // The folder now contains files, and must not be changed.
+    // The directory now contains files, and must not be changed.
     let (code, _, stderr) = attach(&out);
     assert_eq!(code, Some(4), "{stderr}");
     assert!(stderr.contains("is not empty; choose another --out"), "{stderr}");

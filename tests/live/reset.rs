@@ -1,7 +1,6 @@
 //! Resets of connections: both ends receive at once a RST that they accept, in every shape and
 //! family. Needs root; run it by `make test`.
 
-
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use raftq_testkit::probe::{Probe, What, numbers};
 use raftq_testkit::sockets::{RESET, await_errno, counters, errno, pair, read_all};

@@ -1,7 +1,6 @@
 //! Whole experiments with the real program: runs that pass, violations that are detected, and that
 //! nothing is left behind after errors.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
@@ -13,7 +12,7 @@ use std::fs;
 use std::process::Command;
 
 #[test]
-fn a_healthy_cluster_holds_and_its_folder_has_everything() {
+fn a_healthy_cluster_holds_and_its_directory_has_everything() {
     let ran = run("sanity.yaml", &[]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
     for file in ["history.jsonl", "events.jsonl", "scenario.yaml", "seed", "nodes/n1.log"] {
@@ -35,11 +34,11 @@ fn a_healthy_cluster_holds_and_its_folder_has_everything() {
 
 #[test]
 fn the_demo_needs_no_files() {
-    let folder = tempfile::tempdir().expect("an empty folder");
-    let ran = Command::new(RAFTQ).args(["demo", "--out", "it"]).current_dir(&folder).output();
+    let directory = tempfile::tempdir().expect("an empty directory");
+    let ran = Command::new(RAFTQ).args(["demo", "--out", "it"]).current_dir(&directory).output();
     let ran = ran.expect("raftq runs");
     assert_eq!(ran.status.code(), Some(0), "{}", String::from_utf8_lossy(&ran.stderr));
-    let summary = stored(&folder.path().join("it"));
+    let summary = stored(&directory.path().join("it"));
     assert!(summary.network.rules[0].acted > 0, "the leader was cut off");
 }
 
@@ -97,8 +96,8 @@ rules:
 }
 
 fn start() -> Run {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    Run::start(folder, &root().join("tests/scenarios/restart.yaml"), &[])
+    let directory = Scratch::new("rqunit").expect("a directory");
+    Run::start(directory, &root().join("tests/scenarios/restart.yaml"), &[])
 }
 
 #[test]

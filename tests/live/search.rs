@@ -21,22 +21,22 @@ lasts: 4s
 settle: 100ms
 ";
 
-fn raftq(folder: &Path, args: &str) -> Command {
+fn raftq(directory: &Path, args: &str) -> Command {
     let mut command = Command::new(RAFTQ);
-    command.args(args.split(' ')).current_dir(folder).env(MARK, folder);
+    command.args(args.split(' ')).current_dir(directory).env(MARK, directory);
     command
 }
 
-fn must_say(folder: &Path, args: &str, code: i32, words: &str) {
-    let ran = raftq(folder, args).output().expect("raftq runs");
+fn must_say(directory: &Path, args: &str, code: i32, words: &str) {
+    let ran = raftq(directory, args).output().expect("raftq runs");
     let said = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
     assert!(ran.status.code() == Some(code) && said.contains(words), "{}: {said}", ran.status);
 }
 
 #[test]
 fn a_violation_is_found_kept_and_reduced() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     fs::write(at.join("s.yaml"), SCENARIO).expect("a scenario");
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "raftq shrink h/1-linearizable");
     must_say(at, "lint h/1-linearizable.yaml", 0, "needless");
@@ -51,9 +51,9 @@ fn a_violation_is_found_kept_and_reduced() {
 }
 
 #[test]
-fn a_hunt_has_its_folder_alone_and_leaves_nothing_after_an_interrupt() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+fn a_hunt_has_its_directory_alone_and_leaves_nothing_after_an_interrupt() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     let mut hunt = raftq(at, "hunt embedded -q -j1 --out h").spawn().expect("raftq runs");
     let started = || at.join("h/running/1/run/nodes/n3.log").exists().then_some(());
     wait_for("a cluster", LIMIT, STEP, started).expect("it starts");
@@ -61,13 +61,13 @@ fn a_hunt_has_its_folder_alone_and_leaves_nothing_after_an_interrupt() {
     kill(Pid::from_raw(hunt.id().cast_signed()), Signal::SIGINT).expect("it runs");
     assert_eq!(hunt.wait().expect("it ends").code(), Some(2));
     assert_eq!(marked(MARK, |mark| Path::new(mark) == at), [0; 0]);
-    assert_eq!(fs::read_dir(at.join("h")).expect("its folder").count(), 1);
+    assert_eq!(fs::read_dir(at.join("h")).expect("its directory").count(), 1);
 }
 
 #[test]
 fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     fs::write(at.join("s.yaml"), SCENARIO).expect("a scenario");
     let unfinished = || {
         let text = fs::read_to_string(at.join("h/hunt.json")).expect("its state");
@@ -86,8 +86,8 @@ fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
 
 #[test]
 fn a_hunt_in_which_no_fault_acted_is_undecided() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     let scenario = "cluster: { adapter: embedded, nodes: 1 }\n\
                     load: { workload: register, rate: 50 }\n\
                     rules: []\nwarm_up: 100ms\nlasts: 1s\nchecks: [linearizable]\n";
@@ -97,8 +97,8 @@ fn a_hunt_in_which_no_fault_acted_is_undecided() {
 
 #[test]
 fn a_run_that_hangs_is_ended_and_reported() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     // The node stops its raftq for good, which then does not even react to SIGTERM.
     let node = "node: { program: sh, args: [-c, 'while kill -STOP $PPID; do sleep 0.001; done'], \
                 ports: { peer: 1, client: 2 } }\n";
@@ -125,8 +125,8 @@ fn without_node(operations: &str) -> String {
 
 #[test]
 fn a_hunt_says_what_an_adapter_is_missing() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let at = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
     let node = "node: { program: sh, ports: { peer: 1, client: 2 } }\n";
     fs::write(at.join("a.yaml"), without_node("write") + node).expect("an adapter");
     must_say(at, "hunt a.yaml --out h", 4, "add `read` and `write`, or `write` and `list`");

@@ -43,11 +43,11 @@ impl Stream {
                 let mut sent = Vec::new();
                 while !is_over.load(Ordering::Relaxed) {
                     let number = sent.len() as u32;
-                    sent.push(now_ns());
+                    sent.push(now_ns().0);
                     self.from.send_to(&number.to_be_bytes(), self.at).expect("sent");
                     pause(EVERY);
                 }
-                sent.push(now_ns());
+                sent.push(now_ns().0);
                 self.from.send_to(&u32::MAX.to_be_bytes(), self.at).expect("sent");
                 sent
             });
@@ -83,9 +83,9 @@ fn start_of(raftq: &Raftq<'_>) -> (u64, u64) {
     let (mut first, mut last) = (0, u64::MAX);
     let question = Question { method: "GET", target: "/v1/status", body: None };
     for _ in 0..20 {
-        let before = now_ns();
+        let before = now_ns().0;
         let (_, answer) = ask(&socket, &question, api::LIMIT).expect("an answer");
-        let after = now_ns();
+        let after = now_ns().0;
         let status: Value = serde_json::from_slice(&answer).expect("a document");
         let t = Duration::from_secs_f64(status["t_s"].as_f64().expect("a time"));
         let t = t.as_nanos() as u64;
@@ -239,7 +239,7 @@ fn a_rule_is_in_force_on_new_links_when_the_answer_says_so() {
             };
             let on = switch("on");
             pause(Duration::from_millis(50));
-            let asked = now_ns();
+            let asked = now_ns().0;
             switch("off");
             is_over.store(true, Ordering::Relaxed);
             (running.join().expect("it ran"), on, asked)

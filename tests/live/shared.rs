@@ -3,7 +3,6 @@
 //!
 //! n1 is a probe, n2 this process.
 
-
 use raftq_testkit::measure::{Got, Sink, await_matched, await_nothing_held, count};
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
 use raftq_testkit::probe::wire::{Frame, Kind};

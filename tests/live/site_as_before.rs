@@ -1,7 +1,6 @@
 //! Installing and removing rules leaves the firewall as before, whatever rules other programs have
 //! there or change meanwhile: saves and the nft ruleset are equal, with both flavours.
 
-
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour, Installed, Removal};
 use raftq::kernel::net::topology::{self, Family};

@@ -1,7 +1,6 @@
 //! The findings of doctor on a machine that can run these tests, and without privileges; and its
 //! findings about other programs' rules.
 
-
 use raftq::kernel::doctor::{self, Finding, State};
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::{foreign_rules, iptables};
@@ -86,12 +85,12 @@ fn foreign_rules_are_reported_before_and_after_ours_are_installed() {
 #[test]
 fn a_closed_pipe_is_no_reason_to_panic() {
     need_root();
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     for args in [&["doctor"][..], &["doctor", "--json"], &["clean"], &["clean", "--json"]] {
         // The reader is closed before anything is written.
         let (_, writer) = std::io::pipe().expect("a pipe");
         let mut raftq = Command::new(env!("CARGO_BIN_EXE_raftq"));
-        raftq.args(args).env("RAFTQ_RUN_DIR", folder.path()).stdout(writer);
+        raftq.args(args).env("RAFTQ_RUN_DIR", directory.path()).stdout(writer);
         let output = raftq.stderr(Stdio::piped()).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), said.as_ref()), (Some(0), ""), "{args:?}");

@@ -1,7 +1,6 @@
 //! Finding nodes: if packets would pass no hook, or the path to a node is ambiguous, attaching is
 //! refused with the reason and a solution.
 
-
 use raftq::kernel::net::links;
 use raftq::kernel::net::netns::{NetNs, free_queue};
 use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
@@ -17,14 +16,14 @@ fn plan_in(lab: &Lab, nodes: &[Node]) -> Result<Plan, Error> {
 
 /// Checks that the refusal contains both words and suggests a solution.
 fn refused(result: Result<Plan, Error>, words: [&str; 2]) {
-    let trouble = match result {
+    let error = match result {
         Ok(plan) => panic!("not refused: {}", plan.reason),
-        Err(trouble) => trouble,
+        Err(error) => error,
     };
     for word in words {
-        assert!(trouble.message.contains(word), "{word:?} is not in: {trouble}");
+        assert!(error.message.contains(word), "{word:?} is not in: {error}");
     }
-    assert!(!trouble.hint.is_empty(), "{trouble}");
+    assert!(!error.hint.is_empty(), "{error}");
 }
 
 /// A process that sleeps in a namespace until it is dropped.
@@ -252,16 +251,16 @@ fn a_node_in_a_new_namespace_is_noticed() {
 #[test]
 fn a_node_that_has_left_is_reported() {
     let star = Star::new(2);
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let [a, b] = [0, 1].map(|i| star.nodes[i].name.as_str());
     let rules = format!(
         "cluster: {{ nodes: {{ n1: {{ at: 10.77.0.1:2380, netns: {a} }}, \
          n2: {{ at: 10.77.0.2:2380, netns: {b} }} }} }}\nrules: []\n"
     );
-    std::fs::write(folder.path().join("rules.yaml"), rules).expect("a file");
+    std::fs::write(directory.path().join("rules.yaml"), rules).expect("a file");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftq"));
-    command.arg("--rules").arg(folder.path().join("rules.yaml")).args(["--for", "4s", "--json"]);
-    command.env("RAFTQ_RUN_DIR", folder.path().join("run"));
+    command.arg("--rules").arg(directory.path().join("rules.yaml")).args(["--for", "4s", "--json"]);
+    command.env("RAFTQ_RUN_DIR", directory.path().join("run"));
     let raftq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("raftq");
     until("it is attached", || star.nodes[1].firewall().contains("RAFTQ-"));
     run(&format!("ip netns del {b} && ip netns add {b}"));
@@ -278,8 +277,8 @@ fn a_node_that_has_left_is_reported() {
 #[test]
 fn a_missing_sudo_is_reported() {
     let star = Star::new(2);
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = |name: &str| folder.path().join(name);
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = |name: &str| directory.path().join(name);
     std::fs::copy(env!("CARGO_BIN_EXE_raftq"), file("raftq")).expect("a copy");
     let rules = "cluster: { nodes: { n1: 10.77.0.1:2380, n2: 10.77.0.2:2380 } }\nrules: []\n";
     std::fs::write(file("rules.yaml"), rules).expect("a file");

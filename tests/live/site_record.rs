@@ -1,8 +1,7 @@
 //! Records: `raftq clean` removes what killed processes left and does not touch running ones, and a
 //! second raftq on the same cluster is refused.
 //!
-//! All tests share this process and its run folder, so each checks only its own runs.
-
+//! All tests share this process and its run directory, so each checks only its own runs.
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -16,18 +15,18 @@ use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, need_root, node, until};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Runs one test at a time, with its own run folder, which is set in the environment.
+/// Runs one test at a time, with its own run directory, which is set in the environment.
 fn alone(name: &str) -> (MutexGuard<'static, ()>, tempfile::TempDir) {
     static ONE: Mutex<()> = Mutex::new(());
     need_root();
     let guard = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    let folder = tempfile::Builder::new().prefix(name).tempdir().expect("a folder");
-    set_folder(&folder.path().join("raftq"));
-    (guard, folder)
+    let directory = tempfile::Builder::new().prefix(name).tempdir().expect("a directory");
+    set_directory(&directory.path().join("raftq"));
+    (guard, directory)
 }
 
 #[expect(unsafe_code, reason = "the environment is the interface under test")]
-fn set_folder(path: &std::path::Path) {
+fn set_directory(path: &std::path::Path) {
     // SAFETY: every test of this file holds the lock, and no other thread reads the environment
     // meanwhile.
     unsafe { std::env::set_var("RAFTQ_RUN_DIR", path) };
@@ -84,7 +83,7 @@ fn cleaned() -> Report {
 #[test]
 fn what_the_dead_left_goes_and_the_living_stay() {
     for flavour in FLAVOURS {
-        let (_guard, _folder) = alone("dead");
+        let (_guard, _directory) = alone("dead");
         let (dead_lab, live_lab) = (Lab::new("dead"), Lab::new("live"));
         let mut dead = attach(&two_nodes(&dead_lab), flavour);
         die(&mut dead);
@@ -108,7 +107,7 @@ fn what_the_dead_left_goes_and_the_living_stay() {
 #[test]
 fn the_dead_and_the_living_in_one_namespace_part() {
     for flavour in FLAVOURS {
-        let (_guard, _folder) = alone("both");
+        let (_guard, _directory) = alone("both");
         let lab = Lab::new("both");
         let mut dead = attach(&two_nodes(&lab), flavour);
         die(&mut dead);
@@ -129,7 +128,7 @@ fn the_dead_and_the_living_in_one_namespace_part() {
 
 #[test]
 fn an_intent_without_rules_and_a_lost_namespace_leave_only_a_record() {
-    let (_guard, _folder) = alone("intent");
+    let (_guard, _directory) = alone("intent");
     let (lab, lost) = (Lab::new("intent"), Lab::new("lost"));
     let mut never = attach(&two_nodes(&lab), Flavour::Nft);
     assert!(iptables::remove_all(&never.installed).iter().all(Result::is_ok));
@@ -147,7 +146,7 @@ fn an_intent_without_rules_and_a_lost_namespace_leave_only_a_record() {
 
 #[test]
 fn a_second_raftq_on_the_same_cluster_is_refused() {
-    let (_guard, _folder) = alone("second");
+    let (_guard, _directory) = alone("second");
     let (lab, elsewhere) = (Lab::new("second"), Lab::new("elsewhere"));
     let nodes = two_nodes(&lab);
     let mut first = attach(&nodes, Flavour::Nft);
@@ -173,7 +172,7 @@ fn a_second_raftq_on_the_same_cluster_is_refused() {
 
 #[test]
 fn one_cluster_from_its_bridge_and_from_its_namespaces_is_the_same_cluster() {
-    let (_guard, _folder) = alone("bridge");
+    let (_guard, _directory) = alone("bridge");
     let (star, other) = (Star::new(2), Star::new(2));
     let named = |star: &Star| {
         [1, 2].map(|i| {
@@ -201,18 +200,18 @@ fn one_cluster_from_its_bridge_and_from_its_namespaces_is_the_same_cluster() {
 
 #[test]
 fn an_unreadable_record_is_reported_and_no_other_is_created() {
-    let (_guard, folder) = alone("unreadable");
+    let (_guard, directory) = alone("unreadable");
     assert!(clean().expect("cleaned").clean());
-    assert!(!folder.path().join("raftq").exists(), "cleaning makes no folder");
+    assert!(!directory.path().join("raftq").exists(), "cleaning makes no directory");
     drop(record::lock().expect("locked"));
-    std::fs::write(folder.path().join("raftq/x.json"), "{").expect("written");
+    std::fs::write(directory.path().join("raftq/x.json"), "{").expect("written");
     let report = clean().expect("cleaned");
     assert!(!report.clean() && report.to_string().contains("x.json"), "{report}");
 }
 
 #[test]
 fn a_record_of_a_former_boot_or_of_a_pid_used_again_is_dead() {
-    let (_guard, _folder) = alone("boot");
+    let (_guard, _directory) = alone("boot");
     let lab = Lab::new("boot");
     let nodes = two_nodes(&lab);
     let record = Record::new(&nodes, &topology::plan(&nodes).expect("a plan")).expect("a record");

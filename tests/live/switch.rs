@@ -1,7 +1,6 @@
 //! Rules that are switched by name while raftq runs, and the effect on packets. Needs root; run it
 //! by `make test`.
 
-
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;

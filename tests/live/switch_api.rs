@@ -1,7 +1,6 @@
 //! Who may switch rules, the ways to do it, and what happens to clients that send errors, hang, or
 //! call at the last moment. Needs root; run it by `make test`.
 
-
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
@@ -21,7 +20,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-/// Runs `raftq rules ...` with the run folder of that raftq.
+/// Runs `raftq rules ...` with the run directory of that raftq.
 fn command(raftq: &Raftq<'_>, args: &[&str]) -> Output {
     let mut command = Command::new(RAFTQ);
     command.env("RAFTQ_RUN_DIR", raftq.file("run")).arg("rules").args(args);
@@ -75,8 +74,8 @@ fn another_user_is_refused_even_where_he_reaches_the_socket() {
         let output = command.uid(65_534).gid(65_534).output().expect("raftq runs as nobody");
         (output.status.code(), text(&output.stderr))
     };
-    let folder = program.parent().expect("a folder").to_owned();
-    fs::set_permissions(&folder, Permissions::from_mode(0o755)).expect("its owner");
+    let directory = program.parent().expect("a directory").to_owned();
+    fs::set_permissions(&directory, Permissions::from_mode(0o755)).expect("its owner");
     fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("its owner");
     let (code, said) = ask();
     assert!(code == Some(5) && said.contains("sudo raftq rules"), "{code:?} {said}");
@@ -146,10 +145,11 @@ fn the_command_switches_rules_and_its_errors_suggest_a_fix() {
     let output = command(&raftq, &["list", "--run", id.to_str().expect("hexadecimal")]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     second.interrupt();
-    let folder = raftq.file("run");
+    let directory = raftq.file("run");
     raftq.interrupt();
-    assert!(sockets(&folder).is_empty());
-    let output = Command::new(RAFTQ).env("RAFTQ_RUN_DIR", &folder).args(["rules", "list"]).output();
+    assert!(sockets(&directory).is_empty());
+    let output =
+        Command::new(RAFTQ).env("RAFTQ_RUN_DIR", &directory).args(["rules", "list"]).output();
     let output = output.expect("raftq runs");
     assert!(text(&output.stderr).contains("no raftq runs on this host; start one"));
 }
@@ -218,8 +218,8 @@ fn the_loopback_serves_those_on_this_host_and_no_web_page() {
 #[test]
 fn a_token_keeps_other_users_of_the_host_out() {
     let (net, _server) = pair();
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let path = folder.path().join("token");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let path = directory.path().join("token");
     fs::write(&path, "0123456789abcdef\n").expect("a file");
     let file = path.to_str().expect("a path");
     let args = ["--json", "--listen", "127.0.0.1:0", "--listen-token", file];

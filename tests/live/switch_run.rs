@@ -1,7 +1,6 @@
 //! Rules that are switched by name in a run: rules that depend on roles, and actions on nodes.
 //! Needs root; run it by `make test`.
 
-
 use raftq::kernel::control_socket::listener;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
@@ -69,10 +68,10 @@ fn times(events: &str, name: &str, words: &str) -> Vec<u64> {
 
 #[test]
 fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
-    let folder = Scratch::new("rqtest").expect("a folder");
-    let file = folder.path().join("switch.yaml");
+    let directory = Scratch::new("rqtest").expect("a directory");
+    let file = directory.path().join("switch.yaml");
     fs::write(&file, SCENARIO).expect("a file");
-    let mut run = Run::start(folder, &file, &["--seed", "1"]);
+    let mut run = Run::start(directory, &file, &["--seed", "1"]);
     run.await_word("attached to");
     let socket = socket(&run, run.process.pid());
     until("a leader", || !status(&socket)["leader"].is_null());

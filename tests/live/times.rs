@@ -1,7 +1,6 @@
 //! Phases and random times: packets are affected at the times that `raftq lint` prints, to the
 //! millisecond, and raftq reports the same times. Needs root; run it by `make test`.
 
-
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more};
 use raftq_testkit::probe::{Probe, What, numbers};
 use serde_json::Value;
@@ -81,8 +80,8 @@ fn packets_are_hit_when_lint_says() {
     let net = Net::new(Shape::Namespaces, 2);
     let at = net.peer(1, Family::V4);
     let mut sink = Probe::listen(net.node(1), "sink", "udp", at).expect("it listens");
-    let folder = tempfile::tempdir().expect("a folder");
-    let trace = folder.path().join("trace.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let trace = directory.path().join("trace.jsonl");
     let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
     let raftq = Raftq::attach(&net, RULES, &args);
     // At once: the first phase is short.

@@ -7,7 +7,7 @@ const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 
 #[test]
 fn each_step_ends_as_described() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let blocks = TUTORIAL.split("\n```").skip(1).step_by(2);
     let commands: Vec<&str> =
         blocks.flat_map(str::lines).filter(|line| line.starts_with("raftq ")).collect();
@@ -16,7 +16,7 @@ fn each_step_ends_as_described() {
         let (command, expected) = command.split_once("# exit code ").unwrap_or((command, "0"));
         let args: Vec<&str> = command.split_whitespace().skip(1).collect();
         let mut raftq = Command::new(env!("CARGO_BIN_EXE_raftq"));
-        let output = raftq.args(&args).current_dir(folder.path()).output().expect("raftq runs");
+        let output = raftq.args(&args).current_dir(directory.path()).output().expect("raftq runs");
         let said = [output.stdout, output.stderr].concat();
         let said = String::from_utf8_lossy(&said);
         let code = output.status.code().map(|code| code.to_string());

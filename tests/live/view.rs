@@ -305,15 +305,15 @@ fn for_machines(run_dir: &Path) {
 
 /// If no raftq is attached, `raftq watch` attaches itself, and leaves nothing behind.
 fn by_itself(etcd: &Etcd, leads: usize) {
-    let folder = Scratch::new("rqlive").expect("a folder");
+    let directory = Scratch::new("rqlive").expect("a directory");
     let file = |name: &str, text: &str| -> PathBuf {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         fs::write(&path, text).expect("a file");
         path
     };
     let cluster = file("cluster.yaml", &etcd.speaking("etcd"));
     let rules = file("rules.yaml", &rules(leads));
-    let run_dir = folder.path().join("run");
+    let run_dir = directory.path().join("run");
     let before = Before::look(etcd.cluster.namespaces());
     let nothing_is_left = |log: &str| {
         before.must_be_back(log);

@@ -4,7 +4,6 @@
 //! No node runs here: the firewall rules are the same without packets. Needs root; run it by `make
 //! test`.
 
-
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::pty::openpty;
 use nix::sys::signal::Signal;
@@ -201,7 +200,7 @@ impl OnTerminal {
             .arg("--ctty")
             .arg(exe())
             .args(args(rules, &[]))
-            .env("RAFTQ_RUN_DIR", lab.run_folder())
+            .env("RAFTQ_RUN_DIR", lab.run_directory())
             .stdin(side())
             .stdout(side())
             .stderr(stderr.map_or_else(side, file))
@@ -315,7 +314,7 @@ fn output_without_a_reader() {
             code.display()
         );
         let mut shell = Command::new("sh");
-        shell.args(["-c", &line]).env("RAFTQ_RUN_DIR", lab.run_folder()).stderr(Stdio::null());
+        shell.args(["-c", &line]).env("RAFTQ_RUN_DIR", lab.run_directory()).stderr(Stdio::null());
         assert!(shell.status().expect("it runs").success());
         assert_eq!(std::fs::read_to_string(&code).expect("written").trim(), "3", "{line}");
         lab.await_nothing_left();

@@ -58,23 +58,23 @@ rules:
 }
 
 /// An adapter for etcd that names another protocol.
-fn mistaken_adapter(folder: &Scratch) -> String {
+fn mistaken_adapter(directory: &Scratch) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters/etcd/adapter.yaml");
     let text = fs::read_to_string(path).expect("the adapter");
     assert!(text.contains("\nprotocol: etcd\n"), "it names its protocol");
-    let own = folder.path().join("mistaken.yaml");
+    let own = directory.path().join("mistaken.yaml");
     fs::write(&own, text.replace("\nprotocol: etcd\n", "\nprotocol: nats\n")).expect("a file");
     own.display().to_string()
 }
 
 fn the_nodes_are_asked(etcd: &Etcd) {
     let leader = etcd.leader();
-    let folder = Scratch::new("rqlive").expect("a folder");
-    let rules = folder.path().join("rules.yaml");
+    let directory = Scratch::new("rqlive").expect("a directory");
+    let rules = directory.path().join("rules.yaml");
     let text = "rules: [{ name: cut, between: [leader, rest], do: drop, at: 200ms, for: 1s }]\n";
     fs::write(&rules, text).expect("a file");
     let url = etcd.url(leader);
-    let (adapter, rules) = (mistaken_adapter(&folder), rules.display().to_string());
+    let (adapter, rules) = (mistaken_adapter(&directory), rules.display().to_string());
     let args = ["--json", "--rules", &rules, "--adapter", &adapter, "--attach", &url];
     let mut raftq = Process::spawn(Launch {
         name: "raftq".into(),
@@ -82,8 +82,8 @@ fn the_nodes_are_asked(etcd: &Etcd) {
         args: args.into_iter().map(Into::into).collect(),
         env: Vec::new(),
         netns: Some(etcd.cluster.clients().path()),
-        stdout: folder.path().join("out"),
-        stderr: folder.path().join("err"),
+        stdout: directory.path().join("out"),
+        stderr: directory.path().join("err"),
         ended_by: Signal::SIGKILL,
     })
     .expect("raftq starts");

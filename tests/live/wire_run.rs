@@ -1,6 +1,5 @@
-//! The messages read in whole experiments are recorded in the run's folder, and checking the record
-//! again gives the same result. Needs root and `make setup`; run it by `make test`.
-
+//! The messages read in whole experiments are recorded in the run's directory, and checking the
+//! record again gives the same result. Needs root and `make setup`; run it by `make test`.
 
 use raftq_testkit::experiment::{RAFTQ, Ran, run, run_text};
 use raftq_testkit::summary::stored;
@@ -42,7 +41,7 @@ fn is_judged_the_same_again(ran: &Ran, code: i32) -> Value {
     let (again, document) = check(&ran.out.join("wire.jsonl"));
     assert_eq!(again, Some(code), "{document}");
     assert_eq!(document[0]["wire"], live);
-    // Checking the whole folder includes the record.
+    // Checking the whole directory includes the record.
     let (whole, document) = check(&ran.out);
     let all = document.as_array().expect("a list");
     assert!(all.iter().any(|one| one["wire"] == live), "{document}");

@@ -7,11 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-fn bugs(raftq: &Path, folder: &Scratch, witness: &str, bugs: &[&str]) -> (Option<i32>, String) {
+fn bugs(raftq: &Path, directory: &Scratch, witness: &str, bugs: &[&str]) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } =
         Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tools/bugs.sh"))
             .arg(raftq)
-            .arg(folder.path())
+            .arg(directory.path())
             .arg(witness)
             .args(bugs)
             .output()
@@ -28,10 +28,10 @@ fn row<'t>(table: &'t str, bug: &str) -> Vec<&'t str> {
 
 #[test]
 fn quick_bugs_are_caught_by_what_they_break() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let raftq = Path::new(env!("CARGO_BIN_EXE_raftq"));
     let (code, table) =
-        bugs(raftq, &folder, "clients", &["lose-tail", "skip-after-snapshot", "stale-cas"]);
+        bugs(raftq, &directory, "clients", &["lose-tail", "skip-after-snapshot", "stale-cas"]);
     assert_eq!(code, Some(0), "{table}");
     let caught = |bug: &str, checks: &[&str]| {
         let by = row(&table, bug).get(2).copied().unwrap_or_default();
@@ -47,9 +47,9 @@ fn quick_bugs_are_caught_by_what_they_break() {
 
 #[test]
 fn broken_votes_and_logs_are_caught_by_what_nodes_say() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let raftq = Path::new(env!("CARGO_BIN_EXE_raftq"));
-    let (code, table) = bugs(raftq, &folder, "wire", &["forget-vote", "lose-tail"]);
+    let (code, table) = bugs(raftq, &directory, "wire", &["forget-vote", "lose-tail"]);
     assert_eq!(code, Some(0), "{table}");
     for bug in ["forget-vote", "lose-tail"] {
         assert_eq!(row(&table, bug).get(2), Some(&"invariants"), "{table}");
@@ -59,12 +59,12 @@ fn broken_votes_and_logs_are_caught_by_what_nodes_say() {
 
 #[test]
 fn a_node_that_dies_is_no_catch() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let raftq = folder.path().join("raftq");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let raftq = directory.path().join("raftq");
     let said = "  violated  processes    n2 ended by itself\n  violated  recovers     no write\n";
     fs::write(&raftq, format!("#!/bin/sh\nprintf '{said}'\nexit 1\n")).expect("a program");
     fs::set_permissions(&raftq, fs::Permissions::from_mode(0o755)).expect("it may run");
-    let (code, table) = bugs(&raftq, &folder, "clients", &["stale-cas"]);
+    let (code, table) = bugs(&raftq, &directory, "clients", &["stale-cas"]);
     assert_eq!(code, Some(1), "{table}");
     assert_eq!(row(&table, "stale-cas"), ["stale-cas", "contention", "NOT CAUGHT", "3"]);
     assert!(table.ends_with("0 caught, 1 not caught\n"), "{table}");

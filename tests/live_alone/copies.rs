@@ -1,6 +1,5 @@
 //! Packets that arrive twice, and packets that overtake others. Needs root; run it by `make test`.
 
-
 use raftq_testkit::measure::{
     FROM, Got, Sink, await_matched, await_nothing_held, count, greet, numbers, send, transfer,
 };

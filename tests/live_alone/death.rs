@@ -106,7 +106,7 @@ fn killed() {
 fn killed_together_with_its_guardian_and_cleaned() {
     let lab = Lab::with_etcd();
     let others = Lab::new(2);
-    // The running raftq shares the run folder, as all raftqs of a host do.
+    // The running raftq shares the run directory, as all raftqs of a host do.
     let other_rules = others.rules_file(DELAY);
     let mut scene = Scene::new(&lab);
     let mut other = Raftq::start(

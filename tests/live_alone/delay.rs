@@ -2,7 +2,6 @@
 //! none on the others, in order unless `order: free` is set. Every number is a median and is
 //! compared with undisturbed links of the same run. Needs root; run it by `make test`.
 
-
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{
     Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, median_after, now_us,

@@ -2,7 +2,6 @@
 //! free` packets overtake each other, and the delays have the specified distribution. Needs root;
 //! run it by `make test`.
 
-
 use raftq_testkit::measure::{FROM, Got, Sink, be_patient, count, numbers, send, transfer};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::fs;
@@ -154,8 +153,8 @@ fn normal(x: f64) -> f64 {
 /// In netem's tables 8,192 is one standard deviation.
 #[test]
 fn a_delay_from_a_file_is_as_the_file_has_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("two.dist");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("two.dist");
     // Three of four packets are one deviation early, and one is three deviations late.
     fs::write(&file, "# a test's own\n-8192 -8192 -8192\n24576\n").expect("a file");
     let delay = format!("{{ by: 40ms, jitter: 20ms, table: {}, order: free }}", file.display());

@@ -1,4 +1,4 @@
-//! Tests that need root and measure times, or load all processors: `tools/test.sh` runs one module
+//! Tests that need root and measure times, or load all CPUs: `tools/test.sh` runs one module
 //! after the other.
 
 mod backlog;

@@ -1,6 +1,5 @@
-//! A run is repeated from its folder: the same schedule with the same random choices, and the same
-//! calls of the same clients, however the system reacts.
-
+//! A run is repeated from its directory: the same schedule with the same random choices, and the
+//! same calls of the same clients, however the system reacts.
 
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{RAFTQ, Ran, root, run_text};
@@ -36,9 +35,9 @@ rules:
   - { name: again, in: storm, node: random, do: restart, at: 1500ms..1900ms }
 ";
 
-/// Repeats the run of `ran`, and writes the result into a folder next to it.
-fn replay(ran: &Ran, folder: &Scratch, more: &[&str]) -> (Option<i32>, Value) {
-    let out = folder.path().join("again");
+/// Repeats the run of `ran`, and writes the result into a directory next to it.
+fn replay(ran: &Ran, directory: &Scratch, more: &[&str]) -> (Option<i32>, Value) {
+    let out = directory.path().join("again");
     let output = Command::new(RAFTQ)
         .arg("replay")
         .arg(&ran.out)
@@ -62,8 +61,8 @@ fn schedule_and_calls_are_repeated() {
     for phase in ["calm\",\"what\":\"phase ends", "storm\",\"what\":\"phase begins"] {
         assert!(events.contains(phase), "{phase}: {events}");
     }
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let (code, json) = replay(&ran, &folder, &[]);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (code, json) = replay(&ran, &directory, &[]);
     assert_eq!(code, Some(0), "{json:#}");
     let compared = &json["compared"];
 
@@ -84,8 +83,9 @@ fn schedule_and_calls_are_repeated() {
     assert!(decided.as_array().is_some_and(|it| it.iter().all(|n| n.as_u64() > Some(20))));
     assert!(compared["decisions"]["alike"].as_u64() > Some(0), "{compared:#}");
 
-    // The folder of the new run has everything that the first one had, and the path of its origin.
-    let recipe = fs::read_to_string(folder.path().join("again/run.json")).expect("it exists");
+    // The directory of the new run has everything that the first one had, and the path of its
+    // origin.
+    let recipe = fs::read_to_string(directory.path().join("again/run.json")).expect("it exists");
     let recipe: Value = serde_json::from_str(&recipe).expect("JSON");
     assert_eq!(recipe["repeats"], ran.out.display().to_string());
     assert_eq!((&recipe["seed"], &recipe["sets"]), (&json!(11), &json!(["slow_one=n2"])));
@@ -97,12 +97,12 @@ fn schedule_and_calls_are_repeated() {
 fn another_seed_is_not_the_same() {
     let ran = run_text(SCENARIO, &["--set", "slow_one=n2"]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
-    // The same folder, changed as if it had been run with another seed.
+    // The same directory, changed as if it had been run with another seed.
     let path = ran.out.join("run.json");
     let recipe = fs::read_to_string(&path).expect("it exists");
     fs::write(&path, recipe.replace("\"seed\": 3", "\"seed\": 4")).expect("it can be written");
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let (_, json) = replay(&ran, &folder, &["--quiet"]);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (_, json) = replay(&ran, &directory, &["--quiet"]);
     let (schedule, calls) = (&json["compared"]["schedule"], &json["compared"]["calls"][0]);
     assert!(schedule["same"].as_u64() < schedule["events"].as_u64(), "{schedule:#}");
     assert!(calls["alike"].as_u64() < calls["common"].as_u64(), "{calls:#}");

@@ -1,7 +1,6 @@
 //! A rule that needs single segments does not slow down other links: bulk transfers between
 //! namespaces and over a bridge, with the whole raftq. Needs root; run it by `make test`.
 
-
 use raftq_testkit::bulk::{be_patient, disorder, transfer};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use serde_json::Value;
@@ -26,8 +25,8 @@ fn a_chance_on_one_link_leaves_the_others_their_speed() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 3);
         be_patient(&net, 3);
-        let folder = tempfile::tempdir().expect("a folder");
-        let trace = folder.path().join("trace.jsonl");
+        let directory = tempfile::tempdir().expect("a directory");
+        let trace = directory.path().join("trace.jsonl");
         let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
         let mut raftq = Raftq::attach(&net, ROLL, &args);
         raftq.await_active("roll");

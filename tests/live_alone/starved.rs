@@ -1,8 +1,7 @@
-//! The verdict loop gets no processor time, or the whole raftq is paused, while packets of a
+//! The verdict loop gets no CPU time, or the whole raftq is paused, while packets of a
 //! cluster wait: raftq ends within 5 s, leaves the firewall as before, and reports the cause.
 //!
 //! Needs root; run it by `make test`.
-
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
@@ -13,21 +12,21 @@ use std::time::Duration;
 /// The time limit for raftq to end.
 const END_MAX: Duration = Duration::from_secs(5);
 
-/// A real-time task that uses one processor completely. The kernel ends it after 4 s of processor
+/// A real-time task that uses one CPU completely. The kernel ends it after 4 s of CPU
 /// time.
 struct Burner(Child);
 
 impl Burner {
-    fn start(processor: &str) -> Self {
-        let limits = ["--rttime=3900000:4000000", "chrt", "-r", "50", "taskset", "-c", processor];
+    fn start(cpu: &str) -> Self {
+        let limits = ["--rttime=3900000:4000000", "chrt", "-r", "50", "taskset", "-c", cpu];
         let mut command = Command::new("prlimit");
         command.args(limits).args(["sh", "-c", "while :; do :; done"]);
         let burner = Self(command.spawn().expect("util-linux is installed"));
         let stat = format!("/proc/{}/stat", burner.0.id());
-        wait_for("the processor to be taken", SOON, STEP, || {
+        wait_for("the CPU to be taken", SOON, STEP, || {
             let stat = std::fs::read_to_string(&stat).ok()?;
             let (name, rest) = stat.rsplit_once(')')?;
-            // Field 14: its processor time, in hundredths of a second.
+            // Field 14: its CPU time, in hundredths of a second.
             let ran: u32 = rest.split_whitespace().nth(11)?.parse().ok()?;
             (name.ends_with("(sh") && ran > 0).then_some(())
         })
@@ -47,14 +46,14 @@ impl Drop for Burner {
     }
 }
 
-/// Attaches a raftq with all its threads on the last processor.
-fn on_one_processor(lab: &Lab) -> (Raftq, String) {
+/// Attaches a raftq with all its threads on the last CPU.
+fn on_one_cpu(lab: &Lab) -> (Raftq, String) {
     let raftq = Raftq::attach(lab, &lab.rules_file(DELAY));
     let all = std::thread::available_parallelism().expect("a number");
     let last = (all.get() - 1).to_string();
     let pid = raftq.process.pid().to_string();
     // `taskset` fails if a thread ends meanwhile, as short-lived threads do during the start.
-    wait_for("all threads on one processor", SOON, STEP, || {
+    wait_for("all threads on one CPU", SOON, STEP, || {
         let moved = Command::new("taskset").args(["-a", "-c", "-p", &last, &pid]).output();
         moved.expect("util-linux is installed").status.success().then_some(())
     })
@@ -63,11 +62,11 @@ fn on_one_processor(lab: &Lab) -> (Raftq, String) {
 }
 
 #[test]
-fn a_loop_without_a_processor_ends_when_it_is_asked_to() {
+fn a_loop_without_a_cpu_ends_when_it_is_asked_to() {
     let lab = Lab::new(2);
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
-        let (mut raftq, processor) = on_one_processor(&lab);
-        let mut burner = Burner::start(&processor);
+        let (mut raftq, cpu) = on_one_cpu(&lab);
+        let mut burner = Burner::start(&cpu);
         let since = now();
         raftq.signal(signal);
         raftq.exit_code();
@@ -82,13 +81,13 @@ fn a_loop_without_a_processor_ends_when_it_is_asked_to() {
 #[test]
 fn a_starved_loop_is_distinguished_from_one_that_hangs() {
     let lab = Lab::new(2);
-    let (mut raftq, processor) = on_one_processor(&lab);
-    let mut burner = Burner::start(&processor);
+    let (mut raftq, cpu) = on_one_cpu(&lab);
+    let mut burner = Burner::start(&cpu);
     assert_eq!(raftq.exit_code(), Some(5), "{}", raftq.process.log_tail());
-    assert!(burner.runs(), "it waited for the processor");
+    assert!(burner.runs(), "it waited for the CPU");
     let said = raftq.process.stderr();
     assert!(said.contains("the guardian removed the rules"), "{said}");
-    assert!(said.contains("got no processor for") && !said.contains("bug"), "{said}");
+    assert!(said.contains("got no CPU for") && !said.contains("bug"), "{said}");
     lab.await_nothing_left();
 }
 

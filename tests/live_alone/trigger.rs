@@ -25,7 +25,7 @@ struct Ran {
     summary: Value,
     events: Vec<Value>,
     trace: Vec<Value>,
-    folder: Scratch,
+    directory: Scratch,
 }
 
 fn lines(path: &Path) -> Vec<Value> {
@@ -34,8 +34,8 @@ fn lines(path: &Path) -> Vec<Value> {
 }
 
 fn run(rules: &str) -> Ran {
-    let folder = Scratch::new("rqtrig").expect("a folder");
-    let (scenario, out) = (folder.path().join("s.yaml"), folder.path().join("run"));
+    let directory = Scratch::new("rqtrig").expect("a directory");
+    let (scenario, out) = (directory.path().join("s.yaml"), directory.path().join("run"));
     fs::write(&scenario, format!("{HEAD}{rules}")).expect("a scenario");
     let mut command = Command::new(RAFTQ);
     command.arg("run").arg(&scenario).arg("--trace").arg("--out").arg(&out);
@@ -48,7 +48,7 @@ fn run(rules: &str) -> Ran {
         summary: serde_json::from_str(&summary).unwrap_or_default(),
         events: lines(&out.join("events.jsonl")),
         trace: lines(&out.join("trace.jsonl")),
-        folder,
+        directory,
     }
 }
 
@@ -87,7 +87,7 @@ impl Ran {
     }
 
     fn starts(&self, node: &str) -> usize {
-        let log = self.folder.path().join("run/nodes").join(format!("{node}.log"));
+        let log = self.directory.path().join("run/nodes").join(format!("{node}.log"));
         fs::read_to_string(log).expect("a log").matches("--- raftq: start").count()
     }
 

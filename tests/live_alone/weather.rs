@@ -1,7 +1,6 @@
 //! All impairments at once, in both directions: data over TCP arrives unchanged, and each action
 //! has an effect. Needs root; run it by `make test`.
 
-
 use raftq_testkit::measure::{
     FROM, Sink, Stats, await_matched, await_nothing_held, count, greet, send, transfer,
 };

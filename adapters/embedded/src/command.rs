@@ -3,8 +3,8 @@
 //! A command is the data of a Raft entry, as one JSON object:
 //! `{"id":[node,number],"op":"put","key":"k","value":"v"}`, also `cas` with `from` and `to`, and
 //! `delete` with a key. `from: null` means that the key must be absent. The `claim` of a joining
-//! node has its `name` and the number of its folder. The entry with which a new leader begins its
-//! term has no data. Membership changes are in `members.rs`.
+//! node has its `name` and the number of its directory. The entry with which a new leader begins
+//! its term has no data. Membership changes are in `members.rs`.
 
 use serde::{Deserialize, Serialize};
 
@@ -47,12 +47,12 @@ pub(crate) enum Op {
         /// The key.
         key: String,
     },
-    /// Allows a folder to act as a member.
+    /// Allows a directory to act as a member.
     Claim {
         /// The name of the member.
         name: String,
-        /// The number of the folder.
-        folder: u64,
+        /// The number of the directory.
+        directory: u64,
     },
 }
 

@@ -12,7 +12,7 @@ pub struct NodeArgs {
     /// This node's name, one of those in --peers
     #[arg(long)]
     pub name: String,
-    /// The folder for its log and snapshot; created if missing
+    /// The directory for its log and snapshot; created if missing
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// The nodes of a new cluster, or with --join the nodes to ask; each with the address for its

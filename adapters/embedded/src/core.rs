@@ -155,7 +155,7 @@ impl Core {
                 self.peers.meet(id, address);
             }
             Input::Met(..) | Input::Joined(_) => {}
-            Input::Join(name, folder, reply) => self.join(name, folder, reply),
+            Input::Join(name, directory, reply) => self.join(name, directory, reply),
             Input::Unreachable(id) => self.node.report_unreachable(id),
             Input::Snapshot(id, status) => self.node.report_snapshot(id, status),
         }

@@ -3,7 +3,7 @@
 //! Each question uses its own connection to the peer address of any member, with one line each way:
 //!
 //! ```text
-//! question  "raftq-join/1 <cluster> <name> <number of the folder>\n"
+//! question  "raftq-join/1 <cluster> <name> <number of the directory>\n"
 //! answer    "id <id>\n", or "not yet: <why>\n"
 //! ```
 //!
@@ -42,8 +42,8 @@ pub(crate) fn await_id(
 ) -> io::Result<u64> {
     let others: Vec<SocketAddr> =
         args.peers.iter().map(|(_, _, other)| other).filter(|other| *other != address).collect();
-    let Identity { cluster, name, folder, .. } = identity;
-    let question = format!("{PREAMBLE} {cluster} {name} {folder}\n");
+    let Identity { cluster, name, directory, .. } = identity;
+    let question = format!("{PREAMBLE} {cluster} {name} {directory}\n");
     log::info!("{name} is waiting to be added to the cluster {cluster}");
     let ask_all = move || {
         let mut logged = vec![String::new(); others.len()];

@@ -36,7 +36,7 @@ impl Machine {
                 holds
             }
             Op::Delete { key } => self.map.remove(key).is_some(),
-            Op::Claim { name, folder } => self.members.claim(name, *folder),
+            Op::Claim { name, directory } => self.members.claim(name, *directory),
         }
     }
 

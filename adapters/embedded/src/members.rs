@@ -5,8 +5,8 @@
 //! of all others, also after a restart.
 //!
 //! An id is a *promise of memory*: a node that votes under it has to remember its earlier votes. So
-//! a removed member that comes back with empty data gets a new id under its old name. And a folder
-//! has to claim the id of its member, once, before it acts under it.
+//! a removed member that comes back with empty data gets a new id under its old name. And a
+//! directory has to claim the id of its member, once, before it acts under it.
 
 use crate::command::CommandId;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub(crate) struct Member {
     pub(crate) name: String,
     /// The address where its peers reach it.
     pub(crate) address: SocketAddr,
-    /// The folder that acts as this member; `None` until one has claimed it.
+    /// The directory that acts as this member; `None` until one has claimed it.
     claim: Option<u64>,
 }
 
@@ -63,7 +63,7 @@ pub(crate) enum ChangeKind {
 }
 
 impl Members {
-    /// The initial members of a cluster. Their folders need no claim.
+    /// The initial members of a cluster. Their directories need no claim.
     pub(crate) fn first<'m>(all: impl Iterator<Item = (u64, &'m str, SocketAddr)>) -> Self {
         let claim = Some(0);
         let by_id: BTreeMap<u64, Member> = all
@@ -120,21 +120,22 @@ impl Members {
         }
     }
 
-    /// Why a folder cannot act as the member with this name, as far as this node knows.
-    pub(crate) fn refuses(&self, name: &str, folder: u64) -> Option<String> {
+    /// Why a directory cannot act as the member with this name, as far as this node knows.
+    pub(crate) fn refuses(&self, name: &str, directory: u64) -> Option<String> {
         match self.find(name).map(|(_, member)| member.claim) {
             None => Some(format!("{name} is not a member yet; add it")),
-            Some(Some(other)) if other != folder => {
+            Some(Some(other)) if other != directory => {
                 Some(format!("{name} is a member with its own data; remove it, and add it again"))
             }
             Some(_) => None,
         }
     }
 
-    /// Claims the member with this name for a folder. Returns whether the folder may act as it.
-    pub(crate) fn claim(&mut self, name: &str, folder: u64) -> bool {
+    /// Claims the member with this name for a directory. Returns whether the directory may act as
+    /// it.
+    pub(crate) fn claim(&mut self, name: &str, directory: u64) -> bool {
         let member = self.by_id.values_mut().find(|member| member.name == name);
-        member.is_some_and(|member| *member.claim.get_or_insert(folder) == folder)
+        member.is_some_and(|member| *member.claim.get_or_insert(directory) == directory)
     }
 }
 
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn one_folder_speaks_as_a_member_and_no_other() {
+    fn one_directory_speaks_as_a_member_and_no_other() {
         let mut members = three();
         assert!(!members.claim("n1", 77), "it was there from the start");
         assert!(!members.claim("n4", 77), "it is no member yet");
@@ -191,7 +192,7 @@ mod tests {
         add(&mut members, "n4");
         assert_eq!(members.refuses("n4", 77), None);
         assert!(members.claim("n4", 77));
-        assert!(members.claim("n4", 77), "the same folder asks again");
+        assert!(members.claim("n4", 77), "the same directory asks again");
         assert_eq!(members.refuses("n4", 77), None);
         assert!(!members.claim("n4", 78), "its data was wiped meanwhile");
         assert!(members.refuses("n4", 78).is_some_and(|why| why.contains("remove it")));

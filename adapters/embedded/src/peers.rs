@@ -126,7 +126,7 @@ pub(crate) fn listen(
 enum Caller {
     /// A member: its id and its address.
     Member(u64, SocketAddr),
-    /// A joining node that asks for its id: its name and the number of its folder.
+    /// A joining node that asks for its id: its name and the number of its directory.
     Joining(String, u64),
 }
 
@@ -135,8 +135,8 @@ fn caller(line: &str, cluster: &str) -> Option<Caller> {
         [PREAMBLE, theirs, id, address] if *theirs == cluster => {
             Some(Caller::Member(id.parse().ok()?, address.parse().ok()?))
         }
-        [JOIN, theirs, name, folder] if *theirs == cluster => {
-            Some(Caller::Joining((*name).to_owned(), folder.parse().ok()?))
+        [JOIN, theirs, name, directory] if *theirs == cluster => {
+            Some(Caller::Joining((*name).to_owned(), directory.parse().ok()?))
         }
         _ => None,
     }
@@ -159,9 +159,9 @@ fn receive(stream: &TcpStream, cluster: &str, core: &Sender<Input>) -> io::Resul
             log::info!("node {from} closed its connection");
             Ok(())
         }
-        Some(Caller::Joining(name, folder)) => {
+        Some(Caller::Joining(name, directory)) => {
             let (reply, answer) = Reply::to_joining();
-            let _ = core.send(Input::Join(name, folder, reply));
+            let _ = core.send(Input::Join(name, directory, reply));
             join::answer(stream, &answer)
         }
         None => Err(bad(format!("{line:?} is not in the cluster {cluster}"))),

@@ -18,7 +18,7 @@ pub(crate) enum Input {
     Client(Task, Reply),
     /// A peer that connected, and its address.
     Met(u64, SocketAddr),
-    /// A joining node with this name asks for its id, for the folder with this number.
+    /// A joining node with this name asks for its id, for the directory with this number.
     Join(String, u64, Reply),
     /// The id of this node, received while it joins.
     Joined(u64),

@@ -52,8 +52,8 @@ pub fn run(args: &NodeArgs) -> Result<(), StartError> {
         return Err(StartError { what, exit_code: BAD_INPUT });
     };
     let (inbox, inputs) = bounded(WAITING_MAX);
-    // Bind the ports before opening the folder: a second process with the same ports must not touch
-    // the folder, and the failing bind is what detects it.
+    // Bind the ports before opening the directory: a second process with the same ports must not
+    // touch the directory, and the failing bind is what detects it.
     let listener = TcpListener::bind(address)
         .map_err(|e| environment(format!("cannot listen for peers at {address}: {e}")))?;
     let unusable =

@@ -61,7 +61,7 @@ impl Wal {
         file.rewind()?;
         file.write_all(&bytes[..good])?;
         file.sync_all()?;
-        sync_folder(path)?;
+        sync_directory(path)?;
         Ok((Self { path: path.to_owned(), file }, replayed))
     }
 
@@ -101,15 +101,15 @@ impl Wal {
         file.write_all(&frame(entries, Some(hard_state))?)?;
         file.sync_all()?;
         std::fs::rename(&part, &self.path)?;
-        sync_folder(&self.path)?;
+        sync_directory(&self.path)?;
         self.file = file;
         Ok(())
     }
 }
 
-/// Makes a rename in the folder of `path` durable.
-pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+/// Makes a rename in the directory of `path` durable.
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 fn frame(entries: &[Entry], hard_state: Option<&HardState>) -> io::Result<Vec<u8>> {
@@ -147,7 +147,7 @@ fn replay(bytes: &[u8]) -> Result<(Replayed, usize), String> {
     match behind {
         Some(later) => Err(format!(
             "the frame at byte {at} is damaged, and a valid one follows at {later}: restore the \
-             file, or remove the folder and start the node under another name"
+             file, or remove the directory and start the node under another name"
         )),
         None => Ok((replayed, at)),
     }
@@ -209,8 +209,8 @@ mod tests {
             frame(&[], Some(&state(4, 0))).expect("a frame"),
         ];
         let whole = frames.concat();
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("wal");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wal");
         for cut in 0..=whole.len() {
             std::fs::write(&path, &whole[..cut]).expect("a log");
             let (_, replayed) = Wal::open(&path).expect("a torn log opens");
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn damage_before_a_good_frame_is_an_error_not_a_torn_tail() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("wal");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wal");
         let first = frame(&[entry(1, 1)], None).expect("a frame");
         let mut bytes = [first.clone(), frame(&[entry(2, 1)], None).expect("a frame")].concat();
         for at in 0..first.len() {
@@ -243,8 +243,8 @@ mod tests {
 
     #[test]
     fn what_need_not_last_is_not_written_so_that_only_the_last_frame_can_be_torn() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("wal");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wal");
         let (mut wal, _) = Wal::open(&path).expect("a new log");
         wal.append(&[entry(1, 1)], Some(&state(1, 1)), true).expect("a write");
         let synced = std::fs::metadata(&path).expect("it").len();
@@ -257,8 +257,8 @@ mod tests {
 
     #[test]
     fn a_later_leader_replaces_entries_and_a_rewrite_keeps_the_rest() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("wal");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wal");
         let (mut wal, _) = Wal::open(&path).expect("a new log");
         wal.append(&[entry(1, 1), entry(2, 1), entry(3, 1)], None, true).expect("a write");
         wal.append(&[entry(2, 2)], Some(&state(2, 1)), true).expect("a write");

@@ -47,7 +47,7 @@ fn text(part: &str) -> Option<String> {
 /// A filter for the names of all keys with a prefix. It may match others, too.
 pub(crate) fn filter(prefix: &str) -> String {
     match prefix.rsplit_once('/') {
-        Some((folder, _)) => format!("{}.>", encode(folder)),
+        Some((directory, _)) => format!("{}.>", encode(directory)),
         None => ">".to_owned(),
     }
 }

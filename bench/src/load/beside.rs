@@ -69,7 +69,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
         attach: None,
         controller: None,
     };
-    let outcome = control::run(table, &run).map_err(|trouble| trouble.to_string())?;
+    let outcome = control::run(table, &run).map_err(|error| error.to_string())?;
     let mut answered = 0.0;
     if let Some((load, writer, start)) = clients {
         answered = load.answered() as f64 / since(start).as_secs_f64();

@@ -285,7 +285,8 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &["members", "headers"], &members.headers);
         }
         for name in file.node.files.keys().filter(|name| !is_inside(name)) {
-            let what = format!("`{name}` is outside the node's data folder; name a file inside it");
+            let what =
+                format!("`{name}` is outside the node's data directory; name a file inside it");
             self.wrong(tree.place(&["node", "files", name]), "node.files", &what);
         }
         self.packages(tree, file);
@@ -390,7 +391,7 @@ impl<'t> Checker<'t> {
     }
 }
 
-/// Whether a relative path stays inside its folder.
+/// Whether a relative path stays inside its directory.
 fn is_inside(path: &str) -> bool {
     let path = Path::new(path);
     path.file_name().is_some() && path.components().all(|part| matches!(part, Component::Normal(_)))

@@ -253,6 +253,6 @@ fn excerpt(line: &[u8]) -> String {
 }
 
 /// The path of the log for a node's drivers.
-pub(super) fn log(folder: &Path, node: &str) -> PathBuf {
-    folder.join(format!("driver-{node}.log"))
+pub(super) fn log(directory: &Path, node: &str) -> PathBuf {
+    directory.join(format!("driver-{node}.log"))
 }

@@ -79,7 +79,7 @@ pub(super) struct NodeFields {
     /// Where `raftq get` downloads the program, as package URLs: `pkg:deb/debian/NAME` or
     /// `pkg:pypi/NAME@VERSION#FILE`, with `?checksum=sha256:HEX,...` before the `#` for the wheels
     /// that are accepted. The first that exists counts. Its place is the path in
-    /// `tool("FOLDER/PATH")`.
+    /// `tool("DIRECTORY/PATH")`.
     #[serde(default)]
     pub(super) packages: Vec<String>,
     /// Its arguments.
@@ -100,10 +100,10 @@ pub(super) struct NodeFields {
     /// Environment variables, in addition to those of raftq.
     #[serde(default)]
     pub(super) env: BTreeMap<String, Template>,
-    /// Files that are written into the data folder before each start, by name.
+    /// Files that are written into the data directory before each start, by name.
     #[serde(default)]
     pub(super) files: BTreeMap<String, Template>,
-    /// Gives each node a file system of its own for its data folder.
+    /// Gives each node a file system of its own for its data directory.
     pub(super) disk: Option<FileSystem>,
     /// Its ports by name.
     #[schemars(extend("required" = ["peer", "client"]))]

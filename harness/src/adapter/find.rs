@@ -1,9 +1,9 @@
 //! Finds adapters and the programs of their systems.
 //!
 //! Adapters are searched in `$RAFTQ_ADAPTERS`, in `adapters/` of the working directory and its
-//! parents, in the same folders of raftq's own program, and last among those compiled in. Programs
-//! are searched in `.tools/` next to such a folder, where `make setup` unpacks programs without
-//! installing them, then in the user's cache, where `raftq get` does, and then in the PATH.
+//! parents, in the same directories of raftq's own program, and last among those compiled in.
+//! Programs are searched in `.tools/` next to such a directory, where `make setup` unpacks programs
+//! without installing them, then in the user's cache, where `raftq get` does, and then in the PATH.
 //!
 //! A file that was found by searching is skipped with a warning if another user controls it
 //! (`trust.rs`). Paths that the user has given, also in `$RAFTQ_ADAPTERS` and the PATH, are not
@@ -26,8 +26,8 @@ const ADAPTER_MAX: u64 = 4 << 20;
 /// The most programs of one adapter that are checked when it is loaded.
 const PROGRAMS_MAX: usize = 64;
 
-/// The adapters that come with raftq, by name. Used if their folder is not found. These files are
-/// links to the project's, since a package contains only its own folder.
+/// The adapters that come with raftq, by name. Used if their directory is not found. These files
+/// are links to the project's, since a package contains only its own directory.
 const SHIPPED: &[(&str, &str)] = &[
     ("embedded", include_str!("../../adapters/embedded.yaml")),
     ("etcd", include_str!("../../adapters/etcd.yaml")),
@@ -48,7 +48,7 @@ pub(super) fn text(what: &str) -> Result<(String, PathBuf, Vec<&str>)> {
         let path = PathBuf::from(name);
         return Ok((read(&path)?, path, variants));
     }
-    let found = folders().iter().find_map(|folder| folder.take(&file_of(name)));
+    let found = directories().iter().find_map(|directory| directory.take(&file_of(name)));
     if let Some(path) = found {
         return Ok((read(&path)?, path, variants));
     }
@@ -115,11 +115,11 @@ fn in_directory(what: &str, directory: &Path) -> Option<String> {
 
 fn unknown(name: &str) -> Error {
     let mut known: Vec<String> = shipped().map(str::to_owned).collect();
-    for folder in folders() {
-        let entries = fs::read_dir(&folder.path).into_iter().flatten().flatten();
+    for directory in directories() {
+        let entries = fs::read_dir(&directory.path).into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         known.extend(
-            names.filter(|name| folder.look(&file_of(name)).is_some_and(|it| it.1.is_ok())),
+            names.filter(|name| directory.look(&file_of(name)).is_some_and(|it| it.1.is_ok())),
         );
     }
     known.sort();
@@ -201,7 +201,7 @@ pub(super) fn arguments<'t>(text: &'t str, function: &'t str) -> impl Iterator<I
     })
 }
 
-fn folders() -> Vec<Searched> {
+fn directories() -> Vec<Searched> {
     match std::env::var_os("RAFTQ_ADAPTERS") {
         Some(path) => vec![Searched { path: path.into(), trust: None, is_dedicated: true }],
         None => in_bases("adapters"),
@@ -230,8 +230,8 @@ pub(crate) fn raftq() -> String {
     own.display().to_string()
 }
 
-/// Finds a program in the folder of raftq's own program, where both are built. If it is not there,
-/// returns its name, to be found in the PATH.
+/// Finds a program in the directory of raftq's own program, where both are built. If it is not
+/// there, returns its name, to be found in the PATH.
 pub(super) fn beside(name: &str) -> String {
     let found = own_directories().iter().find_map(|directory| directory.take(Path::new(name)));
     found.map_or_else(|| name.to_owned(), |file| file.display().to_string())
@@ -242,15 +242,15 @@ fn own_directories() -> Vec<Searched> {
     let trust = Trust::of_process().with_owner_of(&own);
     let searched =
         |path: &Path| Searched { is_dedicated: false, ..Searched::new(path.into(), &trust) };
-    // Cargo puts test programs one folder deeper.
+    // Cargo puts test programs one directory deeper.
     own.ancestors().skip(1).take(2).map(searched).collect()
 }
 
-/// The folder in which `raftq get` puts programs.
+/// The directory in which `raftq get` puts programs.
 pub(super) fn cache() -> Option<PathBuf> {
     let set = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let folder = set("XDG_CACHE_HOME").or_else(|| Some(set("HOME")?.join(".cache")))?;
-    Some(folder.join("raftq"))
+    let directory = set("XDG_CACHE_HOME").or_else(|| Some(set("HOME")?.join(".cache")))?;
+    Some(directory.join("raftq"))
 }
 
 /// The directories of programs that are not installed. The last is the cache of the user who called
@@ -280,8 +280,8 @@ pub(super) fn program(name: &str) -> Result<PathBuf> {
             Err(wrong(format!("the adapter names the program {name}, which does not exist")))
         };
     }
-    let folders = std::env::var_os("PATH").unwrap_or_default();
-    let mut found = std::env::split_paths(&folders).map(|folder| folder.join(name));
+    let directories = std::env::var_os("PATH").unwrap_or_default();
+    let mut found = std::env::split_paths(&directories).map(|directory| directory.join(name));
     found
         .find(|file| file.is_file())
         .ok_or_else(|| wrong(format!("program `{name}` not found beside raftq or in the PATH")))

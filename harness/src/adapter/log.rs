@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn no_secret_comes_to_the_disk_in_whatever_parts_it_is_written() {
-        let scratch = Scratch::new("rqunit").expect("a folder");
+        let scratch = Scratch::new("rqunit").expect("a directory");
         let path = scratch.path().join("n1.log");
         let secrets = Arc::new(Secrets::of("sesame-1234"));
         let log = CleanLog::new(&path, &secrets).expect("memory").expect("there is a secret");

@@ -94,7 +94,7 @@ pub struct NodePlace {
     pub address: IpAddr,
     /// Its ports, by the names in the adapter. `peer` and `client` always exist.
     pub ports: BTreeMap<String, u16>,
-    /// Its data folder. Empty in a cluster that raftq did not start.
+    /// Its data directory. Empty in a cluster that raftq did not start.
     pub data: PathBuf,
     /// The namespace it runs in; by default the owner's namespace.
     pub netns: Option<PathBuf>,
@@ -180,15 +180,15 @@ impl Adapter {
     fn read(text: &str, origin: &Path, name: &str, variants: &[&str]) -> Result<Self> {
         let mut templates = Templates::new();
         let checked = check::read(text, &origin.display().to_string(), variants, &templates)?;
-        let folder = std::path::absolute(origin.parent().unwrap_or(Path::new("")).join("."));
-        let folder = folder.unwrap_or_default();
-        let secrets = Secrets::read(&checked.file.secrets, &folder).map_err(|wrong| {
+        let directory = std::path::absolute(origin.parent().unwrap_or(Path::new("")).join("."));
+        let directory = directory.unwrap_or_default();
+        let secrets = Secrets::read(&checked.file.secrets, &directory).map_err(|wrong| {
             let lines = wrong.iter().map(|(name, why)| checked.wrong(&["secrets", name], why));
             Error::new(lines.collect::<Vec<_>>().join("\n"))
         })?;
-        let tls = checked.file.tls.config(&folder);
+        let tls = checked.file.tls.config(&directory);
         let tls = tls.map_err(|(key, why)| Error::new(checked.wrong(&["tls", key], &why)))?;
-        templates.know(&secrets, &folder);
+        templates.know(&secrets, &directory);
         find::check_programs(text);
         let inner = Inner {
             source: Portable {
@@ -297,10 +297,10 @@ impl Adapter {
         self.disk
     }
 
-    /// Sets the folder for the logs of drivers. Without it, their logs are discarded.
+    /// Sets the directory for the logs of drivers. Without it, their logs are discarded.
     #[must_use]
-    pub fn with_logs(mut self, folder: &Path) -> Self {
-        self.logs = Some(folder.to_owned());
+    pub fn with_logs(mut self, directory: &Path) -> Self {
+        self.logs = Some(directory.to_owned());
         self
     }
 
@@ -388,12 +388,12 @@ impl Adapter {
         &self.inner.secrets
     }
 
-    /// Removes secrets from the folder of a run. Call this after the nodes have ended. It ends idle
-    /// drivers first.
-    pub fn erase_secrets(&self, folder: &Path) -> Result<()> {
+    /// Removes secrets from the directory of a run. Call this after the nodes have ended. It ends
+    /// idle drivers first.
+    pub fn erase_secrets(&self, directory: &Path) -> Result<()> {
         *self.inner.drivers.lock().unwrap_or_else(PoisonError::into_inner) =
             session::Drivers::default();
-        self.inner.secrets.erase_in(folder)
+        self.inner.secrets.erase_in(directory)
     }
 
     /// Returns what to start for node `i`.

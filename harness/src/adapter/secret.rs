@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Everything that raftq reports about an answer goes through [`Secrets::hide`] first, and so do
-//! the nodes' logs (`log.rs`). Other files in a run's folder that may contain secrets, such as
+//! the nodes' logs (`log.rs`). Other files in a run's directory that may contain secrets, such as
 //! recorded packets, are overwritten in place at the end of the run ([`Secrets::erase_in`]).
 
 use crate::error::Context;
@@ -54,7 +54,7 @@ pub(super) struct SecretFields {
 
 impl SecretFields {
     /// Reads the secret. Errors do not contain it.
-    fn read(&self, folder: &Path) -> Result<String> {
+    fn read(&self, directory: &Path) -> Result<String> {
         let (value, from) = match (&self.env, &self.file) {
             (Some(name), _) => {
                 let value = std::env::var_os(name).ok_or_else(|| {
@@ -68,7 +68,7 @@ impl SecretFields {
                 (value.map_err(not_text)?, format!("the environment variable {name}"))
             }
             (None, Some(file)) => {
-                let path = folder.join(file);
+                let path = directory.join(file);
                 let from = path.display().to_string();
                 let bytes = input::read(&path, SECRET_MAX).context(|| from.clone())?;
                 let value = text::decode(bytes).context(|| from.clone())?;
@@ -95,11 +95,11 @@ impl Secrets {
     /// Reads all secrets. Returns each error with the name of its secret.
     pub(super) fn read(
         fields: &BTreeMap<String, SecretFields>,
-        folder: &Path,
+        directory: &Path,
     ) -> std::result::Result<Self, Vec<(String, Error)>> {
         let (mut secrets, mut wrong) = (Self::default(), Vec::new());
         for (name, from) in fields {
-            match from.read(folder) {
+            match from.read(directory) {
                 Ok(value) => {
                     secrets.add(&value);
                     secrets.values.insert(name.clone(), value);
@@ -200,14 +200,16 @@ impl Secrets {
         masked
     }
 
-    /// Overwrites every secret in the files of a run's folder that contain output of other
+    /// Overwrites every secret in the files of a run's directory that contain output of other
     /// programs.
-    pub fn erase_in(&self, folder: &Path) -> Result<()> {
+    pub fn erase_in(&self, directory: &Path) -> Result<()> {
         if self.values.is_empty() {
             return Ok(());
         }
-        for folder in [folder.to_owned(), folder.join("nodes")].iter().filter(|it| it.is_dir()) {
-            let entries = fs::read_dir(folder).context(|| folder.display().to_string())?;
+        for directory in
+            [directory.to_owned(), directory.join("nodes")].iter().filter(|it| it.is_dir())
+        {
+            let entries = fs::read_dir(directory).context(|| directory.display().to_string())?;
             let paths = entries.flatten().map(|entry| entry.path());
             paths.filter(|path| is_of_others(path)).try_for_each(|path| self.erase(&path))?;
         }
@@ -238,7 +240,7 @@ impl Secrets {
     }
 }
 
-/// Whether this file of a run's folder contains output of other programs: logs of nodes and
+/// Whether this file of a run's directory contains output of other programs: logs of nodes and
 /// drivers, and packets.
 fn is_of_others(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "log" || ending == "pcapng")

@@ -284,7 +284,7 @@ impl NodeSession {
             hello: json!({
                 "hello": 1, "node": self.node, "nodes": self.nodes, "options": fields.options,
             }),
-            log: self.logs.as_ref().map(|folder| driver::log(folder, &self.name)),
+            log: self.logs.as_ref().map(|directory| driver::log(directory, &self.name)),
             secrets: Arc::clone(&self.adapter.secrets),
         })
     }

@@ -50,10 +50,10 @@ impl Templates {
         Self { strict, expressions: Arc::default() }
     }
 
-    /// Makes the secrets and the folder of the adapter file available to templates.
-    pub(super) fn know(&mut self, secrets: &Secrets, folder: &Path) {
+    /// Makes the secrets and the directory of the adapter file available to templates.
+    pub(super) fn know(&mut self, secrets: &Secrets, directory: &Path) {
         self.strict.add_global("secret", Value::from(secrets.values().clone()));
-        self.strict.add_global("folder", folder.display().to_string());
+        self.strict.add_global("folder", directory.display().to_string());
     }
 
     /// The names of the secrets that a template uses, or an error if the template is invalid.

@@ -35,12 +35,12 @@ impl TlsFields {
     /// Reads the files. Returns an error with the key that it belongs to.
     pub(super) fn config(
         &self,
-        folder: &Path,
+        directory: &Path,
     ) -> std::result::Result<TlsConfig, (&'static str, Error)> {
         let mut config = TlsConfig::builder().disable_verification(self.insecure);
         let mut roots = RootCertStore::empty();
         if let Some(name) = &self.ca {
-            let found = certificates(&folder.join(name)).map_err(|e| ("ca", e))?;
+            let found = certificates(&directory.join(name)).map_err(|e| ("ca", e))?;
             for one in &found {
                 let added = roots.add(one.clone());
                 added.context(|| name.clone()).map_err(|e| ("ca", e))?;
@@ -52,8 +52,8 @@ impl TlsFields {
             (Some(_), None) => return Err(("cert", Error::new("`cert` needs its `key`"))),
             (None, Some(_)) => return Err(("key", Error::new("`key` needs its `cert`"))),
             (Some(cert), Some(key)) => {
-                let chain = certificates(&folder.join(cert)).map_err(|e| ("cert", e))?;
-                let (private, own) = private_key(&folder.join(key)).map_err(|e| ("key", e))?;
+                let chain = certificates(&directory.join(cert)).map_err(|e| ("cert", e))?;
+                let (private, own) = private_key(&directory.join(key)).map_err(|e| ("key", e))?;
                 fits(chain.clone(), &private)
                     .context(|| format!("{key} does not belong to {cert}"))
                     .map_err(|e| ("key", e))?;

@@ -8,19 +8,19 @@
 //! This is what the checkers in `workloads/` share.
 //!
 //! ```text
-//! operation  converts calls to operations on one object, with numbers as values
-//! objects    judges a history whose objects are independent of each other
-//! state      the states of an object, and the effect of an operation on them
-//! meter      limits the work for a verdict, and reports progress
-//! zones      registers whose values are unique, in n log n
-//! chain      sets, and lists of unique elements, in linear time
-//! counter    counters, by a search that does not go back far
-//! files      trees of files, path by path; possible: all possible states of one path
-//! search     everything else: searches for an order that explains the answers
-//! evidence   the smallest set of operations that is still a contradiction, described in words
-//! direct     contradictions that need no search
-//! durable    whether the final reads have all acknowledged changes
-//! unjudged   histories that contain too little to check
+//! operation   converts calls to operations on one object, with numbers as values
+//! objects     judges a history whose objects are independent of each other
+//! state       the states of an object, and the effect of an operation on them
+//! budget      limits the work for a verdict, and reports progress
+//! zones       registers whose values are unique, in n log n
+//! chain       sets, and lists of unique elements, in linear time
+//! counter     counters, by a search that does not go back far
+//! files       trees of files, path by path; path_states: all possible states of one path
+//! search      everything else: searches for an order that explains the answers
+//! evidence    the smallest set of operations that is still a contradiction, described in words
+//! direct      contradictions that need no search
+//! durable     whether the final reads have all acknowledged changes
+//! too_little  histories that contain too little to check
 //! ```
 
 mod budget;

@@ -61,7 +61,7 @@ impl Default for Limit {
 
 impl Baseline {
     /// The baseline from the writes between two times of the run's clock. `starved` returns for how
-    /// much of a period the host was short of processor time, which is not a property of the
+    /// much of a period the host was short of CPU time, which is not a property of the
     /// system.
     #[must_use]
     pub fn of(

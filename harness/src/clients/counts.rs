@@ -63,7 +63,8 @@ impl Tally {
         Self { calls: BTreeMap::new(), latency, errors: BTreeMap::new() }
     }
 
-    /// Counts a call with its duration, unless its client chose that. Returns whether it was answered.
+    /// Counts a call with its duration, unless its client chose that. Returns whether it was
+    /// answered.
     pub(super) fn call(&mut self, f: Function, outcome: &Outcome, took: Option<Duration>) -> bool {
         let column = match outcome.kind {
             Kind::Ok | Kind::Invoke => 0,

@@ -112,7 +112,7 @@ impl Here {
 
     fn write(&mut self, files: Vec<(PathBuf, String)>) -> Result<()> {
         let data = self.places[self.node].data.clone();
-        fs::create_dir_all(&data).context(|| "its data folder".into())?;
+        fs::create_dir_all(&data).context(|| "its data directory".into())?;
         let Some(plan) = self.adapter.disk() else {
             return files.iter().try_for_each(|(path, text)| {
                 let made = fs::create_dir_all(path.parent().unwrap_or(&data));

@@ -5,14 +5,14 @@
 //! removes the rest. This module does not handle packets, including those of dead or paused nodes.
 //!
 //! ```text
-//! place     the address and ports of each node
-//! machine   the processes and data of a node, on this host or another
-//! node      one node with its log and state
-//! deaths    nodes that ended unexpectedly (watchman: detects them)
-//! excuses   faults that may make a correct node exit
-//! roles     queries all nodes continuously to find the leader
-//! start_errors  explains why a cluster has not come up
-//! members   adds, removes and replaces members; leadership and snapshots
+//! place           the address and ports of each node
+//! machine         the processes and data of a node, on this host or another
+//! node            one node with its log and state
+//! exits           nodes that ended unexpectedly (exit_monitor: detects them)
+//! expected_exits  faults that may make a correct node exit
+//! roles           queries all nodes continuously to find the leader
+//! start_errors    explains why a cluster has not come up
+//! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
 mod exit_monitor;
@@ -61,8 +61,8 @@ pub struct Options {
     pub nodes: usize,
     /// How nodes are distributed over namespaces and addresses.
     pub topology: Topology,
-    /// The folder for the nodes' logs, `nodes/n1.log` and so on.
-    pub folder: PathBuf,
+    /// The directory for the nodes' logs, `nodes/n1.log` and so on.
+    pub directory: PathBuf,
 }
 
 /// Returns the machine for one of these nodes.
@@ -97,14 +97,14 @@ impl Cluster {
     /// an address of their own, which needs [`Topology::Namespaces`].
     pub fn prepare(adapter: &Adapter, options: &Options, loads_apart: bool) -> Result<Self> {
         let net = Net::new(options.topology, options.nodes + usize::from(loads_apart))?;
-        let adapter = &adapter.clone().with_workdir(&options.folder.join("node-files"))?;
+        let adapter = &adapter.clone().with_workdir(&options.directory.join("node-files"))?;
         let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
             Ok(Box::new(Here::new(adapter, places, i)))
         };
         Self::prepare_in(net, &here, adapter, options)
     }
 
-    /// The same on other hosts. `hosts` has the address and the data folder of each node.
+    /// The same on other hosts. `hosts` has the address and the data directory of each node.
     pub fn prepare_on(
         hosts: Vec<(IpAddr, PathBuf)>,
         machine: MachineOf<'_>,
@@ -123,7 +123,7 @@ impl Cluster {
         let host = Watch::start()?;
         let data = Scratch::new("rqdata")?;
         let places = net.places(adapter.ports(), options.nodes, data.path());
-        let logs = options.folder.join("nodes");
+        let logs = options.directory.join("nodes");
         fs::create_dir_all(&logs)
             .map_err(|e| Error::new(format!("making {}: {e}", logs.display())))?;
         Net::check_distinct(&places)?;
@@ -216,7 +216,7 @@ impl Cluster {
         self.net.shared()
     }
 
-    /// Measures, since the start, how long threads on this host waited for a processor.
+    /// Measures, since the start, how long threads on this host waited for a CPU.
     #[must_use]
     pub fn host(&self) -> &Watch {
         &self.host

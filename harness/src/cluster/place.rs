@@ -33,8 +33,8 @@ pub(super) struct Net {
 enum Made {
     Bridged(Bridged),
     Stack(Stack),
-    /// Nodes on other hosts, with their addresses and data folders. Clients run in this process's
-    /// own namespace.
+    /// Nodes on other hosts, with their addresses and data directories. Clients run in this
+    /// process's own namespace.
     Elsewhere(Namespace, Vec<(IpAddr, PathBuf)>),
 }
 

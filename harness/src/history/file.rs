@@ -80,7 +80,7 @@ const OTHER_LINES: &str = "the header has to be the first line, and each event o
 
 const UNKNOWN: &str = "it does not begin with {\"raftq_history\": 1, ...}, and not like a \
                        history.edn (also as JSON), history.txt or jepsen.log; `raftq run` writes \
-                       history.jsonl into its run folder";
+                       history.jsonl into its run directory";
 
 fn form(text: &str) -> Option<Form> {
     let begin = text.trim_start();

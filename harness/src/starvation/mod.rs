@@ -1,6 +1,6 @@
-//! Measures when threads on this host had to wait for a processor, and for how long.
+//! Measures when threads on this host had to wait for a CPU, and for how long.
 //!
-//! On a host without a free processor, every cluster is slow. If a check finds a cluster too slow,
+//! On a host without a free CPU, every cluster is slow. If a check finds a cluster too slow,
 //! it asks this module whether the host can explain that:
 //!
 //! ```text
@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Two threads of ordinary priority, like those of nodes and clients, only sleep. The time between
-//! `due` and `woken` is time in which a ready thread did not get a processor: other processes used
+//! `due` and `woken` is time in which a ready thread did not get a CPU: other processes used
 //! them all, a hypervisor had taken them away, or a control group had used up its share. Whatever
 //! delays raftq's own high-priority threads delays these threads too. The kernel's own figures
 //! ([`sources`]) are recorded as well, but decisions do not use them, since some kernels do not

@@ -37,7 +37,7 @@ struct Slot {
     latest_ms: u32,
 }
 
-/// How short of processor time the host was, since the start of the measurement.
+/// How short of CPU time the host was, since the start of the measurement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Course {
     /// When the measurement started, on the monotonic clock.
@@ -48,21 +48,21 @@ pub struct Course {
     readings: Vec<(Duration, Reading)>,
 }
 
-/// How short of processor time the host was in a period.
+/// How short of CPU time the host was in a period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Starved {
     /// The length of the period, in nanoseconds.
     pub of_ns: u64,
-    /// For how much of the period threads that were ready to run waited for a processor, in
+    /// For how much of the period threads that were ready to run waited for a CPU, in
     /// nanoseconds.
     pub starved_ns: u64,
     /// The longest delay of a thread that should have woken up, in nanoseconds.
     pub latest_ns: u64,
     /// Pressure stall information: how long any thread of the host, or of raftq's control group,
-    /// waited for a processor, in nanoseconds. None if the kernel does not report it.
+    /// waited for a CPU, in nanoseconds. None if the kernel does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pressure_ns: Option<u64>,
-    /// The time that the hypervisor took away, over all processors, in nanoseconds.
+    /// The time that the hypervisor took away, over all CPUs, in nanoseconds.
     pub stolen_ns: u64,
 }
 
@@ -112,7 +112,7 @@ impl Course {
         !self.readings.is_empty()
     }
 
-    /// How short of processor time the host was between two times of the run's clock, in
+    /// How short of CPU time the host was between two times of the run's clock, in
     /// nanoseconds.
     #[must_use]
     pub fn within(&self, from: u64, to: u64) -> Starved {
@@ -162,7 +162,7 @@ impl Course {
 
 impl Starved {
     /// Whether a cluster that took `took` for something may have exceeded `limit` only because of
-    /// the host. With free processors it might have been in time.
+    /// the host. With free CPUs it might have been in time.
     #[must_use]
     pub fn explains(&self, took: u64, limit: u64) -> bool {
         took <= limit.saturating_add(self.allowance())

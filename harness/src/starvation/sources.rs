@@ -1,7 +1,7 @@
-//! The kernel's own figures about missing processor time.
+//! The kernel's own figures about missing CPU time.
 //!
 //! Pressure stall information (Documentation/accounting/psi.rst) counts the time in which at least
-//! one thread waited for a processor, for the host and, with cgroup v2, for a control group. Some
+//! one thread waited for a CPU, for the host and, with cgroup v2, for a control group. Some
 //! kernels are built without it, or need `psi=1` to count. Steal time (proc(5), `/proc/stat`) is
 //! the time that a hypervisor gave to other virtual machines.
 
@@ -18,11 +18,11 @@ const GROUPS: [&str; 2] = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"];
 /// The values of counters that only increase.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Reading {
-    /// Total time in which some thread of the host waited for a processor.
+    /// Total time in which some thread of the host waited for a CPU.
     pub(super) host: Option<Duration>,
     /// The same for raftq's own control group, unless that is the root group.
     pub(super) group: Option<Duration>,
-    /// Total time taken away by the hypervisor, over all processors.
+    /// Total time taken away by the hypervisor, over all CPUs.
     pub(super) stolen: Duration,
 }
 

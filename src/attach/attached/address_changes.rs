@@ -1,5 +1,5 @@
-//! Changes the firewall when a node leaves its address or comes back (`attach/homes/`). If it
-//! starts again in another network namespace, as containers do, its queues and rules move there.
+//! Changes the firewall when a node leaves its address or comes back (`attach/node_locations/`). If
+//! it starts again in another network namespace, as containers do, its queues and rules move there.
 //!
 //! ```text
 //! the node is absent                  it is silenced: what its address exchanges with others is
@@ -210,8 +210,8 @@ impl Attached {
                 Hook::Input if self.following.has(i) => self.move_to(i, ns, moved),
                 Hook::Input => Err(Error::new("raftq cannot move its rules there")),
             };
-            if let Err(trouble) = &result {
-                let why = format!("it has started again in {place}: {trouble}");
+            if let Err(error) = &result {
+                let why = format!("it has started again in {place}: {error}");
                 self.following.homes.lose(node, why);
                 self.following.movers[i] = None;
             }

@@ -41,7 +41,7 @@ pub struct Detached {
     /// What was read on the wire, if it was watched.
     pub watched: Option<monitor::WatcherResults>,
     /// What could not be cleaned up.
-    pub troubles: Vec<String>,
+    pub errors: Vec<String>,
     /// Whether another program had removed some of raftq's rules by then.
     pub rules_removed: bool,
     /// When the loop released everything; `None` if it was gone by then.
@@ -57,7 +57,7 @@ struct Undone {
     traced: Option<Traced>,
     captured: Option<Captured>,
     watched: Option<monitor::WatcherResults>,
-    troubles: Vec<String>,
+    errors: Vec<String>,
     rules_removed: bool,
     released: Option<Nanos>,
 }
@@ -68,7 +68,7 @@ impl Attached {
     pub fn detach(mut self) -> Detached {
         let undone = self.undo();
         let Undone { ended, losses, traced, captured, watched, .. } = undone;
-        let Undone { troubles, rules_removed, released, device_gone, .. } = undone;
+        let Undone { errors, rules_removed, released, device_gone, .. } = undone;
         let mut ended = ended.unwrap_or_else(|| LoopResults {
             engine: Engine::new(
                 Prepared::new(Arc::clone(&self.table), None, |_| false),
@@ -91,7 +91,7 @@ impl Attached {
             traced,
             captured,
             watched,
-            troubles,
+            errors,
             rules_removed,
             released,
         }
@@ -100,8 +100,8 @@ impl Attached {
     /// Undoes the steps of attaching that are not undone yet, in reverse order.
     fn undo(&mut self) -> Undone {
         let mut rules_removed = false;
-        let mut troubles = Vec::new();
-        let mut note = |trouble: String| troubles.push(trouble);
+        let mut errors = Vec::new();
+        let mut note = |error: String| errors.push(error);
         let mut all_go_on = true;
         if let Err(e) = self.paused.close() {
             all_go_on = false;
@@ -125,8 +125,8 @@ impl Attached {
             let mut results = self.remove_rules(released.is_some());
             // Not earlier: if raftq is stopped half-way, its guardian still has to remove the
             // rules.
-            self.heart.change(Phase::Attached, Phase::Detached);
-            let taken_away = self.heart.change(Phase::TakenAway, Phase::Finished);
+            self.heartbeat.change(Phase::Attached, Phase::Detached);
+            let taken_away = self.heartbeat.change(Phase::TakenAway, Phase::Finished);
             if let Some(guardian) = self.guardian.take_if(|_| taken_away) {
                 // The guardian finishes the removal that it has begun. Then the result is checked.
                 guardian.dismiss();
@@ -148,12 +148,12 @@ impl Attached {
         let (losses, device_gone) = (self.losses(), self.is_device_gone());
         drop(self.order(Order::Stop));
         // A loop that did not respond to `Drain` has had its time.
-        let limit = if released.is_some() { self.patience } else { Nanos::from_millis(200) };
+        let limit = if released.is_some() { self.timeout } else { Nanos::from_millis(200) };
         let ended = match join(thread, clock::now_ns() + limit) {
             Some(ended) => ended.map_err(&mut note).ok(),
             None if released.is_none() => None,
             None => {
-                note(format!("the verdict loop does not exit: {}", self.heart.why()));
+                note(format!("the verdict loop does not exit: {}", self.heartbeat.why()));
                 None
             }
         };
@@ -161,8 +161,8 @@ impl Attached {
         let elsewhere = ended.as_ref().map(|ended| ended.elsewhere.clone()).unwrap_or_default();
         let device_gone = device_gone || elsewhere.device_gone;
         rules_removed |= elsewhere.rules_removed;
-        troubles.extend(elsewhere.troubles);
-        let mut note = |trouble: String| troubles.push(trouble);
+        errors.extend(elsewhere.errors);
+        let mut note = |error: String| errors.push(error);
         if let Some(Err(e)) = self.copies.as_mut().map(Copies::finish) {
             note(e.to_string());
         }
@@ -186,7 +186,7 @@ impl Attached {
         {
             note(format!("could not delete the record under /run ({e}); run `raftq clean`"));
         }
-        self.heart.change(Phase::Detached, Phase::Finished);
+        self.heartbeat.change(Phase::Detached, Phase::Finished);
         if let Some(guardian) = self.guardian.take() {
             guardian.dismiss();
         }
@@ -197,7 +197,7 @@ impl Attached {
             traced,
             captured,
             watched,
-            troubles,
+            errors,
             rules_removed,
             released,
         }
@@ -225,8 +225,8 @@ impl Attached {
 impl Drop for Attached {
     fn drop(&mut self) {
         let undone = self.undo();
-        for trouble in undone.troubles {
-            log::error!("{trouble}");
+        for error in undone.errors {
+            log::error!("{error}");
         }
         if undone.rules_removed {
             log::warn!("another program had removed rules of raftq");

@@ -1,7 +1,7 @@
 //! An attached raftq, and the operations on it.
 //!
 //! Made by `attach.rs`. Dropping it detaches, in the reverse order of attaching
-//! (`attached/undoing.rs`). Whether this process or the guardian removes the rules is decided once,
+//! (`attached/detach.rs`). Whether this process or the guardian removes the rules is decided once,
 //! by the phase on the shared page.
 
 mod detach;
@@ -78,7 +78,7 @@ pub struct Attached {
     /// Why raftq cannot send packets of its own, if it cannot.
     pub(crate) no_injection: Option<Error>,
     pub(crate) orders: Post<Order>,
-    pub(crate) heart: Arc<Heartbeat>,
+    pub(crate) heartbeat: Arc<Heartbeat>,
     pub(crate) record: Record,
     pub(crate) guardian: Option<Guardian>,
     /// Detects what other programs do to raftq's rules.
@@ -111,7 +111,7 @@ pub struct Attached {
     /// The state of other hosts, if the nodes are there.
     pub(crate) elsewhere: Option<Live>,
     /// The longest that the verdict loop may take to respond to an order.
-    pub(crate) patience: Nanos,
+    pub(crate) timeout: Nanos,
     pub(crate) thread: Option<JoinHandle<io::Result<LoopResults>>>,
     pub(crate) _asker: Option<JoinHandle<()>>,
 }
@@ -132,8 +132,8 @@ impl Attached {
         lock: &Lock,
     ) -> Result<(), Error> {
         self.record.save()?;
-        self.heart.beat(clock::now_ns());
-        self.heart.change(Phase::Detached, Phase::Attached);
+        self.heartbeat.beat(clock::now_ns());
+        self.heartbeat.change(Phase::Detached, Phase::Attached);
         self.in_place = true;
         iptables::install_all_under(lock.as_fd(), prepared)?;
         self.complete = true;
@@ -251,8 +251,8 @@ impl Attached {
                 "attach again, or without --queue nfq",
             ));
         }
-        if let Some(trouble) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
-            return Err(trouble.clone());
+        if let Some(error) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
+            return Err(error.clone());
         }
         let shared = socket_lookup::shared_nodes(&self.plan);
         let prepared = Prepared::new(Arc::clone(&table), Some(former), |n| shared.contains(&n));
@@ -317,14 +317,14 @@ impl Attached {
     /// Whether the loop has ended by itself, or the guardian has removed the rules.
     #[must_use]
     pub fn is_broken(&self) -> bool {
-        self.heart.phase() == Phase::TakenAway
+        self.heartbeat.phase() == Phase::TakenAway
             || self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
     /// Whether the guardian has removed the rules because the loop was stuck.
     #[must_use]
     pub fn was_taken_away(&self) -> bool {
-        self.heart.phase() == Phase::TakenAway
+        self.heartbeat.phase() == Phase::TakenAway
     }
 
     /// Starts a guardian if none is running. Returns whether it started one.
@@ -335,10 +335,9 @@ impl Attached {
         if self.guardian.as_mut().is_some_and(|guardian| !guardian.is_gone()) {
             return Ok(false);
         }
-        let guardian = Guardian::start(&self.heart, &self.record.run_id, &self.record.installed)
-            .map_err(|e| {
-                Error::new(format!("cannot start the guardian process ({e})"))
-            })?;
+        let guardian =
+            Guardian::start(&self.heartbeat, &self.record.run_id, &self.record.installed)
+                .map_err(|e| Error::new(format!("cannot start the guardian process ({e})")))?;
         self.record.guardian = Some(guardian.pid());
         self.guardian = Some(guardian);
         self.record.save()?;
@@ -348,9 +347,9 @@ impl Attached {
     /// Removes the rules and releases all held packets, but stays ready to come back. Returns false
     /// if the guardian has removed the rules first.
     pub fn step_aside(&mut self) -> Result<bool, Error> {
-        self.paused.close().map_err(|e| {
-            Error::new(format!("stopped processes could not be resumed ({e})"))
-        })?;
+        self.paused
+            .close()
+            .map_err(|e| Error::new(format!("stopped processes could not be resumed ({e})")))?;
         self.order(Order::Drain)?;
         self.await_report(|report| matches!(report, Report::Drained(_)))?;
         self.complete = false;
@@ -358,7 +357,7 @@ impl Attached {
             result?;
         }
         // Not earlier: if raftq is stopped half-way, its guardian still has to remove the rules.
-        if !self.heart.change(Phase::Attached, Phase::Detached) {
+        if !self.heartbeat.change(Phase::Attached, Phase::Detached) {
             return Ok(false);
         }
         self.in_place = false;
@@ -383,9 +382,9 @@ impl Attached {
         // The former guardian's list is outdated: what has to be tidied up besides the rules may
         // differ.
         if let Some(guardian) = self.guardian.take() {
-            self.heart.change(Phase::Detached, Phase::Finished);
+            self.heartbeat.change(Phase::Detached, Phase::Finished);
             guardian.dismiss();
-            self.heart.change(Phase::Finished, Phase::Detached);
+            self.heartbeat.change(Phase::Finished, Phase::Detached);
         }
         self.keep_guarded()?;
         self.install(&prepared, &lock)?;
@@ -429,7 +428,7 @@ impl Attached {
         let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.reports.bell.as_fd()).map_err(unable)?;
-        let limit = clock::now_ns() + self.patience;
+        let limit = clock::now_ns() + self.timeout;
         loop {
             self.reports.open();
             while let Some(report) = self.reports.take() {
@@ -444,13 +443,13 @@ impl Attached {
             }
             if left == Nanos::ZERO {
                 return Err(Error::with_hint(
-                    format!("the verdict loop does not answer: {}", self.heart.why()),
+                    format!("the verdict loop does not answer: {}", self.heartbeat.why()),
                     "",
                 ));
             }
             if self.thread.is_none() {
                 // raftq is detaching, so packets wait for the loop to release them.
-                self.heart.hasten();
+                self.heartbeat.hasten();
             }
             // Short enough to notice a loop that has ended without a report.
             poller.wait(left.min(Nanos::from_millis(50))).map_err(unable)?;
@@ -465,7 +464,7 @@ fn untaken(ended: bool) -> Error {
     }
     Error::with_hint(
         "the verdict loop is too slow: its mailbox is full",
-        "try again in a moment, and give raftq more processor time",
+        "try again in a moment, and give raftq more CPU time",
     )
 }
 

@@ -2,7 +2,7 @@
 //! a node only while it has its address.
 //!
 //! ```text
-//! home.rs       the namespace of a node: its addresses and sockets
+//! namespace.rs  the namespace of a node: its addresses and sockets
 //! identity.rs   recognizes a node in another namespace
 //! ```
 //!
@@ -11,8 +11,8 @@
 //! that is created again is cut off from its first packet. The address is *vacated*, and no longer
 //! queued, once the node is seen at another address or a stranger has this one.
 //!
-//! This only observes. `attached/following.rs` changes the firewall, and `control/following.rs`
-//! decides what an absence means for the result.
+//! This only observes. `attached/address_changes.rs` changes the firewall, and
+//! `control/node_restarts.rs` decides what an absence means for the result.
 
 mod identity;
 mod namespace;

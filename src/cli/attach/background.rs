@@ -58,17 +58,17 @@ impl OwnArgs {
     ) -> ExitCode {
         let Self { rules, target, fleet } = self.clone();
         let args = AttachArgs { rules, target, fleet, ..AttachArgs::default() };
-        let Ok((wishes, inbox)) = mailbox::post(16) else {
+        let Ok((signal_requests, inbox)) = mailbox::post(16) else {
             status::put("raftq watch: cannot create an eventfd\n");
             return ExitCode::from(ENVIRONMENT);
         };
         let (open, opened) = bounded(1);
         std::thread::scope(|scope| {
-            let ending = Ending(wishes);
+            let ending = Ending(signal_requests);
             let run = move || {
                 perform(&args, |table, run| {
                     let ready = |id: &str| drop(open.try_send(id.to_owned()));
-                    let behind = Behind { wishes: inbox, ready: Box::new(ready) };
+                    let behind = Behind { signal_requests: inbox, ready: Box::new(ready) };
                     control::run(table, &Run { behind: Some(behind), ..run })
                 })
             };

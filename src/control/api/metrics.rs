@@ -1,8 +1,8 @@
 //! Encodes metrics in one of the two Prometheus formats.
 //!
-//! Pure: the main thread fills in the metrics (`control/measuring.rs`) when a client asks for them.
-//! Names follow Prometheus' conventions: counters end in `_total`, which the encoder adds, and
-//! units are base units. The number of series is limited where they are filled in.
+//! Pure: the main thread fills in the metrics (`control/metric_values.rs`) when a client asks for
+//! them. Names follow Prometheus' conventions: counters end in `_total`, which the encoder adds,
+//! and units are base units. The number of series is limited where they are filled in.
 
 use crate::engine::lateness::BOUNDS;
 use prometheus_client::collector::Collector;

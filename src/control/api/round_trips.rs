@@ -27,7 +27,7 @@ pub struct Looked {
     /// Round trips by sender and receiver.
     pub trips: Vec<RoundTrip>,
     /// Why some are missing.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 /// The main thread's handle of the measuring thread. Dropping it ends the thread.
@@ -59,7 +59,7 @@ impl RoundTrips {
             match thread.spawn(look) {
                 Ok(thread) => self.thread = Some(thread),
                 Err(e) => self.shared.put(Looked {
-                    trouble: Some(format!("cannot start a thread for round trips ({e})")),
+                    error: Some(format!("cannot start a thread for round trips ({e})")),
                     ..Looked::default()
                 }),
             }
@@ -80,21 +80,21 @@ impl Drop for RoundTrips {
 
 impl Shared {
     fn keep_looking(&self, nodes: &[Node], plan: &Plan) {
-        let (mut stacks, mut troubles) = Stacks::open(nodes, plan);
+        let (mut stacks, mut errors) = Stacks::open(nodes, plan);
         let mut next_search = clock::now_ns() + SEARCH_EVERY;
         while !self.end.load(Ordering::Acquire) {
             let now = clock::now_ns();
             if now.saturating_sub(Nanos(self.wanted.load(Ordering::Acquire))) > ALONE {
                 break;
             }
-            if !troubles.is_empty() && now >= next_search {
-                (stacks, troubles) = Stacks::open(nodes, plan);
+            if !errors.is_empty() && now >= next_search {
+                (stacks, errors) = Stacks::open(nodes, plan);
                 next_search = now + SEARCH_EVERY;
             }
-            let trouble = troubles.first().map(ToString::to_string);
+            let error = errors.first().map(ToString::to_string);
             self.put(match stacks.look() {
-                Ok(trips) => Looked { trips, trouble },
-                Err(e) => Looked { trips: Vec::new(), trouble: trouble.or(Some(e.to_string())) },
+                Ok(trips) => Looked { trips, error },
+                Err(e) => Looked { trips: Vec::new(), error: error.or(Some(e.to_string())) },
             });
             std::thread::park_timeout(EVERY);
         }

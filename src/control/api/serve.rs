@@ -24,7 +24,7 @@ use std::thread::JoinHandle;
 pub const PLACES: usize = 16;
 
 /// Time limit for receiving a request, again for answering it, and again for sending the answer.
-const PATIENCE: Nanos = Nanos::from_secs(5);
+const TIMEOUT: Nanos = Nanos::from_secs(5);
 
 /// How long a client's input is still read after its answer was sent, so that the answer is not
 /// lost.
@@ -61,8 +61,7 @@ pub struct Server {
 impl Server {
     /// Starts the server thread.
     pub fn start(doors: Vec<Door>) -> Result<Self, Error> {
-        let failed =
-            |e: io::Error| Error::new(format!("cannot start the API thread ({e})"));
+        let failed = |e: io::Error| Error::new(format!("cannot start the API thread ({e})"));
         let places = PLACES * doors.len().max(1);
         let (calls_out, calls) = post(places).map_err(failed)?;
         // Some answers are for clients that have stopped waiting.
@@ -80,7 +79,7 @@ impl Server {
         let thread = std::thread::Builder::new().name("raftq-api".into());
         let thread = thread
             .spawn(move || {
-                limit_thread(capabilities::NONE, Some(&record::folder()));
+                limit_thread(capabilities::NONE, Some(&record::directory()));
                 house.keep();
             })
             .map_err(failed)?;
@@ -223,7 +222,7 @@ impl House {
                 };
                 self.make_room(i);
                 let doing = Doing::Speaking(Vec::new());
-                let mut guest = Guest { stream, who, door: i, doing, until: now + PATIENCE };
+                let mut guest = Guest { stream, who, door: i, doing, until: now + TIMEOUT };
                 let full = self.guests.iter().filter(|other| other.door == i).count() >= PLACES;
                 if !who.is_welcome() {
                     let why =
@@ -272,7 +271,7 @@ impl House {
                 Routed::Response(answer) => guest.announce(&answer),
                 Routed::Command(command) => {
                     let (id, by) = (self.next_id, guest.who);
-                    guest.until = now + PATIENCE;
+                    guest.until = now + TIMEOUT;
                     guest.doing = Doing::Waiting(id);
                     let call = Call { id, by, command, until: guest.until };
                     if self.calls.send(call).is_err() {
@@ -333,7 +332,7 @@ impl Guest {
     }
 
     fn announce(&mut self, answer: &Response) {
-        self.until = clock::now_ns() + PATIENCE;
+        self.until = clock::now_ns() + TIMEOUT;
         self.doing = Doing::Reported(answer.bytes(), 0);
         self.say();
     }

@@ -48,7 +48,7 @@ pub fn path_of_rule(name: &str) -> String {
 /// The control socket of this run, or of the only one there is. `command` is the command that asks,
 /// such as `raftq rules`.
 pub fn find(command: &str, run: Option<&str>) -> Result<PathBuf, Failed> {
-    let folder = record::folder();
+    let directory = record::directory();
     let failed = |why: String| Failed::new(ENVIRONMENT, format!("{command}: {why}"));
     let not_found = || Failed {
         is_gone: true,
@@ -62,9 +62,9 @@ pub fn find(command: &str, run: Option<&str>) -> Result<PathBuf, Failed> {
         io::ErrorKind::NotFound => not_found(),
         io::ErrorKind::PermissionDenied => failed(format!(
             "{} belongs to another user; run as that user: sudo {command} ...",
-            folder.display()
+            directory.display()
         )),
-        _ => failed(format!("cannot read {} ({e})", folder.display())),
+        _ => failed(format!("cannot read {} ({e})", directory.display())),
     })?;
     let mut living = Vec::new();
     for (id, path) in all.into_iter().filter(|(id, _)| run.is_none_or(|run| run == id)) {

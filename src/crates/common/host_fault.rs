@@ -12,7 +12,7 @@ pub const WHOLE: i64 = 1 << 32;
 pub enum Operation {
     /// Reading what is not in the page cache.
     Read,
-    /// Changing a file or a folder.
+    /// Changing a file or a directory.
     Write,
     /// `fsync` and its relatives.
     Sync,

@@ -140,7 +140,7 @@ mod tests {
     fn a_file_without_an_end_is_given_up_at_once() {
         let error = read(Path::new("/dev/zero"), 1 << 40).expect_err("it has no end").to_string();
         assert!(error.contains("from byte 0 on it has only the byte 0x00"), "{error}");
-        let scratch = tempdir().expect("a folder");
+        let scratch = tempdir().expect("a directory");
         let path = scratch.path().join("sparse");
         let mut file = File::create(&path).expect("a file");
         file.write_all(b"begins well\n").expect("a line");
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_pipe_is_read_if_something_writes_to_it() {
-        let scratch = tempdir().expect("a folder");
+        let scratch = tempdir().expect("a directory");
         let path = scratch.path().join("pipe");
         nix::unistd::mkfifo(&path, Mode::S_IRWXU).expect("a pipe");
         assert_eq!(read(&path, 9).expect_err("nobody writes").kind(), ErrorKind::TimedOut);

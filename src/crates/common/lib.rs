@@ -1,17 +1,17 @@
 //! What the packages of raftq share.
 //!
 //! ```text
-//! process   the state of a process; pidfds, which never refer to another process
-//! clock     the one clock, and waiting for conditions; time: its nanoseconds
-//! input     reads files safely: endless files, pipes without a writer
-//! text      text encodings: byte-order marks, UTF-16; text from others on a terminal
-//! schema    JSON schemas from types
-//! keyword   short names that are values
-//! check     the names of the checks
-//! host_fault   faults of power, disks, clocks and resources
-//! number    conversions to narrower integer types
-//! error     errors as readable sentences
-//! exit_codes   the exit codes of raftq
+//! process     the state of a process; pidfds, which never refer to another process
+//! clock       the one clock, and waiting for conditions; time: its nanoseconds
+//! input       reads files safely: endless files, pipes without a writer
+//! text        text encodings: byte-order marks, UTF-16; text from others on a terminal
+//! schema      JSON schemas from types
+//! keyword     short names that are values
+//! check       the names of the checks
+//! host_fault  faults of power, disks, clocks and resources
+//! number      conversions to narrower integer types
+//! error       errors as readable sentences
+//! exit_codes  the exit codes of raftq
 //! ```
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]

@@ -100,8 +100,8 @@ impl schemars::JsonSchema for Nanos {
 
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         schemars::json_schema!({
-            "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, `1.5s` \
-                            or `1m30s`. `20 ms`, `5S` and `5 minutes` work as well.",
+            "description": "A number and its unit: ns, us, ms, s, m (minutes) or h, such as `10s`, \
+                            `1.5s` or `1m30s`. `20 ms`, `5S` and `5 minutes` work as well.",
             "type": "string",
             "pattern": format!("^{DURATION_PATTERN}$"),
         })

@@ -1,6 +1,6 @@
 //! What raftq decides, without I/O and without a clock.
 //!
-//! The folders, from the top. Each imports only from those below it.
+//! The directories, from the top. Each imports only from those below it.
 //!
 //! ```text
 //! engine       what happens to a packet

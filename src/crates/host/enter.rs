@@ -30,9 +30,9 @@ impl Enter {
         let exec = || -> io::Result<()> {
             if let Some(path) = &self.namespace {
                 // Entering a mount namespace leads to its root.
-                let folder = std::env::current_dir()?;
+                let directory = std::env::current_dir()?;
                 setns(File::open(path)?, CloneFlags::empty())?;
-                std::env::set_current_dir(folder)?;
+                std::env::set_current_dir(directory)?;
             }
             SigSet::empty().thread_set_mask()?;
             if self.stop {

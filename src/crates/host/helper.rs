@@ -36,9 +36,9 @@ impl Helper {
 
     pub(crate) fn serve(&mut self, request: Request) -> Result<Option<String>> {
         match request {
-            Request::Format(folder, plan) => match &mut self.disk {
+            Request::Format(directory, plan) => match &mut self.disk {
                 Some(disk) => disk.format()?,
-                None => self.disk = Some(Disk::new(folder, plan)?),
+                None => self.disk = Some(Disk::new(directory, plan)?),
             },
             Request::Write(files) => self.disk()?.prepare(&files).context(|| "its files".into())?,
             Request::Adopt(processes) if processes == self.processes => {}

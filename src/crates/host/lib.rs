@@ -1,9 +1,9 @@
 //! `raftq host`: a helper process for one node, which applies faults of power, disk, clock and
 //! resources to it.
 //!
-//! raftq writes requests to its standard input (`host_faults/request.rs`). When that is closed, also
-//! because raftq was killed, the helper undoes everything. Its mounts are in a namespace of its
-//! own, so the kernel removes them even if the helper is killed, too. Its other changes are
+//! raftq writes requests to its standard input (`host_faults/request.rs`). When that is closed,
+//! also because raftq was killed, the helper undoes everything. Its mounts are in a namespace of
+//! its own, so the kernel removes them even if the helper is killed, too. Its other changes are
 //! recorded, and undone by the raftq that has started it, or else by `raftq clean`.
 //!
 //! ```text
@@ -11,7 +11,7 @@
 //! enter.rs      starts a program in the node's namespaces
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! clock/        wrong clocks
-//! pressure.rs   limits of processor time, memory and files (cgroup/)
+//! pressure.rs   limits of CPU time, memory and files (cgroup/)
 //! command.rs    programs of the user
 //! undo.rs       undoes a change of a killed helper
 //! ```

@@ -1,4 +1,4 @@
-//! Limits of processor time, memory and open files. Of several limits the lowest counts.
+//! Limits of CPU time, memory and open files. Of several limits the lowest counts.
 
 use crate::cgroup::{Group, Hierarchy};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
@@ -12,7 +12,7 @@ use std::fs;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The period of a processor share, in microseconds: the kernel's default.
+/// The period of a CPU share, in microseconds: the kernel's default.
 const PERIOD: u64 = 100_000;
 
 /// How often the limit of files is set again. Go programs raise it when they start.

@@ -1,4 +1,4 @@
-//! Undoes a change that a killed helper has recorded (`kernel/undo.rs`).
+//! Undoes a change that a killed helper has recorded (`kernel/recovery/undo.rs`).
 
 use crate::{cgroup, clock, command, pressure};
 use raftq_common::error::{Context, Result};

@@ -176,10 +176,10 @@ fn surroundings() -> Vec<Finding> {
         let mend = "start the container with --security-opt seccomp=unconfined";
         all.push(Finding::missing("seccomp", detail, mend));
     }
-    if let Some(folder) = unwritable_folder() {
-        let detail = format!("cannot write to {folder}");
-        let mend = "run as root, or set RAFTQ_RUN_DIR to a folder that lasts until a reboot";
-        all.push(Finding::missing("record folder", detail, mend));
+    if let Some(directory) = unwritable_directory() {
+        let detail = format!("cannot write to {directory}");
+        let mend = "run as root, or set RAFTQ_RUN_DIR to a directory that lasts until a reboot";
+        all.push(Finding::missing("record directory", detail, mend));
     }
     let dead = record::all().iter().filter(|r| !record::live(r)).count();
     if dead > 0 {
@@ -189,9 +189,9 @@ fn surroundings() -> Vec<Finding> {
     all
 }
 
-/// The lock file in the run folder, or its first parent that exists, if it cannot be written.
-fn unwritable_folder() -> Option<String> {
-    let lock = record::folder().join("lock");
+/// The lock file in the run directory, or its first parent that exists, if it cannot be written.
+fn unwritable_directory() -> Option<String> {
+    let lock = record::directory().join("lock");
     let exists = lock.ancestors().find(|path| path.exists())?;
     let may = nix::unistd::access(exists, nix::unistd::AccessFlags::W_OK);
     may.is_err().then(|| exists.display().to_string())

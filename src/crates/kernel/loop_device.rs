@@ -73,7 +73,7 @@ fn make_file(path: &Path, index: i32) -> io::Result<()> {
 pub fn shut_down(root: &File, device: &File) -> io::Result<()> {
     use std::os::unix::fs::MetadataExt as _;
     if root.metadata()?.dev() != device.metadata()?.rdev() {
-        return Err(io::Error::other("the folder is not on the node's own disk"));
+        return Err(io::Error::other("the directory is not on the node's own disk"));
     }
     // SAFETY: the kernel reads one 32-bit number.
     Errno::result(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN, &NOLOGFLUSH) })?;

@@ -100,10 +100,10 @@ impl Show<'_> {
             if turn == Turn::Gone || (over && self.options.until_end) {
                 return Ok(());
             }
-            let wish = self.signals.next();
-            let mut stops = wish == Some(SignalRequest::Stop) && !self.view.own;
+            let signal_request = self.signals.next();
+            let mut stops = signal_request == Some(SignalRequest::Stop) && !self.view.own;
             // The view has no rules to reload. SIGHUP also means that the terminal was closed.
-            if matches!(wish, Some(SignalRequest::End | SignalRequest::Reload)) {
+            if matches!(signal_request, Some(SignalRequest::End | SignalRequest::Reload)) {
                 return Ok(());
             }
             while turn == Turn::Keys && event::poll(MORE)? {

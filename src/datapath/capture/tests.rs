@@ -85,8 +85,8 @@ fn file(records: &[Record], all: bool, max: u64) -> (Vec<u8>, Captured) {
 
 /// The output of tshark for a file, a line for each packet.
 fn tshark(file: &[u8], fields: &[&str]) -> Vec<String> {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("wire.pcapng");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("wire.pcapng");
     std::fs::write(&path, file).expect("it can be written");
     let mut command = Command::new("tshark");
     command.args(["-n", "-T", "fields", "-E", "separator=|", "-r"]).arg(&path);

@@ -1,10 +1,11 @@
 //! Messages on the wire: read by the verdict loop, checked on a thread of ordinary priority.
 //!
-//! The loop's end ([`MessageReader`]) reads each packet once and keeps the messages that it completes for the
-//! engine. Then it puts fixed-size notes into a bounded ring. The other end ([`Watcher`]) passes
-//! them to the [`Observer`] and, if requested, writes them to a file, one JSON line each, so that
-//! they can be checked again. If it cannot keep up, messages are only counted. That reduces the
-//! coverage, but makes nothing else wrong, because each message is evidence by itself.
+//! The loop's end ([`MessageReader`]) reads each packet once and keeps the messages that it
+//! completes for the engine. Then it puts fixed-size notes into a bounded ring. The other end
+//! ([`Watcher`]) passes them to the [`Observer`] and, if requested, writes them to a file, one JSON
+//! line each, so that they can be checked again. If it cannot keep up, messages are only counted.
+//! That reduces the coverage, but makes nothing else wrong, because each message is evidence by
+//! itself.
 
 pub mod counts;
 mod sink;
@@ -251,15 +252,15 @@ pub fn follow(
     file: Option<&Path>,
 ) -> io::Result<Option<(MessageReader, Sender<Event>, Watcher)>> {
     let copy = file.map(Copy::File);
-    let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
+    let Some((message_reader, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
     let (sender, heard) = bounded(RING);
-    Ok(Some((ear, sender, watcher.start(move || watch.follow(&heard))?)))
+    Ok(Some((message_reader, sender, watcher.start(move || watch.follow(&heard))?)))
 }
 
 /// Opens both ends for a table that names a protocol. `None` if it does not.
 pub fn open(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(MessageReader, Watcher)>> {
-    let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
-    Ok(Some((ear, watcher.start(move || watch.run())?)))
+    let Some((message_reader, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
+    Ok(Some((message_reader, watcher.start(move || watch.run())?)))
 }
 
 fn prepare(
@@ -296,14 +297,18 @@ fn prepare(
         writer: TallyWriter::new(table),
     };
     let tally = watch.writer.tally();
-    let ear = MessageReader {
+    let message_reader = MessageReader {
         listener: listener(table, protocol),
         ring,
         missed: 0,
         end,
         origin: Arc::clone(&origin),
     };
-    Ok(Some((ear, watch, Watcher { finished, thread: None, births, alarms, tally, origin })))
+    Ok(Some((
+        message_reader,
+        watch,
+        Watcher { finished, thread: None, births, alarms, tally, origin },
+    )))
 }
 
 fn listener(table: &Table, protocol: Protocol) -> Listener {

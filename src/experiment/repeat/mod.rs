@@ -1,6 +1,6 @@
 //! Runs one scenario many times, to see how often it fails.
 //!
-//! Each run has its own seed, derived from the first, and its own folder, so that it can be
+//! Each run has its own seed, derived from the first, and its own directory, so that it can be
 //! repeated alone. The runner is a trait, so that counting the results is pure.
 //!
 //! ```text
@@ -33,7 +33,7 @@ const FAILURES_MAX: usize = 3;
 /// What is to be repeated.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The scenario's name. The folders of runs have this name, with a number.
+    /// The scenario's name. The directories of runs have this name, with a number.
     pub scenario: String,
     /// The adapter's name, with variants.
     pub adapter: String,
@@ -45,14 +45,14 @@ pub struct Plan {
     pub seed: u64,
     /// Number of runs, at most [`TIMES_MAX`].
     pub times: u32,
-    /// The folder of all runs, which exists.
-    pub folder: PathBuf,
+    /// The directory of all runs, which exists.
+    pub directory: PathBuf,
 }
 
 /// Makes runs.
 pub trait Runner {
-    /// Makes a run with this seed, in this folder, which does not exist yet.
-    fn run(&mut self, seed: u64, folder: &Path) -> Attempt;
+    /// Makes a run with this seed, in this directory, which does not exist yet.
+    fn run(&mut self, seed: u64, directory: &Path) -> Attempt;
     /// Called after each run, when it is part of the repetition.
     fn ended(&mut self, so_far: &Repeat);
 }
@@ -94,14 +94,14 @@ pub fn repeat(plan: &Plan, runner: &mut impl Runner) -> Result<Repeat, String> {
     let mut repeat = Repeat::new(plan);
     let mut failures = 0;
     for (i, seed) in seeds(plan.seed, plan.times).into_iter().enumerate() {
-        let folder = format!("{}-{}", plan.scenario, i + 1);
-        let attempt = runner.run(seed, &plan.folder.join(&folder));
+        let directory = format!("{}-{}", plan.scenario, i + 1);
+        let attempt = runner.run(seed, &plan.directory.join(&directory));
         repeat.interrupted = attempt.interrupted;
-        let one = One::new(folder, seed, attempt);
+        let one = One::new(directory, seed, attempt);
         failures = if one.exit_code == ENVIRONMENT { failures + 1 } else { 0 };
         repeat.add(one);
         repeat.stopped = why_stop(&repeat, failures);
-        repeat.write(&plan.folder)?;
+        repeat.write(&plan.directory)?;
         runner.ended(&repeat);
         if repeat.stopped.is_some() {
             break;
@@ -129,27 +129,27 @@ fn why_stop(repeat: &Repeat, failures: usize) -> Option<String> {
 fn write_junit(plan: &Plan, repeat: &Repeat) -> Result<(), String> {
     let mut suites = Vec::new();
     for one in &repeat.runs {
-        let missing = || vec![junit::missing(&one.folder, &one.describe())];
-        for mut suite in junit::read(&plan.folder.join(&one.folder)).unwrap_or_else(missing) {
-            suite.name = one.folder.as_str().into();
+        let missing = || vec![junit::missing(&one.directory, &one.describe())];
+        for mut suite in junit::read(&plan.directory.join(&one.directory)).unwrap_or_else(missing) {
+            suite.name = one.directory.as_str().into();
             // Jenkins and GitLab distinguish tests only by this and their names.
             for case in &mut suite.test_cases {
-                case.set_classname(one.folder.as_str());
+                case.set_classname(one.directory.as_str());
             }
             suites.push(suite);
         }
     }
-    let path = plan.folder.join(JUNIT);
+    let path = plan.directory.join(JUNIT);
     std::fs::write(&path, junit::document(suites)).map_err(|e| format!("{}: {e}", path.display()))
 }
 
 impl One {
-    fn new(folder: String, seed: u64, attempt: Attempt) -> Self {
+    fn new(directory: String, seed: u64, attempt: Attempt) -> Self {
         let Attempt { result, took, interrupted } = attempt;
         let seconds = (took.as_secs_f64() * 1e3).round() / 1e3;
         let none = Vec::new;
         let base = Self {
-            folder,
+            directory,
             seed,
             judged: false,
             verdict: None,

@@ -25,23 +25,23 @@ struct Fake {
     lines: Vec<String>,
 }
 
-fn summary(name: &str, folder: &Path, change: impl FnOnce(&mut Summary)) -> Box<Summary> {
+fn summary(name: &str, directory: &Path, change: impl FnOnce(&mut Summary)) -> Box<Summary> {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/summaries").join(name);
-    fs::copy(stored, folder.join(SUMMARY)).expect("a summary");
-    let mut summary = Summary::read(folder).expect("a summary");
+    fs::copy(stored, directory.join(SUMMARY)).expect("a summary");
+    let mut summary = Summary::read(directory).expect("a summary");
     change(&mut summary);
-    fs::write(folder.join(SUMMARY), summary.json()).expect("it");
+    fs::write(directory.join(SUMMARY), summary.json()).expect("it");
     let made = junit::Made { began: String::new(), took: std::time::Duration::from_secs(1) };
-    junit::write(folder, junit::suite(&summary, &made)).expect("a document");
+    junit::write(directory, junit::suite(&summary, &made)).expect("a document");
     Box::new(summary)
 }
 
 impl Runner for Fake {
-    fn run(&mut self, seed: u64, folder: &Path) -> Attempt {
+    fn run(&mut self, seed: u64, directory: &Path) -> Attempt {
         let next = self.next[self.made.len()];
-        self.made.push((seed, folder.to_owned()));
-        assert!(!folder.exists(), "each has a folder of its own");
-        fs::create_dir(folder).expect("a folder");
+        self.made.push((seed, directory.to_owned()));
+        assert!(!directory.exists(), "each has a directory of its own");
+        fs::create_dir(directory).expect("a directory");
         let undecided = |summary: &mut Summary| {
             (summary.verdict, summary.exit_code) = (RunVerdict::Undecided, UNDECIDED);
             let lost = "7 packets were lost".to_owned();
@@ -50,9 +50,11 @@ impl Runner for Fake {
             summary.network.warnings = vec![first, lost];
         };
         let result = match next {
-            Next::Holds => Ok(summary("holds.json", folder, |_| ())),
-            Next::Violated | Next::CutShortViolated => Ok(summary("violated.json", folder, |_| ())),
-            Next::Undecided | Next::CutShort => Ok(summary("holds.json", folder, undecided)),
+            Next::Holds => Ok(summary("holds.json", directory, |_| ())),
+            Next::Violated | Next::CutShortViolated => {
+                Ok(summary("violated.json", directory, |_| ()))
+            }
+            Next::Undecided | Next::CutShort => Ok(summary("holds.json", directory, undecided)),
             Next::Fails => Err((ENVIRONMENT, "no cluster".to_owned())),
             Next::Interrupted => Err((UNDECIDED, "interrupted while starting".to_owned())),
         };
@@ -67,7 +69,7 @@ impl Runner for Fake {
 }
 
 fn made(next: &[Next]) -> (Repeat, Fake, tempfile::TempDir) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let plan = Plan {
         scenario: "demo".into(),
         adapter: "embedded".into(),
@@ -75,12 +77,12 @@ fn made(next: &[Next]) -> (Repeat, Fake, tempfile::TempDir) {
         args: Vec::new(),
         seed: 7,
         times: next.len() as u32,
-        folder: folder.path().to_owned(),
+        directory: directory.path().to_owned(),
     };
     let mut fake = Fake { next: next.to_vec(), made: Vec::new(), lines: Vec::new() };
-    let made = repeat(&plan, &mut fake).expect("the folder can be written to");
-    assert_eq!(Repeat::read(folder.path()).expect("it was written"), made);
-    (made, fake, folder)
+    let made = repeat(&plan, &mut fake).expect("the directory can be written to");
+    assert_eq!(Repeat::read(directory.path()).expect("it was written"), made);
+    (made, fake, directory)
 }
 
 #[test]
@@ -99,7 +101,7 @@ fn seeds_are_drawn_from_the_first_and_are_all_different() {
 #[test]
 fn runs_are_counted_by_what_they_say_of_the_cluster() {
     use Next::{Fails, Holds, Undecided, Violated};
-    let (repeat, fake, folder) = made(&[Holds, Violated, Undecided, Holds, Fails]);
+    let (repeat, fake, directory) = made(&[Holds, Violated, Undecided, Holds, Fails]);
     assert_eq!(repeat.exit_code, VIOLATED);
     let expected = Counts { holds: 2, violated: 1, undecided: 1, failed: 1, ..Counts::default() };
     assert_eq!(repeat.counts, expected);
@@ -126,8 +128,8 @@ fn runs_are_counted_by_what_they_say_of_the_cluster() {
         assert!(text.contains(part), "{part}:\n{text}");
     }
 
-    let document = fs::read_to_string(folder.path().join(JUNIT)).expect("a document");
-    let suites = junit::read(folder.path()).expect("suites");
+    let document = fs::read_to_string(directory.path().join(JUNIT)).expect("a document");
+    let suites = junit::read(directory.path()).expect("suites");
     let names: Vec<&str> = suites.iter().map(|suite| suite.name.as_str()).collect();
     assert_eq!(names, ["demo-1", "demo-2", "demo-3", "demo-4", "demo-5"], "{document}");
     for suite in &suites {
@@ -142,7 +144,7 @@ fn runs_are_counted_by_what_they_say_of_the_cluster() {
 
 #[test]
 fn without_a_violation_the_bound_is_shown() {
-    let (repeat, _, _folder) = made(&[Next::Holds; 20]);
+    let (repeat, _, _directory) = made(&[Next::Holds; 20]);
     assert_eq!(repeat.exit_code, HOLDS);
     let text = text(&repeat, "runs/x", false);
     assert!(text.contains("violated   0 of 20: below 13.9 % with 95 % confidence"), "{text}");
@@ -153,7 +155,7 @@ fn without_a_violation_the_bound_is_shown() {
 fn an_interrupt_reports_the_finished_runs() {
     use Next::{CutShort, CutShortViolated, Holds, Interrupted};
     for last in [Interrupted, CutShort] {
-        let (repeat, fake, _folder) = made(&[Holds, Holds, last, Holds]);
+        let (repeat, fake, _directory) = made(&[Holds, Holds, last, Holds]);
         assert_eq!(fake.made.len(), 3, "none is begun after it");
         assert_eq!((repeat.exit_code, repeat.interrupted), (UNDECIDED, true));
         assert_eq!((repeat.counts.holds, repeat.counts.cut_short), (2, 1));
@@ -168,7 +170,7 @@ fn an_interrupt_reports_the_finished_runs() {
 #[test]
 fn a_host_that_fails_three_times_in_a_row_ends_it() {
     use Next::{Fails, Holds};
-    let (repeat, fake, _folder) = made(&[Fails, Fails, Holds, Fails, Fails, Fails, Holds]);
+    let (repeat, fake, _directory) = made(&[Fails, Fails, Holds, Fails, Fails, Fails, Holds]);
     assert_eq!(fake.made.len(), 6);
     assert_eq!(repeat.exit_code, ENVIRONMENT);
     assert!(repeat.stopped.as_deref().is_some_and(|why| why.contains("3 times")), "{repeat:?}");
@@ -186,10 +188,10 @@ fn the_worst_of_all_runs_decides_how_it_ends() {
 
 #[test]
 fn a_file_of_another_kind_is_refused_with_a_hint() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     for text in ["", "{}", "{ \"version\": 2 }", "{ \"version\": 1 }"] {
-        fs::write(folder.path().join(REPEAT), text).expect("a file");
-        let why = Repeat::read(folder.path()).expect_err("it is none");
+        fs::write(directory.path().join(REPEAT), text).expect("a file");
+        let why = Repeat::read(directory.path()).expect_err("it is none");
         assert!(why.contains(REPEAT) && why.contains("help: "), "{why}");
     }
 }

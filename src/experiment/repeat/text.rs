@@ -35,9 +35,9 @@ fn duration(seconds: f64) -> String {
     if seconds < 90.0 { format!("{seconds:.0} s") } else { format!("{:.0} min", seconds / 60.0) }
 }
 
-/// The overall result. `folder` is the folder of all runs.
+/// The overall result. `folder` is the directory of all runs.
 #[must_use]
-pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
+pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
     let Repeat { scenario, adapter, nodes, seed, runs, asked, counts, .. } = repeat;
     let mut text = String::new();
     let made = match to_u32(runs.len()) {
@@ -61,7 +61,7 @@ pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
     if let Some(why) = &repeat.stopped {
         let _ = writeln!(text, "  stopped    {why}");
     }
-    failing(&mut text, repeat, folder, color);
+    failing(&mut text, repeat, directory, color);
     let verdict = RunVerdict::of(repeat.exit_code).unwrap_or(RunVerdict::Failed);
     let next = match repeat.exit_code {
         HOLDS => "nothing contradicts what is promised; more runs narrow the interval",
@@ -73,12 +73,12 @@ pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
     };
     let word = paint(verdict.word(), Tone::of_verdict(verdict.word()), color);
     let _ = writeln!(text, "\n{word}: {next}");
-    let _ = writeln!(text, "  folder    {folder}");
-    let _ = writeln!(text, "  compare   raftq report {folder}");
+    let _ = writeln!(text, "  directory {directory}");
+    let _ = writeln!(text, "  compare   raftq report {directory}");
     text
 }
 
-fn failing(text: &mut String, repeat: &Repeat, folder: &str, color: bool) {
+fn failing(text: &mut String, repeat: &Repeat, directory: &str, color: bool) {
     let failing = || repeat.runs.iter().filter(|one| one.exit_code != HOLDS);
     if failing().next().is_none() {
         return;
@@ -86,9 +86,9 @@ fn failing(text: &mut String, repeat: &Repeat, folder: &str, color: bool) {
     text.push('\n');
     for one in failing().take(LISTED_MAX) {
         let result = painted(one, &one.describe(), color);
-        let _ = writeln!(text, "  {}, seed {}: {result}", one.folder, one.seed);
+        let _ = writeln!(text, "  {}, seed {}: {result}", one.directory, one.seed);
         if one.verdict == Some(RunVerdict::Violated) {
-            let _ = writeln!(text, "    raftq replay {folder}/{}", one.folder);
+            let _ = writeln!(text, "    raftq replay {directory}/{}", one.directory);
         }
     }
     if let Some(more) = failing().count().checked_sub(LISTED_MAX).filter(|more| *more > 0) {

@@ -1,4 +1,4 @@
-//! Repeats a run from its folder: `recipe` stores what is needed for that, `compare` shows how
+//! Repeats a run from its directory: `recipe` stores what is needed for that, `compare` shows how
 //! similar the two runs are.
 //!
 //! The decisions (hashes of seed, rule, link, connection and segment), the schedule with all its

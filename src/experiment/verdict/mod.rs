@@ -40,7 +40,7 @@ pub struct Judged {
     pub workload: &'static dyn Workload,
     /// The results of their calls.
     pub counts: Counts,
-    /// The history's name in the run's folder.
+    /// The history's name in the run's directory.
     pub history: String,
     /// Its checks.
     pub judgement: Judgement,
@@ -155,7 +155,7 @@ impl Summary {
             unmatched: run.adapter.unmatched(),
             network,
             histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
-            folder: run.folder.display().to_string(),
+            directory: run.directory.display().to_string(),
         }
     }
 

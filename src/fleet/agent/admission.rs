@@ -4,7 +4,7 @@
 use super::replays::Replays;
 use super::say;
 use crate::fleet::lock;
-use crate::fleet::messages::{Request, ToAll, decode, trouble};
+use crate::fleet::messages::{Request, ToAll, decode, error};
 use crate::fleet::signed::{is_id, open};
 use crate::time::Nanos;
 use raftq_bus::{PublicKey, Received};
@@ -66,6 +66,6 @@ impl Gate {
             *logged = now;
             say(&format!("refused an order ({count} so far): {why}"));
         }
-        trouble(format!("its agent refuses the order: {why}"))
+        error(format!("its agent refuses the order: {why}"))
     }
 }

@@ -4,7 +4,7 @@ use super::experiment::Experiment;
 use super::limits::Allowed;
 use super::uplink::{Inboxes, Uplink};
 use super::{answer, busy, invalid, left, part, remote_session};
-use crate::fleet::messages::{Asked, Attach, trouble};
+use crate::fleet::messages::{Asked, Attach, error};
 use crate::fleet::{lock, validate};
 use crate::nemesis::foreign_processes::Signalled;
 use crate::nemesis::host::Host;
@@ -29,7 +29,7 @@ pub(super) struct Joined {
     processes: Arc<Signalled>,
     experiment: OnceLock<Experiment>,
     /// Captured packets, and the data and the log of a node.
-    folder: Scratch,
+    directory: Scratch,
 }
 
 impl Joined {
@@ -37,26 +37,26 @@ impl Joined {
         bus: &Arc<Bus>,
         agent: &str,
         run: String,
-        patience: Nanos,
+        timeout: Nanos,
         allowed: Allowed,
     ) -> io::Result<Self> {
         for removed in clean_scratch() {
             log::info!("removed {removed} of a raftq that was killed");
         }
-        let folder = Scratch::new("rqagent").map_err(io::Error::other)?;
-        fs::set_permissions(folder.path(), Permissions::from_mode(0o700))?;
-        let (uplink, inboxes) = Uplink::new(bus, agent, run, patience, allowed)?;
+        let directory = Scratch::new("rqagent").map_err(io::Error::other)?;
+        fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
+        let (uplink, inboxes) = Uplink::new(bus, agent, run, timeout, allowed)?;
         Ok(Self {
             uplink,
             attachment: Mutex::new(Some(inboxes)),
             processes: Arc::new(Signalled::new(None, &[])),
             experiment: OnceLock::new(),
-            folder,
+            directory,
         })
     }
 
-    pub(super) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(super) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Carries out a request without waiting: all but those about the clock get a thread.
@@ -69,12 +69,12 @@ impl Joined {
             return Err(busy());
         }
         let work = move || {
-            if let Err(trouble) = self.carry_out(asked, reply.clone()) {
-                answer::<()>(reply, &Err(trouble));
+            if let Err(error) = self.carry_out(asked, reply.clone()) {
+                answer::<()>(reply, &Err(error));
             }
         };
         let thread = std::thread::Builder::new().name("raftq-request".into()).spawn(work);
-        thread.map(drop).map_err(|e| trouble(format!("cannot start a thread ({e})")))
+        thread.map(drop).map_err(|e| error(format!("cannot start a thread ({e})")))
     }
 
     fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
@@ -93,20 +93,20 @@ impl Joined {
                 self.uplink.has_here(node)?;
                 let host = &self.processes;
                 let done = if undo { host.undo(action, node) } else { host.act(action, node) };
-                answer(reply, &done.map_err(trouble));
+                answer(reply, &done.map_err(error));
             }
-            Asked::Capture(from) => answer(reply, &part(&self.folder().join(PCAP), from)),
+            Asked::Capture(from) => answer(reply, &part(&self.directory().join(PCAP), from)),
             Asked::Prepare { adapter, places, node } => {
-                let is_own = places[node].data.starts_with(self.folder());
+                let is_own = places[node].data.starts_with(self.directory());
                 validate::must(is_own, "the directory of the node").map_err(invalid)?;
-                let adapter = adapter.load().map_err(trouble)?;
+                let adapter = adapter.load().map_err(error)?;
                 self.experiment
-                    .get_or_init(|| Experiment::new(adapter, places, node, self.folder()));
+                    .get_or_init(|| Experiment::new(adapter, places, node, self.directory()));
                 answer(reply, &Ok(()));
             }
             Asked::Inject { fault, node, undo } => {
                 self.uplink.has_here(node)?;
-                answer(reply, &self.processes.inject(&fault, node, undo).map_err(trouble));
+                answer(reply, &self.processes.inject(&fault, node, undo).map_err(error));
             }
             Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
         }
@@ -117,7 +117,7 @@ impl Joined {
     fn attach(&self, attach: &Attach, reply: Option<Reply>) -> Result<(), Error> {
         let mut attachment = lock(&self.attachment);
         let inboxes = attachment.take().ok_or_else(left)?;
-        let (host, pcap) = (Arc::clone(&self.processes), self.folder().join(PCAP));
+        let (host, pcap) = (Arc::clone(&self.processes), self.directory().join(PCAP));
         remote_session::run(&self.uplink, inboxes, attach, host, &pcap, reply)
     }
 
@@ -131,6 +131,6 @@ impl Joined {
             experiment.end();
         }
         // A client's call may keep the rest for a while.
-        let _ = fs::remove_dir_all(self.folder());
+        let _ = fs::remove_dir_all(self.directory());
     }
 }

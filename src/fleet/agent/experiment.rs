@@ -1,7 +1,7 @@
 //! The node and the clients that an experiment has on this host.
 
 use super::{answer, invalid, left, part};
-use crate::fleet::messages::{Called, Step, trouble};
+use crate::fleet::messages::{Called, Step, error};
 use crate::fleet::{lock, validate};
 use raftq_bus::Reply;
 use raftq_common::Error;
@@ -29,10 +29,10 @@ impl Experiment {
         adapter: Adapter,
         places: Vec<NodePlace>,
         node: usize,
-        folder: &Path,
+        directory: &Path,
     ) -> Self {
         let node = Mutex::new(Some(Here::new(&adapter, &places, node)));
-        Self { adapter, places, node, log: folder.join("node.log"), sessions: Mutex::default() }
+        Self { adapter, places, node, log: directory.join("node.log"), sessions: Mutex::default() }
     }
 
     pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Error> {
@@ -85,14 +85,14 @@ impl Experiment {
         &self,
         work: impl FnOnce(&mut Here) -> raftq_harness::Result<T>,
     ) -> Result<T, Error> {
-        work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(trouble)
+        work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(error)
     }
 
     fn session(&self, number: u64, node: usize) -> Result<Connection, Error> {
         Ok(match lock(&self.sessions).entry(number) {
             Entry::Occupied(open) => Arc::clone(open.get()),
             Entry::Vacant(place) => {
-                let session = self.adapter.session(&self.places, node).map_err(trouble)?;
+                let session = self.adapter.session(&self.places, node).map_err(error)?;
                 Arc::clone(place.insert(Arc::new(Mutex::new(session))))
             }
         })

@@ -75,7 +75,7 @@ impl Allowed {
     pub(super) fn request(&self, asked: &Asked) -> Result<(), Error> {
         match asked {
             Asked::Find { nodes, .. } => self.nodes(nodes),
-            Asked::Join { patience, .. } => self.timeout(*patience),
+            Asked::Join { timeout, .. } => self.timeout(*timeout),
             Asked::Attach(attach) if attach.capture.is_some() => {
                 self.kind(Kind::Capture).map_err(|refusal| {
                     Error::with_hint(
@@ -144,9 +144,9 @@ impl Allowed {
         })
     }
 
-    fn timeout(&self, patience: Nanos) -> Result<(), Error> {
+    fn timeout(&self, timeout: Nanos) -> Result<(), Error> {
         let most = self.allow_timeout.unwrap_or(TIMEOUT);
-        if patience <= most {
+        if timeout <= most {
             return Ok(());
         }
         let why = format!("its agent allows no --fleet-timeout above {} s", most.as_secs_f64());

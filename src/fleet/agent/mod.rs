@@ -4,12 +4,12 @@
 //! rules are removed, paused processes continue, and nodes of an experiment are ended.
 //!
 //! ```text
-//! gate.rs         lets only signed messages in, and each only once (replays.rs)
-//! allowed.rs      the limits that the host sets
-//! joined.rs       the requests of one run
-//! uplink.rs       its connection to the controller: pings, orders, news
-//! led.rs          an ordinary attached raftq (`control/`) that follows these orders
-//! experiment.rs   the node and the clients of `raftq run`
+//! admission.rs       lets only signed messages in, and each only once (replays.rs)
+//! limits.rs          the limits that the host sets
+//! current_run.rs     the requests of one run
+//! uplink.rs          its connection to the controller: pings, orders, news
+//! remote_session.rs  an ordinary attached raftq (`control/`) that follows these orders
+//! experiment.rs      the node and the clients of `raftq run`
 //! ```
 
 mod admission;
@@ -22,7 +22,7 @@ mod uplink;
 
 pub use limits::Allowed;
 
-use super::messages::{Asked, Found, HELLO, Part, Present, Request, encode, trouble};
+use super::messages::{Asked, Found, HELLO, Part, Present, Request, encode, error};
 use super::{NO_LOGIN, host_name, lock, no_key, signed, validate};
 use crate::control::status;
 use crate::datapath::mailbox::{self, Post};
@@ -110,7 +110,7 @@ struct Agent<'a> {
 /// Serves controllers until a signal comes.
 pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Result<(), Error> {
     doctor::privileged()?;
-    let unable = |e: io::Error| trouble(format!("cannot wait ({e})"));
+    let unable = |e: io::Error| error(format!("cannot wait ({e})"));
     let signals = Signals::block().map_err(unable)?;
     let name = options.name.clone().unwrap_or_else(host_name);
     clean_up();
@@ -127,14 +127,16 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
     let (bus, gate) = (Arc::new(bus), Arc::new(Gate::new(key)));
     let agent = Agent { id, name, options, bus, gate, current: Current::default() };
     let (tasks, inbox) = mailbox::post(1_024).map_err(unable)?;
-    agent.listen(tasks).map_err(trouble)?;
+    agent.listen(tasks).map_err(error)?;
     say(&format!("{} {READY} at {access}", agent.name));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(signals.as_fd()).map_err(unable)?;
     poller.add(inbox.bell.as_fd()).map_err(unable)?;
     loop {
         poller.wait(LOOK).map_err(unable)?;
-        if std::iter::from_fn(|| signals.next()).any(|wish| wish == SignalRequest::End) {
+        if std::iter::from_fn(|| signals.next())
+            .any(|signal_request| signal_request == SignalRequest::End)
+        {
             agent.leave("the agent exits");
             return Ok(());
         }
@@ -155,7 +157,7 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
 fn clean_up() {
     match clean::clean_all() {
         Ok(report) => report.to_string().lines().for_each(|line| say(&format!("clean: {line}"))),
-        Err(trouble) => say(&format!("warning: cannot clean: {trouble}")),
+        Err(error) => say(&format!("warning: cannot clean: {error}")),
     }
     match raftq_harness::clean() {
         Ok(left) => left.iter().for_each(|what| say(&format!("clean: removed {what}"))),
@@ -193,9 +195,8 @@ impl Agent<'_> {
         let (gate, allowed) = (Arc::clone(&self.gate), self.options.allowed.clone());
         self.bus.listen(&format!("agent.{}", self.id), move |message| {
             let request = admit(&gate, &allowed, &message);
-            if let Err(trouble) = request.and_then(|it| route(it, message.reply(), &post, &current))
-            {
-                answer::<()>(message.reply(), &Err(trouble));
+            if let Err(error) = request.and_then(|it| route(it, message.reply(), &post, &current)) {
+                answer::<()>(message.reply(), &Err(error));
             }
         })?;
         let (gate, current) = (Arc::clone(&self.gate), Arc::clone(&self.current));
@@ -221,14 +222,15 @@ impl Agent<'_> {
                 (Err(e), _) => log::warn!("cannot create a challenge ({e})"),
             },
             Task::Find(nodes) => answer(reply, &look_for(&nodes)),
-            Task::Join(run, patience) => {
+            Task::Join(run, timeout) => {
                 self.leave("another controller has taken over");
                 say(&format!("joining run {run}"));
                 let allowed = self.options.allowed.clone();
-                let joined = Joined::new(&self.bus, &self.id, run, patience, allowed);
-                let folder = joined
-                    .map(|joined| lock(&self.current).insert(Arc::new(joined)).folder().to_owned());
-                answer(reply, &folder.map_err(trouble));
+                let joined = Joined::new(&self.bus, &self.id, run, timeout, allowed);
+                let directory = joined.map(|joined| {
+                    lock(&self.current).insert(Arc::new(joined)).directory().to_owned()
+                });
+                answer(reply, &directory.map_err(error));
             }
             Task::Leave(run) => {
                 if joined(&self.current, &run).is_some() {
@@ -283,7 +285,7 @@ fn route(
 ) -> Result<(), Error> {
     let task = match asked {
         Asked::Find { nodes, .. } => Task::Find(nodes),
-        Asked::Join { patience, .. } => Task::Join(run, patience),
+        Asked::Join { timeout, .. } => Task::Join(run, timeout),
         Asked::Leave => Task::Leave(run),
         asked => return joined(current, &run).ok_or_else(left)?.handle(asked, reply),
     };
@@ -291,12 +293,12 @@ fn route(
 }
 
 fn busy() -> Error {
-    trouble("its agent has too many requests")
+    error("its agent has too many requests")
 }
 
-/// The refusal of a value that `valid.rs` has named.
+/// The refusal of a value that `validate.rs` has named.
 fn invalid(what: impl std::fmt::Display) -> Error {
-    trouble(format!("its agent finds that {what} is not valid"))
+    error(format!("its agent finds that {what} is not valid"))
 }
 
 fn joined(current: &Current, run: &str) -> Option<Arc<Joined>> {
@@ -321,7 +323,7 @@ fn part(path: &Path, from: u64) -> Result<Part, Error> {
         let len = file.read_at(&mut bytes, from)?;
         Ok(Part { size: file.metadata()?.len(), base64: BASE64_STANDARD.encode(&bytes[..len]) })
     };
-    read().map_err(|e| trouble(format!("cannot read {} ({e})", path.display())))
+    read().map_err(|e| error(format!("cannot read {} ({e})", path.display())))
 }
 
 fn say(line: &str) {

@@ -16,7 +16,7 @@ use crate::datapath::monitor::{self, SendPart};
 use crate::engine::Silenced;
 use crate::fleet::counters::Counted;
 use crate::fleet::messages::{
-    Attach, AttachedThere, Capture, EndedThere, News, Said, TABLE, Versioned, decode, trouble,
+    Attach, AttachedThere, Capture, EndedThere, News, Said, TABLE, Versioned, decode, error,
 };
 use crate::fleet::signed::digest;
 use crate::fleet::wire::pack;
@@ -69,7 +69,7 @@ struct State {
 /// Attaches, and returns after detaching.
 pub(super) fn run(
     uplink: &Uplink,
-    (commands, wishes): Inboxes,
+    (commands, signal_requests): Inboxes,
     attach: &Attach,
     host: Arc<Signalled>,
     path: &Path,
@@ -108,13 +108,13 @@ pub(super) fn run(
         record: None,
         on_event: None,
         beside: None,
-        behind: Some(Behind { wishes, ready: Box::new(|_| ()) }),
+        behind: Some(Behind { signal_requests, ready: Box::new(|_| ()) }),
         attach: None,
         controller: Some(&led),
     };
-    control::run(table, &run).map(drop).inspect_err(|trouble| {
-        let troubles = vec![trouble.to_string()];
-        led.note(News::Ended(Box::new(EndedThere { troubles, ..EndedThere::default() })));
+    control::run(table, &run).map(drop).inspect_err(|error| {
+        let errors = vec![error.to_string()];
+        led.note(News::Ended(Box::new(EndedThere { errors, ..EndedThere::default() })));
         led.send(None);
     })
 }
@@ -122,9 +122,9 @@ pub(super) fn run(
 /// Every client of the server can write to the bucket, so the signed request says what has to be
 /// there.
 fn first_table(uplink: &Uplink, attach: &Attach) -> Result<Table, Error> {
-    let stored = uplink.bus.bucket().and_then(|bucket| bucket.get(TABLE)).map_err(trouble)?;
+    let stored = uplink.bus.bucket().and_then(|bucket| bucket.get(TABLE)).map_err(error)?;
     let stored = stored.filter(|entry| digest(&entry.value) == attach.table).ok_or_else(|| {
-        trouble("the rules on the NATS server are not those that the controller has signed")
+        error("the rules on the NATS server are not those that the controller has signed")
     })?;
     Ok(decode::<Versioned>(&stored.value)?.table)
 }
@@ -249,8 +249,8 @@ impl Controller for Led<'_> {
             device_gone: detached.device_gone,
             rules_removed: detached.rules_removed,
             gaps: run.gaps.clone(),
-            troubles: detached
-                .troubles
+            errors: detached
+                .errors
                 .iter()
                 .cloned()
                 .chain(run.stuck.clone().or(broken))

@@ -45,7 +45,7 @@ struct Challenge {
 
 struct Run {
     id: String,
-    patience: Nanos,
+    timeout: Nanos,
     /// When the request to join was sent.
     since: Nanos,
     /// When the fastest message was sent, and when it came.
@@ -82,10 +82,10 @@ impl Replays {
         };
         let mut valid = self.challenges.iter_mut().filter(|one| now < one.issued + VALID_FOR);
         valid.find(|one| one.text == *challenge).ok_or(UNCHALLENGED)?.seen.add(sent)?;
-        if let Asked::Join { patience, .. } = *asked {
+        if let Asked::Join { timeout, .. } = *asked {
             self.challenges.clear();
             let (id, seen) = (run.to_owned(), Seen::default());
-            self.run = Some(Run { id, patience, since: sent, fastest: (sent, now), seen });
+            self.run = Some(Run { id, timeout, since: sent, fastest: (sent, now), seen });
         }
         Ok(())
     }
@@ -99,7 +99,7 @@ impl Replays {
         let here = now.saturating_sub(run.fastest.1).0;
         let there = i128::from(sent.0) - i128::from(run.fastest.0.0);
         let late = i128::from(here - here / DRIFT) - there;
-        if late > i128::from(run.patience.0) {
+        if late > i128::from(run.timeout.0) {
             return Err(LATE);
         }
         run.seen.add(sent)?;
@@ -128,7 +128,7 @@ mod tests {
     }
 
     fn join(challenge: &str) -> Asked {
-        Asked::Join { challenge: challenge.into(), patience: s(3) }
+        Asked::Join { challenge: challenge.into(), timeout: s(3) }
     }
 
     /// The controller's clock is 9,000 s ahead.

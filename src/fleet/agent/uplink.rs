@@ -4,7 +4,7 @@ use super::limits::Allowed;
 use super::{invalid, say};
 use crate::control::remote::Command;
 use crate::datapath::mailbox::{self, Inbox, Order, Post};
-use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, trouble};
+use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, error};
 use crate::fleet::retransmit::Sent;
 use crate::fleet::{lock, validate};
 use crate::kernel::process::signals::SignalRequest;
@@ -23,14 +23,14 @@ pub(super) struct Uplink {
     pub(super) bus: Arc<Bus>,
     pub(super) agent: String,
     pub(super) run: String,
-    patience: Nanos,
+    timeout: Nanos,
     allowed: Allowed,
     /// The number of nodes, and those of this host. Set when raftq attaches.
     nodes: OnceLock<(usize, Vec<NodeId>)>,
     /// Why an order was refused, which ends the run on this host.
     pub(super) refusal: OnceLock<Error>,
     commands: Post<Command>,
-    wishes: Post<SignalRequest>,
+    signal_requests: Post<SignalRequest>,
     /// The thread of the NATS client needs this, so it is never held while a message is sent.
     state: Mutex<State>,
 }
@@ -50,16 +50,26 @@ impl Uplink {
         bus: &Arc<Bus>,
         agent: &str,
         run: String,
-        patience: Nanos,
+        timeout: Nanos,
         allowed: Allowed,
     ) -> io::Result<(Self, Inboxes)> {
         let (commands, commands_in) = mailbox::post(8_192)?;
-        let (wishes, wishes_in) = mailbox::post(16)?;
+        let (signal_requests, wishes_in) = mailbox::post(16)?;
         let state = Mutex::new(State { heard: clock::now_ns(), ..State::default() });
         let (bus, agent) = (Arc::clone(bus), agent.to_owned());
         let (nodes, refusal) = (OnceLock::new(), OnceLock::new());
-        let uplink =
-            Self { bus, agent, run, patience, allowed, nodes, refusal, commands, wishes, state };
+        let uplink = Self {
+            bus,
+            agent,
+            run,
+            timeout,
+            allowed,
+            nodes,
+            refusal,
+            commands,
+            signal_requests,
+            state,
+        };
         Ok((uplink, (commands_in, wishes_in)))
     }
 
@@ -76,14 +86,14 @@ impl Uplink {
 
     /// Fails unless this is a node of this host.
     pub(super) fn has_here(&self, node: usize) -> Result<(), Error> {
-        let (_, local) = self.nodes.get().ok_or_else(|| trouble("raftq is not attached"))?;
+        let (_, local) = self.nodes.get().ok_or_else(|| error("raftq is not attached"))?;
         validate::must(local.iter().any(|id| usize::from(id.0) == node), "the node")
             .map_err(invalid)
     }
 
     /// How long the controller has been silent, if that is too long.
     pub(super) fn overdue(&self, now: Nanos) -> Option<Nanos> {
-        Some(now.saturating_sub(lock(&self.state).heard)).filter(|silent| *silent > self.patience)
+        Some(now.saturating_sub(lock(&self.state).heard)).filter(|silent| *silent > self.timeout)
     }
 
     /// Whether a live view shows round trips.
@@ -160,7 +170,7 @@ impl Uplink {
 
     /// Makes the attached raftq detach.
     pub(super) fn end(&self) {
-        let _ = self.wishes.send(SignalRequest::End);
+        let _ = self.signal_requests.send(SignalRequest::End);
     }
 
     /// Sends news. `said` gets their number. Only one thread calls this.

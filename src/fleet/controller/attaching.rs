@@ -12,7 +12,7 @@ use crate::datapath::{mailbox, monitor};
 use crate::engine::Prepared;
 use crate::fleet::clock_offset::Exchange;
 use crate::fleet::messages::{
-    Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, trouble,
+    Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, error,
 };
 use crate::fleet::self_check::check;
 use crate::fleet::signed::digest;
@@ -44,7 +44,7 @@ impl Fleet {
         let first = Versioned { run: self.run.clone(), version: 0, table: Table::clone(&table) };
         let first = encode(&first);
         let signed = digest(&first);
-        self.bucket.put(TABLE, first).map_err(trouble)?;
+        self.bucket.put(TABLE, first).map_err(error)?;
         let there = attach_all(&mut hosts, options, signed)?;
         let described =
             |host: &Host| format!("{} on {}", host.nodes(&table).join(" and "), host.link.host);
@@ -52,8 +52,8 @@ impl Fleet {
         let prepared = Prepared::new(Arc::clone(&table), None, |_| false);
         let counters = Arc::clone(prepared.counters());
         let arrived = Arc::new(Arrived::new(table.links()));
-        let (orders, orders_in) = mailbox::post(8_192).map_err(trouble)?;
-        let (reports_out, reports) = mailbox::post(65_536).map_err(trouble)?;
+        let (orders, orders_in) = mailbox::post(8_192).map_err(error)?;
+        let (reports_out, reports) = mailbox::post(65_536).map_err(error)?;
         let path = match options.wire {
             Some(monitor::Copy::File(path)) => Some(path),
             _ => None,
@@ -69,14 +69,14 @@ impl Fleet {
         // A host that begins to observe late misses nothing: the nodes start after it.
         let warnings = if options.observes { Vec::new() } else { warnings };
         self.capture.set(capture.map(|(file, max)| (file, max, start + clock::since_1970())));
-        let followed = followed.inspect(|(ear, ..)| ear.start(start));
+        let followed = followed.inspect(|(message_reader, ..)| message_reader.start(start));
         let (to, watcher) = followed.map(|(_, to, watcher)| (to, watcher)).unzip();
         let wiring = Wiring {
             bus: Arc::clone(&self.bus),
             signer: Arc::clone(&self.signer),
             bucket: self.bucket.clone(),
             run: self.run.clone(),
-            patience: self.settings.patience,
+            timeout: self.settings.timeout,
             orders: orders_in,
             incoming: self.incoming.take().expect("a fleet is attached once"),
             reports: reports_out,
@@ -89,7 +89,7 @@ impl Fleet {
         };
         let agents = Agents::new(wiring, hosts, prepared);
         let thread = std::thread::Builder::new().name("raftq-fleet".into());
-        let thread = thread.spawn(move || agents.run()).map_err(trouble)?;
+        let thread = thread.spawn(move || agents.run()).map_err(error)?;
         let all_urgent = there.iter().all(|there| there.is_urgent);
         let mut attached = Attached::to_others(remote_hosts::Remote {
             table,
@@ -102,7 +102,7 @@ impl Fleet {
             warnings,
             queues_all: there.iter().find_map(|there| there.queues_all.clone()),
             live: self.live.clone(),
-            patience: self.settings.patience + DETACH,
+            timeout: self.settings.timeout + DETACH,
             orders,
             reports,
             watcher,

@@ -3,7 +3,7 @@
 //! An agent makes each call. Its times are taken here, before the request goes to the agent and
 //! after the answer has come. So the history has one clock, and each interval in it contains the
 //! real one. It is wider by a round trip to the agent, which is as much as times from that host's
-//! clock would have to be widened (`offset.rs`).
+//! clock would have to be widened (`clock_offset.rs`).
 
 use super::link::Link;
 use crate::fleet::messages::{Asked, Called, Step};

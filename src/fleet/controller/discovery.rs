@@ -4,7 +4,7 @@ use super::Fleet;
 use super::link::ask_all;
 use super::placement::{self, Placed};
 use crate::control::status;
-use crate::fleet::messages::{Asked, GREETING, HELLO, Present, decode, trouble};
+use crate::fleet::messages::{Asked, GREETING, HELLO, Present, decode, error};
 use crate::fleet::signed::is_id;
 use crate::fleet::validate::is_text;
 use crate::kernel::net::topology::Nearness;
@@ -37,7 +37,7 @@ impl Fleet {
             }
             present.len() >= needed
         };
-        self.bus.ask_all(HELLO, GREETING.into(), FIND_MAX, MORE, take).map_err(trouble)?;
+        self.bus.ask_all(HELLO, GREETING.into(), FIND_MAX, MORE, take).map_err(error)?;
         if present.is_empty() {
             return Err(Error::with_hint(
                 format!("no agent is connected to {}", self.settings.access),

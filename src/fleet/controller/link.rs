@@ -1,6 +1,6 @@
 //! Requests of the controller to single agents.
 
-use crate::fleet::messages::{Asked, Part, Request, decode, encode, trouble};
+use crate::fleet::messages::{Asked, Part, Request, decode, encode, error};
 use crate::fleet::signed::Signer;
 use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -46,7 +46,7 @@ impl Link {
         limit: Duration,
     ) -> Result<T, Error> {
         if self.is_lost() {
-            return Err(trouble(format!("{} was lost", self.host)));
+            return Err(error(format!("{} was lost", self.host)));
         }
         let (to, request) = self.request(asked);
         read(self.bus.ask(&to, request, limit)).map_err(|e| self.named(e))
@@ -64,8 +64,8 @@ impl Link {
         (to, sealed)
     }
 
-    fn named(&self, trouble: Error) -> Error {
-        Error::with_hint(format!("{}: {}", self.host, trouble.message), trouble.hint)
+    fn named(&self, error: Error) -> Error {
+        Error::with_hint(format!("{}: {}", self.host, error.message), error.hint)
     }
 }
 
@@ -99,6 +99,6 @@ fn read<T: DeserializeOwned>(answer: Answered) -> Result<T, Error> {
 
 impl Part {
     pub(super) fn bytes(&self) -> Result<Vec<u8>, Error> {
-        BASE64_STANDARD.decode(&self.base64).map_err(trouble)
+        BASE64_STANDARD.decode(&self.base64).map_err(error)
     }
 }

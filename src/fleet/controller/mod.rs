@@ -2,17 +2,17 @@
 //! verdict loop for everything above.
 //!
 //! ```text
-//! owner.rs      one controller at a time
-//! greeting.rs   finds the agents
-//! place.rs      which node is on which host
-//! link.rs       requests to one agent
-//! attaching.rs  attaches all hosts, and starts their clocks together
-//! hosts/        the thread that speaks to the agents from then on (host.rs: one of them)
-//! merged.rs     rules that are active on several hosts, as one
-//! acting.rs     faults of processes that raftq did not start
-//! machine.rs    nodes of an experiment
-//! clients.rs    its clients
-//! captures.rs   captured packets of all hosts (copying.rs: a progress bar)
+//! owner.rs           one controller at a time
+//! discovery.rs       finds the agents
+//! placement.rs       which node is on which host
+//! link.rs            requests to one agent
+//! attaching.rs       attaches all hosts, and starts their clocks together
+//! hosts/             the thread that speaks to the agents from then on (host.rs: one of them)
+//! merged_rules.rs    rules that are active on several hosts, as one
+//! process_faults.rs  faults of processes that raftq did not start
+//! machine.rs         nodes of an experiment
+//! clients.rs         its clients
+//! captures.rs        captured packets of all hosts (progress_bar.rs: a progress bar)
 //! ```
 
 mod attaching;
@@ -29,7 +29,7 @@ mod placement;
 mod process_faults;
 mod progress_bar;
 
-use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, trouble};
+use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, error};
 use super::signed::{Signer, new_id};
 use super::validate;
 use crate::attach::outcome::uncaptured;
@@ -65,7 +65,7 @@ pub struct Settings {
     /// Its server.
     pub access: Access,
     /// After this long out of reach, a host removes its rules.
-    pub patience: Nanos,
+    pub timeout: Nanos,
     /// Whether the clients of an experiment call from the hosts.
     pub spreads_clients: bool,
 }
@@ -92,17 +92,17 @@ pub struct Fleet {
 impl Fleet {
     /// Connects to the fleet's server, and becomes the fleet's only controller.
     pub fn connect(settings: Settings) -> Result<Self, Error> {
-        let run = new_id().map_err(trouble)?;
-        let signer = Arc::new(Signer::new(settings.access.signer().map_err(trouble)?));
+        let run = new_id().map_err(error)?;
+        let signer = Arc::new(Signer::new(settings.access.signer().map_err(error)?));
         let bus = Bus::connect(&settings.access, "raftq").map_err(|e| {
             Error::with_hint(e.to_string(), "check --fleet and the login, and that the server runs")
         })?;
-        let bucket = bus.bucket().map_err(trouble)?;
+        let bucket = bus.bucket().map_err(error)?;
         let incoming = listen(&bus, &run)?;
         let claim = owner::claim(&bus, &bucket, &run)?;
         let live = Live::default();
         let gauges = live.clone();
-        let period = PING.min(Nanos(settings.patience.0 / 6)).into();
+        let period = PING.min(Nanos(settings.timeout.0 / 6)).into();
         let (own, to) = (Arc::clone(&signer), format!("run.{run}"));
         bus.send_every(period, &format!("run.{run}"), &format!("control.{run}"), move || {
             let wants_trips =
@@ -138,15 +138,16 @@ impl Fleet {
     ) -> raftq_harness::Result<Cluster> {
         let present = self.greet(options.nodes)?;
         let hosts = placement::for_nodes(present, options.nodes)?;
-        let folders = self.join(hosts.iter().map(|(agent, _)| agent))?;
-        for ((agent, _), folder) in hosts.iter().zip(&folders) {
-            validate::directory(folder).map_err(|_| {
-                let (host, folder) = (&agent.host, folder.display());
+        let directories = self.join(hosts.iter().map(|(agent, _)| agent))?;
+        for ((agent, _), directory) in hosts.iter().zip(&directories) {
+            validate::directory(directory).map_err(|_| {
+                let (host, directory) = (&agent.host, directory.display());
                 let hint = "give its agent a TMPDIR without spaces or special characters";
-                Error::with_hint(format!("{host}: {folder} cannot be used for a node"), hint)
+                Error::with_hint(format!("{host}: {directory} cannot be used for a node"), hint)
             })?;
         }
-        let homes = hosts.iter().zip(folders).map(|((_, ip), folder)| (*ip, folder.join("data")));
+        let homes =
+            hosts.iter().zip(directories).map(|((_, ip), directory)| (*ip, directory.join("data")));
         let machine = |places: &[NodePlace], node: usize| {
             let link = self.joined.borrow()[node].clone();
             let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
@@ -163,14 +164,14 @@ impl Fleet {
 
     /// Asks each agent whether it still takes part. Returns why the first one does not.
     pub fn lost(&self) -> Option<String> {
-        let limit = clock::now_ns() + self.settings.patience;
+        let limit = clock::now_ns() + self.settings.timeout;
         let joined = self.joined.borrow();
         for link in joined.iter() {
             while !link.is_lost()
-                && let Err(trouble) = link.ask::<Nanos>(Asked::Time, ANSWER)
+                && let Err(error) = link.ask::<Nanos>(Asked::Time, ANSWER)
             {
                 if clock::now_ns() > limit {
-                    let _ = link.lost.set(format!("a host was lost: {trouble}"));
+                    let _ = link.lost.set(format!("a host was lost: {error}"));
                 }
                 poll::pause(Nanos::from_millis(100));
             }
@@ -189,16 +190,16 @@ impl Fleet {
         }
     }
 
-    /// Has these agents join the run. Returns their folders.
+    /// Has these agents join the run. Returns their directories.
     fn join<'a>(&self, agents: impl Iterator<Item = &'a Present>) -> Result<Vec<PathBuf>, Error> {
         let agents: Vec<&Present> = agents.collect();
         self.warn_of_missing_keys(&agents);
         let mut joined = self.joined.borrow_mut();
         *joined = agents.iter().map(|agent| self.link(agent)).collect();
-        let patience = self.settings.patience;
-        let join = |agent: &&Present| Asked::Join { challenge: agent.challenge.clone(), patience };
+        let timeout = self.settings.timeout;
+        let join = |agent: &&Present| Asked::Join { challenge: agent.challenge.clone(), timeout };
         let asked = joined.iter().zip(agents.iter().map(join));
-        Ok(ask_each(asked, ACT)?.into_iter().map(|(folder, _)| folder).collect())
+        Ok(ask_each(asked, ACT)?.into_iter().map(|(directory, _)| directory).collect())
     }
 
     fn link(&self, agent: &Present) -> Link {
@@ -229,7 +230,7 @@ impl Drop for Fleet {
 
 /// Subscribes to what agents send. What finds no room is noticed by its number.
 fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Error> {
-    let (post, incoming) = mailbox::post(16_384).map_err(trouble)?;
+    let (post, incoming) = mailbox::post(16_384).map_err(error)?;
     let of_wire = post.clone();
     let control = bus.listen(&format!("control.{run}"), move |message| {
         let came = clock::now_ns();
@@ -248,5 +249,5 @@ fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Error> {
         let agent = part.subject.rsplit('.').next().unwrap_or_default().to_owned();
         let _ = of_wire.send((agent, Incoming::Wire(part.body)));
     });
-    control.and(wire).map(|()| incoming).map_err(trouble)
+    control.and(wire).map(|()| incoming).map_err(error)
 }

@@ -2,7 +2,7 @@
 
 use super::link::ANSWER;
 use crate::fleet::host_name;
-use crate::fleet::messages::{CONTROLLER, decode, encode, trouble};
+use crate::fleet::messages::{CONTROLLER, decode, encode, error};
 use crate::fleet::signed::is_id;
 use raftq_bus::{Bucket, Bus, Unanswered, Written};
 use raftq_common::Error;
@@ -19,7 +19,7 @@ struct Owner {
 /// entry.
 pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Error> {
     let own = encode(&Owner { run: run.to_owned(), host: host_name(), pid: std::process::id() });
-    let written = match bucket.get(CONTROLLER).map_err(trouble)? {
+    let written = match bucket.get(CONTROLLER).map_err(error)? {
         None => bucket.create(CONTROLLER, own),
         Some(entry) => {
             if let Ok(Owner { run, host, pid }) = decode(&entry.value)
@@ -34,7 +34,7 @@ pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Error>
             bucket.update(CONTROLLER, own, entry.revision)
         }
     };
-    match written.map_err(trouble)? {
+    match written.map_err(error)? {
         Written::At(revision) => Ok(revision),
         Written::Overtaken => {
             Err(Error::with_hint("another raftq has just taken this fleet", "end it first"))

@@ -1,7 +1,7 @@
 //! The keys of a fleet: creates them, and finds those that `raftq fleet up` has created.
 
 use crate::control::status;
-use crate::fleet::messages::trouble;
+use crate::fleet::messages::error;
 use nix::unistd::geteuid;
 use raftq_bus::{Access, SigningKey};
 use raftq_common::Error;
@@ -67,24 +67,24 @@ const STATE: &str = ".local/state";
 pub(super) fn directory(prefix: &str) -> Result<PathBuf, Error> {
     let set = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(STATE)));
-    Ok(below(&state.ok_or_else(|| trouble("neither HOME nor XDG_STATE_HOME is set"))?, prefix))
+    Ok(below(&state.ok_or_else(|| error("neither HOME nor XDG_STATE_HOME is set"))?, prefix))
 }
 
 pub(super) fn make_directory(path: &Path) -> Result<(), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(|e| trouble(format!("cannot create {} ({e})", path.display())))
+    made.map_err(|e| error(format!("cannot create {} ({e})", path.display())))
 }
 
 /// Writes a login, and settings for a server that accepts no other one.
 pub(super) fn create_login(directory: &Path, settings: &str) -> Result<(), Error> {
-    let (public, seed) = raftq_bus::new_key().map_err(trouble)?;
+    let (public, seed) = raftq_bus::new_key().map_err(error)?;
     write(&directory.join(LOGIN), &(seed + "\n"))?;
     let login = format!("authorization {{ users: [{{ nkey: {public} }}] }}\n");
     write(&directory.join(SERVER), &[settings, &login].concat())
 }
 
 pub(super) fn create_signing_key(directory: &Path) -> Result<(), Error> {
-    let (public, seed) = SigningKey::create().map_err(trouble)?;
+    let (public, seed) = SigningKey::create().map_err(error)?;
     write(&directory.join(SIGNING), &(seed + "\n"))?;
     write(&directory.join(PUBLIC), &(public + "\n"))
 }
@@ -95,7 +95,7 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     let _ = fs::remove_file(path);
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|e| trouble(format!("cannot write {} ({e})", path.display())))
+    written.map_err(|e| error(format!("cannot write {} ({e})", path.display())))
 }
 
 fn below(state: &Path, prefix: &str) -> PathBuf {

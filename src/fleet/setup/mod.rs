@@ -1,7 +1,7 @@
 //! `raftq fleet up` and `down`: agents and a server on hosts that `ssh` reaches.
 //!
-//! Everything on a host is in one folder (`host.sh`). Here, a folder in the user's home has the
-//! list of hosts, and the keys (`keys.rs`). The signing key never leaves it.
+//! Everything on a host is in one directory (`host.sh`). Here, a directory in the user's home has
+//! the list of hosts, and the keys (`keys.rs`). The signing key never leaves it.
 
 pub mod keys;
 mod ssh;
@@ -10,7 +10,7 @@ pub use ssh::Ssh;
 
 use super::NO_LOGIN;
 use super::agent::{Allowed, READY};
-use super::messages::trouble;
+use super::messages::error;
 use keys::{LOGIN, PORT, PUBLIC, SERVER, SIGNING, URL, write};
 use raftq_bus::{Access, Bus};
 use raftq_common::Error;
@@ -19,7 +19,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-/// The list of hosts in the user's folder.
+/// The list of hosts in the user's directory.
 const HOSTS: &str = "hosts.json";
 
 /// The login of a URL is there until the hosts have it.
@@ -47,35 +47,35 @@ pub struct Agent<'a> {
 /// to reach the fleet. After an error everything is removed again.
 pub fn up(hosts: &[Ssh], access: Access, agent: Agent<'_>, say: Say<'_>) -> Result<Access, Error> {
     let prefix = access.prefix.clone();
-    let folder = keys::directory(&prefix)?;
-    if folder.join(HOSTS).exists() {
+    let directory = keys::directory(&prefix)?;
+    if directory.join(HOSTS).exists() {
         let hint = "`raftq fleet down` removes it; another one needs its own --fleet-prefix";
         return Err(Error::with_hint(format!("the fleet `{prefix}` is up already"), hint));
     }
-    keys::make_directory(&folder)?;
-    // Only hosts on which this call has created the folder are cleaned up by it.
+    keys::make_directory(&directory)?;
+    // Only hosts on which this call has created the directory are cleaned up by it.
     let created = on_each(hosts, |host| host.step(&["create"]));
     let own = hosts.iter().zip(&created).filter(|(_, created)| created.is_ok());
     let own: Vec<Ssh> = own.map(|(host, _)| host.clone()).collect();
-    let started = remember(&folder, &own)
+    let started = remember(&directory, &own)
         .and_then(|()| created.into_iter().collect())
-        .and_then(|()| start(hosts, access, agent, &folder, say));
+        .and_then(|()| start(hosts, access, agent, &directory, say));
     started.inspect_err(|_| {
-        if let Err(trouble) = remove(&own, &folder, say) {
-            say(&trouble.to_string());
+        if let Err(error) = remove(&own, &directory, say) {
+            say(&error.to_string());
         }
     })
 }
 
 /// Removes everything that [`up`] has made on these hosts, or on all if none is given.
 pub fn down(hosts: &[Ssh], prefix: &str, say: Say<'_>) -> Result<(), Error> {
-    let folder = keys::directory(prefix)?;
-    let known = known(&folder);
+    let directory = keys::directory(prefix)?;
+    let known = known(&directory);
     if hosts.is_empty() && known.is_empty() {
         let why = format!("this user has started no fleet `{prefix}`");
         return Err(Error::with_hint(why, "name its hosts with --ssh"));
     }
-    remove(if hosts.is_empty() { &known } else { hosts }, &folder, say)
+    remove(if hosts.is_empty() { &known } else { hosts }, &directory, say)
 }
 
 /// Whether `raftq demo` can run on these hosts: there are enough, and its ports are free.
@@ -89,59 +89,65 @@ fn start(
     hosts: &[Ssh],
     mut access: Access,
     agent: Agent<'_>,
-    folder: &Path,
+    directory: &Path,
     say: Say<'_>,
 ) -> Result<Access, Error> {
     if access.urls.is_empty() {
-        access.urls.push(start_server(&hosts[0], folder, say)?);
-        access.nkey = Some(folder.join(LOGIN));
+        access.urls.push(start_server(&hosts[0], directory, say)?);
+        access.nkey = Some(directory.join(LOGIN));
     }
-    write(&folder.join(URL), &access.public_urls())?;
-    if let Some(key) = access.signer().map_err(trouble)? {
-        write(&folder.join(PUBLIC), &key.public())?;
+    write(&directory.join(URL), &access.public_urls())?;
+    if let Some(key) = access.signer().map_err(error)? {
+        write(&directory.join(PUBLIC), &key.public())?;
     } else {
-        keys::create_signing_key(folder)?;
-        say(&format!("agents follow only orders signed with {}", folder.join(SIGNING).display()));
+        keys::create_signing_key(directory)?;
+        say(&format!(
+            "agents follow only orders signed with {}",
+            directory.join(SIGNING).display()
+        ));
     }
     let unreached = |e: raftq_common::Error| {
         Error::with_hint(e.to_string(), "this machine and all hosts have to reach that port")
     };
     let bus = Bus::connect(&access, "raftq fleet up").map_err(unreached)?;
-    bus.bucket().map_err(trouble)?;
+    bus.bucket().map_err(error)?;
     if bus.is_open_to_all(&access) {
         say(&format!("warning: {NO_LOGIN}"));
     }
     // All users of a host can read a command line.
     let mut there = access.clone();
-    if let (None, Some(login)) = (&access.login, access.login_in_urls().map_err(trouble)?) {
-        write(there.login.insert(folder.join(PASSWORD)), &login)?;
+    if let (None, Some(login)) = (&access.login, access.login_in_urls().map_err(error)?) {
+        write(there.login.insert(directory.join(PASSWORD)), &login)?;
     }
     let started = on_each(hosts, |host| {
         say(&format!("{}: copying raftq", host.host));
-        start_agent(host, &there, agent, &folder.join(PUBLIC))?;
+        start_agent(host, &there, agent, &directory.join(PUBLIC))?;
         say(&format!("{}: the agent runs", host.host));
         Ok(())
     });
     // It exists only for such a URL.
-    let _ = fs::remove_file(folder.join(PASSWORD));
+    let _ = fs::remove_file(directory.join(PASSWORD));
     started.into_iter().collect::<Result<(), _>>().map(|()| access)
 }
 
 /// Returns the server's URL.
-fn start_server(host: &Ssh, folder: &Path, say: Say<'_>) -> Result<String, Error> {
+fn start_server(host: &Ssh, directory: &Path, say: Say<'_>) -> Result<String, Error> {
     let hint = "start a server yourself, and name it with --fleet";
     let program = Adapter::load("nats").and_then(|nats| nats.get(say));
     let program = program.map_err(|e| Error::with_hint(e.to_string(), hint))?;
     let at = SocketAddr::new(host.address()?, PORT);
-    keys::create_login(folder, &format!("listen: \"{at}\"\njetstream {{ store_dir: store }}\n"))?;
+    keys::create_login(
+        directory,
+        &format!("listen: \"{at}\"\njetstream {{ store_dir: store }}\n"),
+    )?;
     host.put(&program, "nats-server")?;
     host.step(&["try", "nats-server"]).map_err(|e| Error::with_hint(e.message, hint))?;
-    host.put(&folder.join(SERVER), SERVER)?;
+    host.put(&directory.join(SERVER), SERVER)?;
     host.step(&["start", "nats-server", "Server is ready", "--config", SERVER])?;
     say(&format!(
         "{}: the server listens at {at}; its key is {}",
         host.host,
-        folder.join(LOGIN).display()
+        directory.join(LOGIN).display()
     ));
     Ok(format!("nats://{at}"))
 }
@@ -183,18 +189,18 @@ fn start_agent(
 }
 
 /// Hosts that cannot be cleaned up stay in the list.
-fn remove(hosts: &[Ssh], folder: &Path, say: Say<'_>) -> Result<(), Error> {
+fn remove(hosts: &[Ssh], directory: &Path, say: Say<'_>) -> Result<(), Error> {
     let removed = on_each(hosts, |host| host.step(&["remove"]));
-    let mut left = known(folder);
+    let mut left = known(directory);
     for (host, _) in hosts.iter().zip(&removed).filter(|(_, removed)| removed.is_ok()) {
         say(&format!("{}: everything is removed", host.host));
         left.retain(|other| other.host != host.host);
     }
     if left.is_empty() {
         // It does not exist if another user has started the fleet.
-        let _ = fs::remove_dir_all(folder);
+        let _ = fs::remove_dir_all(directory);
     } else {
-        remember(folder, &left)?;
+        remember(directory, &left)?;
     }
     removed.into_iter().collect()
 }
@@ -213,10 +219,10 @@ fn on_each(
     results
 }
 
-fn known(folder: &Path) -> Vec<Ssh> {
-    serde_json::from_slice(&fs::read(folder.join(HOSTS)).unwrap_or_default()).unwrap_or_default()
+fn known(directory: &Path) -> Vec<Ssh> {
+    serde_json::from_slice(&fs::read(directory.join(HOSTS)).unwrap_or_default()).unwrap_or_default()
 }
 
-fn remember(folder: &Path, hosts: &[Ssh]) -> Result<(), Error> {
-    write(&folder.join(HOSTS), &serde_json::to_string(hosts).map_err(trouble)?)
+fn remember(directory: &Path, hosts: &[Ssh]) -> Result<(), Error> {
+    write(&directory.join(HOSTS), &serde_json::to_string(hosts).map_err(error)?)
 }

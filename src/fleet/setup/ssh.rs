@@ -44,7 +44,7 @@ impl Ssh {
         self.step_with(words, Stdio::null())
     }
 
-    /// Copies a file into the fleet's folder there.
+    /// Copies a file into the fleet's directory there.
     pub(super) fn put(&self, file: &Path, name: &str) -> Result<(), Error> {
         let unread = |e| Error::new(format!("cannot read {} ({e})", file.display()));
         self.step_with(&["put", name], File::open(file).map_err(unread)?.into())

@@ -2,8 +2,8 @@
 //!
 //! Requests are sent from the network namespace that raftq runs in, like those of the cluster's
 //! clients. If clients are in another one, run raftq there (`ip netns exec NAME raftq ...`). raftq
-//! did not start the cluster's processes, so nothing is done to them here; `signalled.rs` sends
-//! them signals.
+//! did not start the cluster's processes, so nothing is done to them here; `foreign_processes.rs`
+//! sends them signals.
 //!
 //! A URL does not identify the member that answers: all members on one host may name `localhost`,
 //! and several may share one address. So each answer counts for the member whose id is in it
@@ -59,13 +59,13 @@ impl Found {
         let failed = |why: String| Error::new(why);
         let (reported, by) = match ask_members(adapter, urls) {
             Ok(found) => found,
-            Err(trouble) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {
+            Err(error) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {
                 if !urls.is_empty() {
-                    log::warn!("{}; each node of the file is asked at its URL", trouble.message);
+                    log::warn!("{}; each node of the file is asked at its URL", error.message);
                 }
                 (Vec::new(), "")
             }
-            Err(trouble) => return Err(trouble),
+            Err(error) => return Err(error),
         };
         let has_all = |table: &&Table| {
             reported.iter().all(|member| listed::node_of(member, &table.nodes).is_some())
@@ -188,9 +188,9 @@ impl Found {
         said
     }
 
-    /// Removes the adapter's secrets from the folder of a session.
-    pub fn erase_secrets(&self, folder: &Path) -> Result<(), String> {
-        self.secrets.erase_in(folder).map_err(|e| e.to_string())
+    /// Removes the adapter's secrets from the directory of a session.
+    pub fn erase_secrets(&self, directory: &Path) -> Result<(), String> {
+        self.secrets.erase_in(directory).map_err(|e| e.to_string())
     }
 
     fn claims(&self) -> Claims {

@@ -62,13 +62,15 @@ fn by_kind(parts: Vec<Part>) -> Vec<Gathered> {
         && (2..=BESIDE_MAX).contains(&only.runs.len())
     {
         let beside = std::mem::take(&mut only.runs).into_iter();
-        return beside.map(|run| Gathered { name: run.folder.clone(), runs: vec![run] }).collect();
+        return beside
+            .map(|run| Gathered { name: run.directory.clone(), runs: vec![run] })
+            .collect();
     }
     for group in &mut groups {
-        // A single run is easier to find by its folder than by its kind, which other runs may
+        // A single run is easier to find by its directory than by its kind, which other runs may
         // share.
         if let [run] = group.runs.as_slice() {
-            group.name.clone_from(&run.folder);
+            group.name.clone_from(&run.directory);
         }
     }
     groups
@@ -120,7 +122,7 @@ pub(super) fn beware(groups: &[Group]) -> Vec<String> {
         notes.extend(differ(first, other));
     }
     for run in groups.iter().flat_map(|group| &group.runs) {
-        notes.extend(run.missing.iter().map(|missing| format!("{}: {missing}", run.folder)));
+        notes.extend(run.missing.iter().map(|missing| format!("{}: {missing}", run.directory)));
     }
     notes
 }

@@ -22,8 +22,8 @@ const MARGIN: f64 = 6.0;
 const LINE: f64 = 14.0;
 
 /// Renders the page. Its links are relative to `folder`.
-pub(super) fn page(comparison: &Comparison, folder: &Path) -> String {
-    html::render(TEMPLATE, context! { view => View::new(comparison, folder) })
+pub(super) fn page(comparison: &Comparison, directory: &Path) -> String {
+    html::render(TEMPLATE, context! { view => View::new(comparison, directory) })
 }
 
 /// The data for the template. Every text is ready to print.
@@ -53,7 +53,8 @@ struct GroupView {
 
 #[derive(Serialize)]
 struct RunView {
-    folder: String,
+    #[serde(rename = "folder")]
+    directory: String,
     link: Option<String>,
     seed: String,
     verdict: String,
@@ -100,7 +101,7 @@ const BESIDE: [&str; 5] =
     ["recovery", "unavailable_longest", "latency_p99", "throughput_faults", "elections"];
 
 impl View {
-    fn new(comparison: &Comparison, folder: &Path) -> Self {
+    fn new(comparison: &Comparison, directory: &Path) -> Self {
         let groups = &comparison.groups;
         let single = groups.iter().all(|group| group.runs.len() == 1);
         let pair = groups.len() == 2;
@@ -125,7 +126,10 @@ impl View {
         Self {
             title,
             raftq: env!("CARGO_PKG_VERSION"),
-            groups: groups.iter().map(|group| GroupView::of(comparison, group, folder)).collect(),
+            groups: groups
+                .iter()
+                .map(|group| GroupView::of(comparison, group, directory))
+                .collect(),
             single,
             pair,
             checks: checks.collect(),
@@ -152,7 +156,7 @@ impl View {
 }
 
 impl GroupView {
-    fn of(comparison: &Comparison, group: &Group, folder: &Path) -> Self {
+    fn of(comparison: &Comparison, group: &Group, directory: &Path) -> Self {
         let cells = |run: &Measured| {
             let unit = |key: &str| comparison.measures.iter().find(|row| row.measure == key);
             let texts = BESIDE.iter().map(|key| {
@@ -162,8 +166,8 @@ impl GroupView {
             texts.collect()
         };
         let runs = group.runs.iter().map(|run| RunView {
-            folder: run.folder.clone(),
-            link: link(folder, Path::new(&run.folder)),
+            directory: run.directory.clone(),
+            link: link(directory, Path::new(&run.directory)),
             seed: run.seed.to_string(),
             verdict: run.verdict.to_string(),
             cells: cells(run),
@@ -263,9 +267,9 @@ fn strip(groups: &[Group], row: &MeasureRow) -> Option<Strip> {
 }
 
 /// A relative link from the page to a run's report, if there is one.
-fn link(folder: &Path, run: &Path) -> Option<String> {
+fn link(directory: &Path, run: &Path) -> Option<String> {
     let report = run.join(REPORT).canonicalize().ok()?;
-    let here = folder.canonicalize().ok()?;
+    let here = directory.canonicalize().ok()?;
     let path = relative(&here, &report);
     // Each part is encoded separately, so that special characters in a name do not change the path.
     let part = |part: Component<'_>| {

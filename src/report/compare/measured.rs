@@ -18,8 +18,9 @@ use std::path::Path;
 /// One run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
-    /// Its folder, as the user named it.
-    pub folder: String,
+    /// Its directory, as the user named it.
+    #[serde(rename = "folder")]
+    pub directory: String,
     /// What was run.
     #[serde(flatten)]
     pub kind: RunKind,
@@ -80,12 +81,12 @@ pub(super) struct Called {
 }
 
 impl Measured {
-    /// Reads a run's folder. The error is for the user, and explains what to do.
-    pub fn read(folder: &Path) -> Result<Self, String> {
-        let summary = Summary::read(folder)?;
+    /// Reads a run's directory. The error is for the user, and explains what to do.
+    pub fn read(directory: &Path) -> Result<Self, String> {
+        let summary = Summary::read(directory)?;
         let (mut calls, mut missing) = (Vec::new(), Vec::new());
         for (name, _) in &summary.histories {
-            match workloads::read_history(&folder.join(name)) {
+            match workloads::read_history(&directory.join(name)) {
                 Ok(read) => {
                     let called = read.calls.iter().filter(|call| !call.is_final);
                     calls.extend(called.map(|call| Called {
@@ -99,7 +100,7 @@ impl Measured {
         // If a workload is missing, the remaining calls do not represent the run.
         let calls = missing.is_empty().then_some(calls);
         let mut measured = Self::of(&summary, calls);
-        measured.folder = folder.display().to_string();
+        measured.directory = directory.display().to_string();
         if let Some(why) = says_nothing(&summary) {
             measured.measures.clear();
             missing.push(format!("no measures: {why}"));
@@ -111,8 +112,8 @@ impl Measured {
         }
         measured.missing = missing;
         measured.texts =
-            ["scenario.yaml", "rules.yaml"].map(|name| input::document(&folder.join(name)).ok());
-        measured.raftq = Recipe::read(folder).ok().map(|recipe| recipe.raftq);
+            ["scenario.yaml", "rules.yaml"].map(|name| input::document(&directory.join(name)).ok());
+        measured.raftq = Recipe::read(directory).ok().map(|recipe| recipe.raftq);
         Ok(measured)
     }
 
@@ -133,7 +134,7 @@ impl Measured {
             *worst = worse(*worst, finding.verdict);
         }
         Self {
-            folder: String::new(),
+            directory: String::new(),
             kind: RunKind {
                 scenario: summary.scenario.clone(),
                 adapter: summary.adapter.clone(),
@@ -274,10 +275,10 @@ mod tests {
 
     /// The stored summary of a real run that held: a cut, a kill, three elections.
     fn summary() -> Summary {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
-        std::fs::copy(stored, folder.path().join(SUMMARY)).expect("a summary");
-        Summary::read(folder.path()).expect("a summary")
+        std::fs::copy(stored, directory.path().join(SUMMARY)).expect("a summary");
+        Summary::read(directory.path()).expect("a summary")
     }
 
     #[test]

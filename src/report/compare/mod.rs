@@ -206,19 +206,22 @@ impl Comparison {
 
     /// The comparison as a page. Its links to runs are relative to `folder`.
     #[must_use]
-    pub fn html(&self, folder: &Path) -> String {
-        html::page(self, folder)
+    pub fn html(&self, directory: &Path) -> String {
+        html::page(self, directory)
     }
 }
 
 fn part(path: &Path, left: &mut usize, unread: &mut Vec<String>) -> Option<Part> {
     let mut part = Part { path: path.display().to_string(), ..Part::default() };
-    let mut take = |folder: &Path| {
+    let mut take = |directory: &Path| {
         if *left == 0 {
-            return Err(format!("{}: at most {RUNS_MAX} runs can be compared", folder.display()));
+            return Err(format!(
+                "{}: at most {RUNS_MAX} runs can be compared",
+                directory.display()
+            ));
         }
         *left -= 1;
-        Measured::read(folder)
+        Measured::read(directory)
     };
     if !Repeat::is_there(path) {
         match take(path) {
@@ -239,12 +242,12 @@ fn part(path: &Path, left: &mut usize, unread: &mut Vec<String>) -> Option<Part>
         }
     };
     for one in &repeat.runs {
-        let folder = path.join(&one.folder);
-        match take(&folder) {
+        let directory = path.join(&one.directory);
+        match take(&directory) {
             Ok(run) => part.runs.push(run),
             // The repetition has already recorded that this run was not judged: a note is enough.
             Err(_) if !one.judged => {
-                part.notes.push(format!("{}: left out: {}", folder.display(), one.describe()));
+                part.notes.push(format!("{}: left out: {}", directory.display(), one.describe()));
             }
             Err(why) => unread.push(why),
         }

@@ -6,9 +6,9 @@ use super::*;
 use crate::results::verdicts::RunVerdict;
 
 /// A run with these measures, of the scenario `demo` on `embedded`.
-pub(crate) fn run(folder: &str, measures: &[(&'static str, f64)]) -> Measured {
+pub(crate) fn run(directory: &str, measures: &[(&'static str, f64)]) -> Measured {
     Measured {
-        folder: folder.to_owned(),
+        directory: directory.to_owned(),
         kind: RunKind {
             scenario: "demo".into(),
             adapter: "embedded".into(),
@@ -27,7 +27,7 @@ pub(crate) fn run(folder: &str, measures: &[(&'static str, f64)]) -> Measured {
 }
 
 fn alone(run: Measured) -> Part {
-    Part { path: run.folder.clone(), repeated: false, runs: vec![run], notes: Vec::new() }
+    Part { path: run.directory.clone(), repeated: false, runs: vec![run], notes: Vec::new() }
 }
 
 fn repeated(path: &str, runs: Vec<Measured>) -> Part {
@@ -186,14 +186,14 @@ fn checks_that_fail_more_often_are_worse() {
 
 #[test]
 fn single_runs_of_one_kind_are_a_group_and_other_kinds_another_one() {
-    let other = |folder: &str| {
-        let mut run = run(folder, &[("recovery", 1.0)]);
+    let other = |directory: &str| {
+        let mut run = run(directory, &[("recovery", 1.0)]);
         run.kind.args = vec!["--bug=slow".into()];
         run
     };
-    let parts = ["x", "y"].map(|folder| alone(run(folder, &[("recovery", 1.0)])));
+    let parts = ["x", "y"].map(|directory| alone(run(directory, &[("recovery", 1.0)])));
     let mut parts: Vec<Part> = parts.into();
-    parts.extend(["z", "w"].map(|folder| alone(other(folder))));
+    parts.extend(["z", "w"].map(|directory| alone(other(directory))));
     let comparison = compared(parts);
     let names: Vec<(&str, usize)> =
         comparison.groups.iter().map(|group| (&*group.name, group.runs.len())).collect();
@@ -211,7 +211,7 @@ fn a_baseline_can_be_named() {
     let comparison = Comparison::among(vec![base], vec![others], Vec::new());
     assert_eq!((&*comparison.groups[0].name, &*comparison.groups[1].name), ("old", "new"));
     // The baseline also separates single runs of one kind.
-    let single = |folder: &str| alone(run(folder, &[("recovery", 1.0)]));
+    let single = |directory: &str| alone(run(directory, &[("recovery", 1.0)]));
     let comparison = Comparison::among(
         vec![single("1"), single("2")],
         vec![single("3"), single("4"), single("5")],
@@ -282,14 +282,14 @@ fn the_page_says_the_same_and_hostile_names_do_nothing() {
 }
 
 #[test]
-fn a_folder_without_a_run_is_reported_and_the_others_are_compared() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn a_directory_without_a_run_is_reported_and_the_others_are_compared() {
+    let directory = tempfile::tempdir().expect("a directory");
     let summary = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
-    let good = folder.path().join("good");
-    std::fs::create_dir(&good).expect("a folder");
+    let good = directory.path().join("good");
+    std::fs::create_dir(&good).expect("a directory");
     std::fs::copy(summary, good.join("summary.json")).expect("a summary");
-    let empty = folder.path().join("empty");
-    std::fs::create_dir(&empty).expect("a folder");
+    let empty = directory.path().join("empty");
+    std::fs::create_dir(&empty).expect("a directory");
     let comparison = Comparison::of(&[], &[good.clone(), empty.clone()]).expect("one is there");
     assert_eq!(comparison.groups.len(), 1);
     assert_eq!(comparison.unread.len(), 1);

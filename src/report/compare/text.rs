@@ -77,7 +77,7 @@ fn runs(text: &mut String, comparison: &Comparison, width: u16) {
     };
     for (group, run) in all.clone().take(RUNS_MAX) {
         rows.add_row(vec![
-            Cell::new(format!("{} {}", group.letter, run.folder)),
+            Cell::new(format!("{} {}", group.letter, run.directory)),
             right(run.seed),
             right(run.verdict),
             texts(run, "recovery", Unit::Seconds),

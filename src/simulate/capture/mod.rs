@@ -2,9 +2,9 @@
 //! times.
 //!
 //! Packets are numbered from 1, as in other tools. `frames.rs` finds the IP packet in a frame,
-//! `ng.rs` reads pcapng, and `once.rs` finds packets that were recorded on several interfaces. What
-//! cannot be read is an error with the number of the packet. Nothing is guessed, neither a packet's
-//! time nor the bytes that a short snap length has cut off.
+//! `ng.rs` reads pcapng, and `deduplicate.rs` finds packets that were recorded on several
+//! interfaces. What cannot be read is an error with the number of the packet. Nothing is guessed,
+//! neither a packet's time nor the bytes that a short snap length has cut off.
 
 mod deduplicate;
 mod frames;

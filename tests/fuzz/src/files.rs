@@ -24,12 +24,13 @@ fn with_file<T>(ending: &str, data: &[u8], open: impl FnOnce(&Path) -> T) -> T {
         let Input(path) = input.get_or_insert_with(|| {
             let thread = std::thread::current().id();
             let name = format!("raftq-fuzz-{}-{thread:?}.{ending}", std::process::id());
-            let folder = Path::new("/dev/shm");
-            let folder = if folder.is_dir() { folder.into() } else { std::env::temp_dir() };
-            Input(folder.join(name))
+            let directory = Path::new("/dev/shm");
+            let directory =
+                if directory.is_dir() { directory.into() } else { std::env::temp_dir() };
+            Input(directory.join(name))
         });
         path.set_extension(ending);
-        fs::write(&*path, data).expect("the folder for temporary files can be written");
+        fs::write(&*path, data).expect("the directory for temporary files can be written");
         let opened = open(path);
         let _ = fs::remove_file(&*path);
         opened

@@ -1,5 +1,5 @@
 //! Writes the initial inputs of all fuzz targets, made from the project's files: `fuzz-seeds
-//! FOLDER`, run in the root folder of the project.
+//! DIRECTORY`, run in the root directory of the project.
 
 use raftq::packet::{PacketView, Proto, tcp_flags};
 use raftq::simulate::capture::Capture;
@@ -11,7 +11,7 @@ use std::{env, fs, io};
 /// The size limit: a fuzzer is faster with small inputs, and large ones add nothing.
 const SIZE_MAX: usize = 12_000;
 
-/// The folders with sample files of each target, and the endings of these files.
+/// The directories with sample files of each target, and the endings of these files.
 const FILES: [(&str, &[&str], &[&str]); 5] = [
     ("rules", &["rules", "tests/lint"], &["yaml"]),
     ("scenario", &["tests/scenarios"], &["yaml"]),
@@ -39,13 +39,13 @@ const DATAGRAM: &[u8] = &[
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let out = PathBuf::from(env::args().nth(1).ok_or("name a folder for the inputs")?);
+    let out = PathBuf::from(env::args().nth(1).ok_or("name a directory for the inputs")?);
     for (target, _) in raftq_fuzz::TARGETS {
         fs::create_dir_all(out.join(target))?;
     }
-    for (target, folders, endings) in FILES {
-        for folder in folders {
-            copy(Path::new(folder), endings, &out.join(target))?;
+    for (target, directories, endings) in FILES {
+        for directory in directories {
+            copy(Path::new(directory), endings, &out.join(target))?;
         }
     }
     fs::write(out.join("netlink/packet"), DATAGRAM)?;
@@ -62,9 +62,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Copies the files in a folder that have one of these endings, cut to the size limit.
-fn copy(folder: &Path, endings: &[&str], out: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+/// Copies the files in a directory that have one of these endings, cut to the size limit.
+fn copy(directory: &Path, endings: &[&str], out: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
             copy(&path, endings, out)?;

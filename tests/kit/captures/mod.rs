@@ -73,17 +73,17 @@ pub struct Capture {
     pub segments: Vec<Captured>,
 }
 
-/// The folder of the tests.
-pub fn folder() -> PathBuf {
+/// The directory of the tests.
+pub fn directory() -> PathBuf {
     Path::new(env!("RAFTQ_ROOT")).join("tests")
 }
 
 /// The names of all captures of these systems, in order.
 pub fn names() -> Vec<String> {
-    let entries = std::fs::read_dir(folder().join("pcaps")).expect("the captures are there");
+    let entries = std::fs::read_dir(directory().join("pcaps")).expect("the captures are there");
     let mut names: Vec<_> = entries
         .filter_map(|entry| {
-            let name = entry.expect("a readable folder").file_name().into_string().ok()?;
+            let name = entry.expect("a readable directory").file_name().into_string().ok()?;
             Some(name.strip_suffix(".pcap")?.to_owned())
         })
         .filter(|name| SYSTEMS.iter().any(|system| name.starts_with(system.prefix)))
@@ -94,7 +94,7 @@ pub fn names() -> Vec<String> {
 
 /// Reads a capture. Times are relative to its first packet.
 pub fn capture(name: &str) -> Capture {
-    let path = folder().join("pcaps").join(format!("{name}.pcap"));
+    let path = directory().join("pcaps").join(format!("{name}.pcap"));
     let mut file = raftq::simulate::capture::Capture::open(&path)
         .unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let system = SYSTEMS.iter().find(|system| name.starts_with(system.prefix)).expect("known");

@@ -92,24 +92,14 @@ pub fn udp((from, port): (u8, u16), to: u8, payload: usize) -> Packet {
 }
 
 /// A TCP segment between the same ends; `kind` is a word such as `data`.
-pub fn tcp(
-    (from, port): (u8, u16),
-    to: u8,
-    kind: &str,
-    (seq, payload): (u32, usize),
-) -> Packet {
+pub fn tcp((from, port): (u8, u16), to: u8, kind: &str, (seq, payload): (u32, usize)) -> Packet {
     let bits = flags(kind).expect("a kind of segment");
     let build = Build::new(node(from, port), node(to, 2380), Proto::Tcp, bits, payload);
     Packet::of(&Build { seq, ..build })
 }
 
 /// A segment from the peer port of one node to a port of another, which opened the connection.
-pub fn answer(
-    from: u8,
-    (to, port): (u8, u16),
-    kind: &str,
-    (seq, payload): (u32, usize),
-) -> Packet {
+pub fn answer(from: u8, (to, port): (u8, u16), kind: &str, (seq, payload): (u32, usize)) -> Packet {
     let bits = flags(kind).expect("a kind of segment");
     let build = Build::new(node(from, 2380), node(to, port), Proto::Tcp, bits, payload);
     Packet::of(&Build { seq, ..build })
@@ -122,7 +112,7 @@ pub fn checksum_is_right(bytes: &[u8]) -> bool {
 }
 
 /// Compiles rules for the cluster; warnings are errors. `top` is a line next to `rules:`. Paths in
-/// rules are relative to the folder of the tests that call this.
+/// rules are relative to the directory of the tests that call this.
 pub fn compile(list: &[String], top: &str, led: Option<Led>) -> Result<Table, String> {
     let nodes = [1, 2, 3].map(|n| format!("n{n}: \"{}\"", node(n, 2380))).join(", ");
     let entries = list.join(",\n  ");

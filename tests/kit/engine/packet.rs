@@ -36,13 +36,7 @@ impl Build {
         Self::new(at(src), at(dst), Proto::Udp, 0, payload)
     }
 
-    pub fn new(
-        src: SocketAddr,
-        dst: SocketAddr,
-        proto: Proto,
-        flags: u8,
-        payload: usize,
-    ) -> Self {
+    pub fn new(src: SocketAddr, dst: SocketAddr, proto: Proto, flags: u8, payload: usize) -> Self {
         Self {
             src,
             dst,

@@ -213,12 +213,12 @@ pub fn median_us(events: &[Event]) -> Option<u64> {
     trips.get(trips.len() / 2).copied()
 }
 
-/// Finds the probe program: next to the calling program, or one folder up if that is a test.
+/// Finds the probe program: next to the calling program, or one directory up if that is a test.
 pub fn find_probe() -> Result<PathBuf> {
     let name = format!("raftq-probe{}", std::env::consts::EXE_SUFFIX);
     let here = std::env::current_exe().map_err(|error| Error::new(error.to_string()))?;
-    let folders = here.ancestors().skip(1).take(2).map(Path::to_path_buf);
+    let directories = here.ancestors().skip(1).take(2).map(Path::to_path_buf);
     let missing = "raftq-probe is not built; `cargo build -p raftq-harness --bins` does it";
-    let mut files = folders.map(|folder| folder.join(&name));
+    let mut files = directories.map(|directory| directory.join(&name));
     files.find(|file| file.is_file()).ok_or_else(|| Error::new(missing))
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The longest time before the unsent bytes of a stalled sender are tried again.
-const PATIENCE: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Serves until the process is killed. A sink receives everything and sends nothing.
 pub fn serve(transport: Transport, at: SocketAddr, sink: bool) -> io::Result<()> {
@@ -43,7 +43,7 @@ fn serve_connection(stream: TcpStream, peer: SocketAddr, sink: bool) -> io::Resu
     let (sender, mut receiver) = tcp_sides(stream)?;
     let sender = Arc::new(Mutex::new(sender));
     loop {
-        match receiver.receive(Deadline::after(PATIENCE))? {
+        match receiver.receive(Deadline::after(TIMEOUT))? {
             Some(frame) => take(&frame, peer, &sender, sink)?,
             // Nothing arrived, so try to send answers for which the kernel had no space before.
             None => drop(send(&sender, None)?),

@@ -20,7 +20,7 @@ fn base(name: &str, length: i64, word: &str) -> Story {
             raftq: "0.1.0".into(),
             started: Some("2026-11-20T10:15:00Z".into()),
             length,
-            folder: format!("runs/2026-11-20-101500-{name}"),
+            directory: format!("runs/2026-11-20-101500-{name}"),
             repeat: vec![format!("raftq replay runs/2026-11-20-101500-{name}")],
         },
         verdict: VerdictInfo { word: word.into(), ..VerdictInfo::default() },
@@ -387,7 +387,7 @@ pub fn hostile() -> Story {
     let image = "<img src=x onerror=\"document.title='owned'\">";
     let turned = "a\u{202e}gnp.exe\u{2066}";
     story.run.scenario = format!("{script}{image}");
-    story.run.folder = image.into();
+    story.run.directory = image.into();
     story.nodes[0].name = image.into();
     story.nodes[1].name = turned.into();
     story.nodes[2].name = "</title></style>".repeat(8);

@@ -1,7 +1,7 @@
 //! Shared by the tests of how raftq ends: raftq as a process, the traces that it could leave, a
 //! gate before `iptables-restore`, and continuous writers.
 //!
-//! Every raftq here has its own run folder, so the machine's is not touched.
+//! Every raftq here has its own run directory, so the machine's is not touched.
 
 pub mod load;
 
@@ -38,7 +38,7 @@ rules:
     optional: true
 ";
 
-/// Namespaces, and a folder for raftq's files.
+/// Namespaces, and a directory for raftq's files.
 pub struct Lab {
     home: Home,
     pub scratch: Scratch,
@@ -63,7 +63,7 @@ impl Lab {
     }
 
     fn of(home: Home) -> Self {
-        let scratch = Scratch::new("rqdeath").expect("a folder");
+        let scratch = Scratch::new("rqdeath").expect("a directory");
         let before = firewalls(&home.spaces());
         Self { home, scratch, before }
     }
@@ -95,13 +95,13 @@ impl Lab {
         path
     }
 
-    pub fn run_folder(&self) -> PathBuf {
+    pub fn run_directory(&self) -> PathBuf {
         self.scratch.path().join("run")
     }
 
     /// The record files of raftq.
     pub fn records(&self) -> Vec<PathBuf> {
-        let entries = fs::read_dir(self.run_folder()).into_iter().flatten().flatten();
+        let entries = fs::read_dir(self.run_directory()).into_iter().flatten().flatten();
         let paths = entries.map(|entry| entry.path());
         paths.filter(|path| path.extension().is_some_and(|e| e != "lock")).collect()
     }
@@ -120,9 +120,9 @@ impl Lab {
         }
     }
 
-    /// The raftqs and guardians that use this lab's run folder. Other tests have their own.
+    /// The raftqs and guardians that use this lab's run directory. Other tests have their own.
     fn processes(&self) -> Vec<u32> {
-        let run_dir = set("RAFTQ_RUN_DIR", &self.run_folder());
+        let run_dir = set("RAFTQ_RUN_DIR", &self.run_directory());
         let is_ours = |pid: &u32| {
             let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
             environment.split(|byte| *byte == 0).any(|one| one == run_dir.as_bytes())
@@ -139,10 +139,10 @@ impl Lab {
         assert_eq!(self.changes(), Vec::<String>::new(), "after the last process's end");
     }
 
-    /// `raftq clean` with this lab's run folder.
+    /// `raftq clean` with this lab's run directory.
     pub fn clean(&self) -> Output {
         let mut command = Command::new(exe());
-        command.arg("clean").env("RAFTQ_RUN_DIR", self.run_folder());
+        command.arg("clean").env("RAFTQ_RUN_DIR", self.run_directory());
         command.output().expect("it starts")
     }
 }
@@ -163,9 +163,9 @@ pub struct Raftq {
 }
 
 impl Raftq {
-    /// Starts it. The folder of `path` comes first in its PATH.
+    /// Starts it. The directory of `path` comes first in its PATH.
     pub fn start(lab: &Lab, name: &str, path: Option<&Gate>, args: &[&str]) -> Self {
-        let mut env: Vec<OsString> = vec![set("RAFTQ_RUN_DIR", &lab.run_folder())];
+        let mut env: Vec<OsString> = vec![set("RAFTQ_RUN_DIR", &lab.run_directory())];
         env.extend(path.map(|gate| set("PATH", &gate.search_path())));
         env.push(exe().into());
         env.extend(args.iter().map(Into::into));
@@ -235,30 +235,30 @@ impl Raftq {
     }
 }
 
-/// A folder with wrappers for programs, at least for `iptables-nft-restore`. A wrapper runs
+/// A directory with wrappers for programs, at least for `iptables-nft-restore`. A wrapper runs
 /// `before`, a few lines of shell, and then executes the real program. In the shell, `$gate` is the
-/// folder.
+/// directory.
 pub struct Gate {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Gate {
     pub fn new(lab: &Lab, before: &str) -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("gate{}", COUNT.fetch_add(1, Ordering::Relaxed));
-        let folder = lab.scratch.path().join(name);
-        fs::create_dir_all(&folder).expect("a folder");
-        let gate = Self { folder };
+        let directory = lab.scratch.path().join(name);
+        fs::create_dir_all(&directory).expect("a directory");
+        let gate = Self { directory };
         gate.wrap("iptables-nft-restore", before);
         gate
     }
 
     pub fn wrap(&self, program: &str, before: &str) {
         let real = restore::which(program).expect("iptables is installed");
-        let program = self.folder.join(program);
+        let program = self.directory.join(program);
         let text = format!(
             "#!/bin/sh\ngate={}\nreal={}\n{before}\nexec $real \"$@\"\n",
-            self.folder.display(),
+            self.directory.display(),
             real.display()
         );
         fs::write(&program, text).expect("written");
@@ -281,23 +281,23 @@ impl Gate {
             numbers(calls)
         );
         let gate = Self::new(lab, &before);
-        fs::write(gate.folder.join("closed"), "").expect("written");
+        fs::write(gate.directory.join("closed"), "").expect("written");
         gate
     }
 
     /// Whether a wrapper created this file.
     pub fn has(&self, name: &str) -> bool {
-        self.folder.join(name).exists()
+        self.directory.join(name).exists()
     }
 
     pub fn open(&self) {
-        fs::remove_file(self.folder.join("closed")).expect("it was closed");
+        fs::remove_file(self.directory.join("closed")).expect("it was closed");
     }
 
     /// Waits until `n` calls are blocked.
     pub fn await_waiting(&self, n: usize) {
         let came = || {
-            let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+            let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
             let names = entries.map(|entry| entry.file_name());
             let waiting = names.filter(|name| name.to_string_lossy().starts_with("came.")).count();
             (waiting >= n).then_some(())
@@ -307,7 +307,7 @@ impl Gate {
 
     fn search_path(&self) -> PathBuf {
         let old = std::env::var("PATH").unwrap_or_default();
-        format!("{}:{old}", self.folder.display()).into()
+        format!("{}:{old}", self.directory.display()).into()
     }
 }
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// How long a program may take to exit after its terminal was closed, and how often that is
 /// checked.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 const STEP: Duration = Duration::from_millis(10);
 
 /// Columns and rows.
@@ -175,7 +175,7 @@ impl Drop for Terminal {
         if let (Some(pid), false) = (pid, is_over(child)) {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::HUP);
             let ended = || is_over(child).then_some(());
-            if wait_for("the program to end", PATIENCE, STEP, ended).is_err() {
+            if wait_for("the program to end", TIMEOUT, STEP, ended).is_err() {
                 let _ = child.kill();
                 let _ = child.wait();
             }

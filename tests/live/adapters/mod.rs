@@ -34,8 +34,8 @@ fn scenario(adapter: &str, mix: &str) -> String {
     )
 }
 
-fn run(folder: &Scratch, scenario: &str, env: &[(&str, String)]) -> (Option<i32>, String) {
-    let (file, out) = (folder.path().join("s.yaml"), folder.path().join("run"));
+fn run(directory: &Scratch, scenario: &str, env: &[(&str, String)]) -> (Option<i32>, String) {
+    let (file, out) = (directory.path().join("s.yaml"), directory.path().join("run"));
     fs::write(&file, scenario).expect("a scenario");
     let mut command = Command::new(RAFTQ);
     command.arg("run").arg(file).arg("--out").arg(out).current_dir(root());
@@ -53,9 +53,9 @@ fn examples() -> Vec<String> {
 }
 
 /// Creates the programs of the examples, under the names used there.
-fn programs(folder: &Path) -> PathBuf {
-    let bin = folder.join("bin");
-    fs::create_dir(&bin).expect("a folder");
+fn programs(directory: &Path) -> PathBuf {
+    let bin = directory.join("bin");
+    fs::create_dir(&bin).expect("a directory");
     for file in ["kvd.py", "kvc.sh", "kvd-driver.py"] {
         let source = root().join("tests/live/adapters").join(file);
         let program = bin.join(file).with_extension("");
@@ -80,16 +80,16 @@ fn the_examples_of_the_document_work_as_they_stand_there() {
         ("kvd-commands", format!("{common}\noperations:\n{commands}")),
         ("kvd-driver", format!("{common}\n{driver}")),
     ] {
-        let folder = Scratch::new("rqunit").expect("a folder");
-        let own = folder.path().join("adapters").join(name);
-        fs::create_dir_all(&own).expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let own = directory.path().join("adapters").join(name);
+        fs::create_dir_all(&own).expect("a directory");
         fs::write(own.join("adapter.yaml"), text).expect("an adapter");
         let path = std::env::var("PATH").unwrap_or_default();
         let env = [
-            ("RAFTQ_ADAPTERS", folder.path().join("adapters").display().to_string()),
-            ("PATH", format!("{}:{path}", programs(folder.path()).display())),
+            ("RAFTQ_ADAPTERS", directory.path().join("adapters").display().to_string()),
+            ("PATH", format!("{}:{path}", programs(directory.path()).display())),
         ];
-        let (code, said) = run(&folder, &scenario(name, "{ read: 1, write: 1 }"), &env);
+        let (code, said) = run(&directory, &scenario(name, "{ read: 1, write: 1 }"), &env);
         assert_eq!(code, Some(0), "{name}: {said}");
         let check = if said.contains("read: stale") { "stale reads" } else { "linearizable" };
         assert!(said.contains(&format!("holds     {check}")), "{name}: {said}");
@@ -103,22 +103,22 @@ fn the_examples_of_the_document_work_as_they_stand_there() {
 #[test]
 fn systems_from_elsewhere_hold() {
     for adapter in ["etcd:v3.5", "nats"] {
-        let folder = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
         let mix = "{ read: 4, write: 3, cas: 3, remove: 1 }";
-        let (code, said) = run(&folder, &scenario(adapter, mix), &[]);
+        let (code, said) = run(&directory, &scenario(adapter, mix), &[]);
         assert_eq!(code, Some(0), "{adapter} (`make setup build` gets it): {said}");
     }
 }
 
 #[test]
 fn nats_answers_more_listings_than_it_allows_consumers() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     // By default a stream has up to 1,000 consumers, and the one of a listing stays for 30 s.
     let scenario = "cluster: { adapter: nats, nodes: 3 }\n\
         load: { workload: set, clients: 4, keys: 2, per_key: 100, mix: { read: 9, add: 1 }, \
         timeout: 15s, rate: 150 }\nrules: []\nlasts: 24s\n";
-    let (code, said) = run(&folder, scenario, &[]);
-    let history = fs::read_to_string(folder.path().join("run/history.jsonl")).expect(&said);
+    let (code, said) = run(&directory, scenario, &[]);
+    let history = fs::read_to_string(directory.path().join("run/history.jsonl")).expect(&said);
     let listings = history.lines().filter(|it| it.contains("\"ok\"") && it.contains("\"read\""));
     assert!(listings.count() > 1000, "{said}");
     assert!(code == Some(0) && said.contains(", 0 certainly not done, 0 unknown"), "{said}");
@@ -126,19 +126,19 @@ fn nats_answers_more_listings_than_it_allows_consumers() {
 
 #[test]
 fn drivers_die_with_a_raftq_that_is_killed() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let file = folder.path().join("s.yaml");
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("s.yaml");
     fs::write(&file, scenario("nats", "{ read: 1, write: 1 }").replace("4s", "60s"))
         .expect("a scenario");
-    let out = folder.path().join("run");
+    let out = directory.path().join("run");
     let mut process = Process::spawn(Launch {
         name: "raftq".into(),
         program: RAFTQ.into(),
         args: vec!["run".into(), file.into(), "--out".into(), out.into()],
         env: vec![("RAFTQ_ADAPTERS".into(), root().join("adapters").display().to_string())],
         netns: None,
-        stdout: folder.path().join("out"),
-        stderr: folder.path().join("err"),
+        stdout: directory.path().join("out"),
+        stderr: directory.path().join("err"),
         ended_by: Signal::SIGKILL,
     })
     .expect("raftq starts");

@@ -65,7 +65,7 @@ fn a_fleet_is_set_up_used_and_removed() {
             assert!(host.programs().iter().all(|name| name == "dropbear"), "{:?}", host.programs());
             assert_eq!(host.list("/var/lib"), [""; 0]);
         }
-        assert_eq!(fs::read_dir(fleet.file("home/.local/state")).expect("a folder").count(), 0);
+        assert_eq!(fs::read_dir(fleet.file("home/.local/state")).expect("a directory").count(), 0);
     };
 
     let said = up("10.77.0.1,10.77.0.254").expect_err("the second one has no ssh server");

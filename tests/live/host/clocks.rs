@@ -197,7 +197,7 @@ fn a_late_wait_of_a_go_program_is_found_while_it_lasts() {
             }
         }"#;
     let mut host = Host::new(None);
-    let (file, binary) = (host.folder.path().join("go.c"), host.folder.path().join("go"));
+    let (file, binary) = (host.directory.path().join("go.c"), host.directory.path().join("go"));
     std::fs::write(&file, source).expect("a file");
     assert!(Command::new("gcc").arg(file).arg("-o").arg(&binary).status().expect("gcc").success());
     host.node.0.kill().and_then(|()| host.node.0.wait()).expect("it ends");

@@ -1,8 +1,8 @@
 //! Bad disks. `power.rs` has power failures.
 
 use super::{Dialogue, Host, request};
-use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq::rules::host_faults::{Activation, HostFault, Request};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_harness::clock::{pause, wait_for};
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::json;
@@ -188,12 +188,12 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     let script = "mount -t tmpfs none $1 && mkdir $1/dev $1/data && \
                   cp -a /dev/null /dev/loop-control $1/dev && mount --bind $1/dev /dev && \
                   exec $0 host serve /proc/self/ns/net";
-    let folder = tempfile::tempdir().expect("a directory outside /dev");
+    let directory = tempfile::tempdir().expect("a directory outside /dev");
     let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", script, RAFTQ]).arg(folder.path());
+    command.args(["--mount", "sh", "-c", script, RAFTQ]).arg(directory.path());
     let mut helper = Dialogue::start(&mut command);
     let plan = DiskPlan { kind: FileSystem::Own, layer: true };
-    request(&mut helper, &Request::Format(folder.path().join("data"), plan)).expect("a disk");
+    request(&mut helper, &Request::Format(directory.path().join("data"), plan)).expect("a disk");
     let fault = HostFault::PowerFailure(raftq::rules::host_faults::power_failure::PowerFailure {
         torn: false,
     });

@@ -2,9 +2,9 @@
 
 use super::{Host, LIMIT, RAFTQ, STEP, begin, request};
 use nix::sys::signal::Signal;
+use raftq::rules::host_faults::Request;
 use raftq_common::clock::Deadline;
 use raftq_common::process::{self, Stat};
-use raftq::rules::host_faults::Request;
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Here, Machine};
@@ -42,7 +42,7 @@ impl Host {
 fn clean_undoes_the_faults_of_a_killed_helper_and_spares_a_living_one() {
     let mut host = Host::new(None);
     let (before, wall) = (host.state(), host.node.number("ahead()"));
-    let log = host.folder.path().join("log");
+    let log = host.directory.path().join("log");
     let command = format!(
         "{{ command: 'sleep 600 & echo $!', undo: 'echo $NODE_PID >> {}' }}",
         log.display()
@@ -116,7 +116,7 @@ fn the_guardian_thaws_the_node_of_a_raftq_that_was_killed_with_its_helper() {
 #[test]
 fn a_record_that_another_user_can_write_is_not_followed() {
     let mut host = Host::new(None);
-    let ran = host.folder.path().join("ran");
+    let ran = host.directory.path().join("ran");
     host.begin(&format!("{{ command: 'true', undo: [touch, '{}'] }}", ran.display()));
     host.kill_helper();
     let directory = host.records.path();
@@ -158,7 +158,7 @@ fn a_stuck_helper_is_killed_and_its_node_is_thawed() {
     helper.ask(&begin("last", FREEZE, 1)).expect("it is frozen");
     let stops = "{ command: 'echo $PPID > FILE', timeout: 1s,
         undo: '[ $PPID != $(cat FILE) ] || kill -STOP $PPID' }";
-    let stops = stops.replace("FILE", &host.folder.path().join("pid").to_string_lossy());
+    let stops = stops.replace("FILE", &host.directory.path().join("pid").to_string_lossy());
     helper.ask(&begin("first", &stops, 1)).expect("it runs");
     drop(helper);
     wait_for("the thaw", LIMIT, STEP, || (host.state() == before).then_some(())).expect("thawed");
@@ -166,13 +166,13 @@ fn a_stuck_helper_is_killed_and_its_node_is_thawed() {
 
 #[test]
 fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let own = fs::read_to_string(
         raftq_testkit::experiment::root().join("adapters/embedded/adapter.yaml"),
     );
-    let script = folder.path().join("node.sh");
+    let script = directory.path().join("node.sh");
     let text = own.expect("it").replace("program: \"{{ raftq }}\"", "program: sh");
-    let path = folder.path().join("script.yaml");
+    let path = directory.path().join("script.yaml");
     fs::write(&path, text.replace("    - node\n", &format!("    - {}\n", script.display())))
         .expect("an adapter");
     let adapter = Adapter::load(path.to_str().expect("a path")).expect("an adapter");
@@ -180,7 +180,7 @@ fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
         name: "n1".into(),
         address: [127, 0, 0, 1].into(),
         ports: [("peer".into(), 1), ("client".into(), 2)].into(),
-        data: folder.path().join("data"),
+        data: directory.path().join("data"),
         netns: None,
         url: None,
     };
@@ -188,7 +188,7 @@ fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
     for (line, status) in [("exit 3", Some("exit status: 3")), ("exec sleep 600", None)] {
         fs::write(&script, line).expect("a script");
         for by_kill in [true, false] {
-            node.start(&Joining::new(1), folder.path().join("log")).expect("it starts");
+            node.start(&Joining::new(1), directory.path().join("log")).expect("it starts");
             if status.is_some() {
                 let pidfd = node.pidfd().expect("a process");
                 assert!(process::ends_before(pidfd, Deadline::after(LIMIT)));

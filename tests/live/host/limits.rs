@@ -3,7 +3,7 @@
 use super::Host;
 
 #[test]
-fn a_node_gets_its_share_of_a_processor_or_stands_still_in_between() {
+fn a_node_gets_its_share_of_a_cpu_or_stands_still_in_between() {
     let mut host = Host::new(None);
     let groups = "read('/proc/self/cgroup').decode()";
     let before = host.node.ask(groups);

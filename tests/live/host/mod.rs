@@ -11,9 +11,9 @@ mod runs;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use raftq::rules::host_faults::{Activation, Request, Response};
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_common::process::Stat;
-use raftq::rules::host_faults::{Activation, Request, Response};
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
@@ -58,22 +58,22 @@ impl Dialogue {
 struct Host {
     helper: Dialogue,
     node: Dialogue,
-    folder: Scratch,
+    directory: Scratch,
     records: Scratch,
     seed: u64,
 }
 
 impl Host {
     fn new(disk: Option<DiskPlan>) -> Self {
-        let folder = Scratch::new("rqunit").expect("a folder");
-        let records = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let records = Scratch::new("rqunit").expect("a directory");
         let mut serve = Command::new(RAFTQ);
         serve.args(["host", "serve", "/proc/self/ns/net"]);
         let mut helper = Dialogue::start(serve.env("RAFTQ_RUN_DIR", records.path()));
         if let Some(plan) = disk {
-            request(&mut helper, &Request::Format(folder.path().into(), plan)).expect("a disk");
+            request(&mut helper, &Request::Format(directory.path().into(), plan)).expect("a disk");
         }
-        Self { node: start(&mut helper, &folder), helper, folder, records, seed: 1 }
+        Self { node: start(&mut helper, &directory), helper, directory, records, seed: 1 }
     }
 
     fn with_layer() -> Self {
@@ -105,7 +105,7 @@ impl Host {
         if let Some(action) = action {
             self.begin(action);
         }
-        self.node = start(&mut self.helper, &self.folder);
+        self.node = start(&mut self.helper, &self.directory);
     }
 }
 
@@ -130,13 +130,13 @@ fn request(helper: &mut Dialogue, request: &Request) -> Response {
 }
 
 /// Starts the program as raftq starts a node.
-fn start(helper: &mut Dialogue, folder: &Scratch) -> Dialogue {
+fn start(helper: &mut Dialogue, directory: &Scratch) -> Dialogue {
     // Refused without a disk.
     let _ = request(helper, &Request::Write(Vec::new()));
     let mounts = format!("--namespace=/proc/{}/ns/mnt", helper.0.id());
     let words =
         ["host", "enter", "--stop", &mounts, "--", "python3", "-c", include_str!("node.py")];
-    let mut node = Dialogue::start(Command::new(RAFTQ).args(words).current_dir(folder.path()));
+    let mut node = Dialogue::start(Command::new(RAFTQ).args(words).current_dir(directory.path()));
     let pid = node.0.id();
     wait_for("its stop", LIMIT, STEP, || Stat::of(pid).filter(|it| it.is_stopped()))
         .expect("it stops");

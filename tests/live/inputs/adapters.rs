@@ -25,9 +25,9 @@ fn server(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/inputs/adapters").join(name)
 }
 
-/// A run in its own folder.
+/// A run in its own directory.
 struct Run {
-    folder: Scratch,
+    directory: Scratch,
     code: Option<i32>,
     /// Its output.
     said: String,
@@ -41,28 +41,28 @@ impl Run {
 
     /// The same with a scenario whose text was changed, too.
     fn changed(adapter: impl Fn(String) -> String, scenario: impl Fn(String) -> String) -> Self {
-        let (folder, command) = Self::prepared("", adapter, &[]);
-        let file = folder.path().join("s.yaml");
+        let (directory, command) = Self::prepared("", adapter, &[]);
+        let file = directory.path().join("s.yaml");
         fs::write(&file, scenario(fs::read_to_string(&file).expect("a scenario"))).expect("a file");
-        Self::of((folder, command))
+        Self::of((directory, command))
     }
 
-    fn of((folder, mut command): (Scratch, Command)) -> Self {
+    fn of((directory, mut command): (Scratch, Command)) -> Self {
         let output = command.output().expect("raftq runs");
         let said = [output.stdout, output.stderr].concat();
         let said = String::from_utf8_lossy(&said).into_owned();
-        Self { folder, code: output.status.code(), said }
+        Self { directory, code: output.status.code(), said }
     }
 
-    /// The folder of the run, and the command that starts it.
+    /// The directory of the run, and the command that starts it.
     fn prepared(
         variant: &str,
         change: impl Fn(String) -> String,
         arguments: &[&str],
     ) -> (Scratch, Command) {
-        let folder = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
         let text = fs::read_to_string(server("hraftkv.yaml")).expect("an adapter");
-        let file = |name: &str| folder.path().join(name);
+        let file = |name: &str| directory.path().join(name);
         fs::write(file("a.yaml"), change(text)).expect("a file");
         fs::copy(server("hraftkv"), file("hraftkv")).expect("a program");
         let scenario = format!(
@@ -74,15 +74,15 @@ impl Run {
         fs::write(file("s.yaml"), scenario).expect("a scenario");
         let mut command = Command::new(RAFTQ);
         command.args(["run", "s.yaml", "--out", "run"]).args(arguments);
-        command.current_dir(folder.path()).env("KVD_TOKEN", TOKEN).env("RUST_LOG", "trace");
+        command.current_dir(directory.path()).env("KVD_TOKEN", TOKEN).env("RUST_LOG", "trace");
         if variant != ":token" {
             command.env_remove("KVD_TOKEN").env_remove("RUST_LOG");
         }
-        (folder, command)
+        (directory, command)
     }
 
     fn summary(&self) -> Value {
-        let text = fs::read_to_string(self.folder.path().join("run/summary.json"));
+        let text = fs::read_to_string(self.directory.path().join("run/summary.json"));
         serde_json::from_str(&text.expect("a summary")).expect("JSON")
     }
 }
@@ -163,20 +163,20 @@ fn nodes_find_relative_paths_and_leave_nothing_in_the_working_directory() {
                    answers: [{ when: exit == 0, is: done }]\n";
     let run = Run::new("", |text| in_script(&text, script) + prepare, &[]);
     assert_eq!(run.code, Some(0), "{}", run.said);
-    let kept = fs::read_to_string(run.folder.path().join("run/node-files/n1.dump"));
+    let kept = fs::read_to_string(run.directory.path().join("run/node-files/n1.dump"));
     assert_eq!(kept.expect("it is kept with the run"), "dump\n");
-    assert!(!run.folder.path().join("n1.dump").exists());
+    assert!(!run.directory.path().join("n1.dump").exists());
     let here =
         |text: String| in_script(&text, script).replace("  ports:", "  env: { PWD: . }\n  ports:");
     let run = Run::new("", |text| here(text) + prepare, &[]);
-    assert!(run.folder.path().join("n1.dump").exists(), "{}", run.said);
+    assert!(run.directory.path().join("n1.dump").exists(), "{}", run.said);
 }
 
 #[test]
 fn an_adapter_is_found_next_to_its_scenario_also_by_a_replay() {
-    let (folder, _) =
+    let (directory, _) =
         Run::prepared("", |text| text.replace("./hraftkv", "'{{ folder }}/hraftkv'"), &[]);
-    let elsewhere = folder.path().join("elsewhere");
+    let elsewhere = directory.path().join("elsewhere");
     fs::create_dir(&elsewhere).expect("a directory");
     for args in ["lint ../s.yaml", "run ../s.yaml --out run", "replay run"] {
         let output = Command::new(RAFTQ).args(args.split(' ')).current_dir(&elsewhere).output();
@@ -204,7 +204,8 @@ fn final_reads_get_the_timeout_of_their_load() {
     let slow = |text: String| with_list(&text, "sleep 2.5; echo []");
     let run =
         Run::changed(slow, |text| of_sets(&text).replace("rate: 50", "rate: 50, timeout: 20s"));
-    let history = fs::read_to_string(run.folder.path().join("run/history.jsonl")).expect(&run.said);
+    let history =
+        fs::read_to_string(run.directory.path().join("run/history.jsonl")).expect(&run.said);
     let last = history.lines().last().expect("a final read");
     assert!(last.contains("\"ok\"") && last.contains("final"), "{last}\n{}", run.said);
 }
@@ -229,7 +230,7 @@ fn a_variant_of_a_file_reads_in_another_way_and_an_answer_says_what_it_promises(
     for variant in [":stale", ":stale-null", ":marked"] {
         let run = Run::new(variant, |text| text, &[]);
         assert_eq!(run.code, Some(0), "{variant}: {}", run.said);
-        let history = fs::read_to_string(run.folder.path().join("run/history.jsonl"));
+        let history = fs::read_to_string(run.directory.path().join("run/history.jsonl"));
         let history = history.expect("a history");
         let marked = history.lines().filter(|line| line.contains("\"promise\":\"stale\"")).count();
         assert_eq!(marked > 5, variant == ":marked", "{variant}: {history}");
@@ -238,8 +239,8 @@ fn a_variant_of_a_file_reads_in_another_way_and_an_answer_says_what_it_promises(
     }
 }
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).expect("a folder").flatten().map(|entry| entry.path());
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).expect("a directory").flatten().map(|entry| entry.path());
     entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
@@ -250,32 +251,32 @@ fn a_secret_is_in_no_file_of_a_run_and_in_no_output() {
     assert!(counted.contains("HTTP 418") && counted.contains("Bearer ***"), "{counted}");
     assert!(run.summary()["calls"][0][1]["calls"]["write"][0].as_u64() > Some(5), "{}", run.said);
     assert!(!run.said.contains(TOKEN), "{}", run.said);
-    let all = files(&run.folder.path().join("run"));
+    let all = files(&run.directory.path().join("run"));
     assert!(all.iter().any(|path| path.ends_with("nodes/n1.log")), "{all:?}");
     for path in all {
         let bytes = fs::read(&path).expect("a file");
         let shown = bytes.windows(TOKEN.len()).any(|part| part == TOKEN.as_bytes());
         assert!(!shown, "{} shows it", path.display());
     }
-    let log = fs::read_to_string(run.folder.path().join("run/nodes/n1.log")).expect("a log");
+    let log = fs::read_to_string(run.directory.path().join("run/nodes/n1.log")).expect("a log");
     assert!(log.contains("token: ****"), "{log}");
 }
 
 #[test]
 fn a_raftq_that_is_killed_leaves_no_secret_in_the_logs() {
-    let (folder, mut command) = Run::prepared(":token", |text| text, &["--quiet"]);
-    let scenario = folder.path().join("s.yaml");
+    let (directory, mut command) = Run::prepared(":token", |text| text, &["--quiet"]);
+    let scenario = directory.path().join("s.yaml");
     let text = fs::read_to_string(&scenario).expect("it was written");
     fs::write(&scenario, text.replace("lasts: 1s", "lasts: 1m")).expect("a file");
     let mut raftq = command.spawn().expect("raftq runs");
-    let log = folder.path().join("run/nodes/n1.log");
+    let log = directory.path().join("run/nodes/n1.log");
     let read = || fs::read_to_string(&log).unwrap_or_default();
     let logged = || read().contains("token: ****").then_some(());
     let logged = wait_for("the node to log its token", LIMIT, STEP, logged);
     raftq.kill().expect("SIGKILL");
     raftq.wait().expect("it is gone");
     logged.unwrap_or_else(|e| panic!("{e}:\n{}", read()));
-    for path in files(&folder.path().join("run/nodes")) {
+    for path in files(&directory.path().join("run/nodes")) {
         let text = fs::read_to_string(&path).expect("a log");
         assert!(!text.contains(TOKEN), "{}: {text}", path.display());
     }
@@ -284,9 +285,9 @@ fn a_raftq_that_is_killed_leaves_no_secret_in_the_logs() {
 
 /// Attaches raftq to such a cluster, in a separate namespace.
 fn attached(scheme: &str, rules: &str) -> (Option<i32>, String) {
-    let (stack, folder) = (Stack::new("rqlive").expect("a namespace"), Scratch::new("rqunit"));
-    let folder = folder.expect("a folder");
-    let file = |name: &str| folder.path().join(name);
+    let (stack, directory) = (Stack::new("rqlive").expect("a namespace"), Scratch::new("rqunit"));
+    let directory = directory.expect("a directory");
+    let file = |name: &str| directory.path().join(name);
     let start = |name: &str, program: PathBuf, args: &[&str]| {
         let launch = Launch {
             name: name.into(),

@@ -24,7 +24,7 @@ rules:
   - { name: n2 alone, between: [n2, n3], do: drop, at: 500ms, for: 6s }
 ";
 
-/// A busy process of ordinary priority. The kernel ends it after a minute of processor time, and
+/// A busy process of ordinary priority. The kernel ends it after a minute of CPU time, and
 /// `timeout` after two minutes, whatever happens to this test.
 const HOG: &str = "ulimit -t 60; exec timeout 120 sh -c 'while :; do :; done'";
 
@@ -70,14 +70,14 @@ fn is_not_available(ran: &Ran, beside: &str) {
 
 /// A run with the server `kvd`, which processes one write at a time and takes 100 ms for each.
 fn slow(rules: &str) -> Ran {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let source = fs::read_to_string(root().join("tests/live/adapters/kvd.py")).expect("kvd");
     let write = "            data[self.path] = body";
     let slow = format!("            __import__('time').sleep(0.1)\n{write}");
     assert!(source.contains(write), "kvd has changed");
-    let program = folder.path().join("kvd.py");
+    let program = directory.path().join("kvd.py");
     fs::write(&program, source.replace(write, &slow)).expect("a program");
-    let adapter = folder.path().join("kvd.yaml");
+    let adapter = directory.path().join("kvd.yaml");
     let text = "\
 about: a server that takes 100 ms for each write
 node:

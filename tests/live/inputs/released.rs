@@ -5,7 +5,7 @@ use std::process::Command;
 
 #[test]
 fn a_released_run_is_repeated() {
-    let scratch = tempfile::tempdir().expect("a folder");
+    let scratch = tempfile::tempdir().expect("a directory");
     let archive = root().join("tests/released/run-embedded.tar.gz");
     let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
     assert!(done.expect("tar runs").success());
@@ -27,7 +27,7 @@ fn a_released_run_is_repeated() {
 
 #[test]
 fn a_released_hunt_goes_on() {
-    let scratch = tempfile::tempdir().expect("a folder");
+    let scratch = tempfile::tempdir().expect("a directory");
     let archive = root().join("tests/released/hunt.tar.gz");
     let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
     assert!(done.expect("tar runs").success());

@@ -1,5 +1,5 @@
-//! What a run does with files and folders: it does not touch those of the user, and edits during
-//! the run have no effect.
+//! What a run does with files and directories: it does not touch those of the user, and edits
+//! during the run have no effect.
 
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{RAFTQ, Run, SHORT, root};
@@ -9,16 +9,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).expect("a folder").flatten();
+fn names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).expect("a directory").flatten();
     entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
 /// Runs `raftq run` with this scenario and `--out out`. Returns its exit code and its output.
-fn run(folder: &Scratch, scenario: &str, args: &[&str]) -> (Option<i32>, String) {
-    let path = folder.path().join("s.yaml");
+fn run(directory: &Scratch, scenario: &str, args: &[&str]) -> (Option<i32>, String) {
+    let path = directory.path().join("s.yaml");
     fs::write(&path, scenario).expect("a scenario");
-    let out = folder.path().join("out");
+    let out = directory.path().join("out");
     let adapters = root().join("adapters");
     let mut command = Command::new(RAFTQ);
     command.env("RAFTQ_ADAPTERS", adapters).arg("run").arg(path).arg("--out").arg(out).args(args);
@@ -27,41 +27,41 @@ fn run(folder: &Scratch, scenario: &str, args: &[&str]) -> (Option<i32>, String)
 }
 
 #[test]
-fn a_run_that_starts_nothing_leaves_the_users_folder_as_it_was() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let out = folder.path().join("out");
-    fs::create_dir(&out).expect("a folder");
+fn a_run_that_starts_nothing_leaves_the_users_directory_as_it_was() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let out = directory.path().join("out");
+    fs::create_dir(&out).expect("a directory");
     fs::set_permissions(&out, Permissions::from_mode(0o750)).expect("it is ours");
     let adapter = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
     let adapter = adapter.replace("\"{{ raftq }}\"", "no-such-program");
-    let path = folder.path().join("a.yaml");
+    let path = directory.path().join("a.yaml");
     fs::write(&path, adapter).expect("an adapter");
-    let (code, said) = run(&folder, SHORT, &["--adapter", path.to_str().expect("a path")]);
+    let (code, said) = run(&directory, SHORT, &["--adapter", path.to_str().expect("a path")]);
     assert_eq!(code, Some(5), "{said}");
     assert!(said.contains("program `no-such-program` not found"), "{said}");
     assert_eq!(names(&out), Vec::<String>::new());
     let mode = fs::metadata(&out).expect("it exists").permissions().mode();
     assert_eq!(mode & 0o777, 0o750);
-    assert_eq!(run(&folder, SHORT, &[]).0, Some(0), "the next run may use it");
+    assert_eq!(run(&directory, SHORT, &[]).0, Some(0), "the next run may use it");
 }
 
 #[test]
 fn the_logs_of_a_failed_start_stay_until_the_next_run() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let out = folder.path().join("out");
-    let (code, said) = run(&folder, SHORT, &["--node-arg=--nonsense"]);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let out = directory.path().join("out");
+    let (code, said) = run(&directory, SHORT, &["--node-arg=--nonsense"]);
     assert_eq!(code, Some(5), "{said}");
     let log = fs::read_to_string(out.join("nodes/n1.log")).expect("the log says why");
     assert!(log.contains("--nonsense"), "{log}");
-    assert_eq!(run(&folder, SHORT, &["--repeat", "1"]).0, Some(0));
-    let (code, said) = run(&folder, SHORT, &[]);
+    assert_eq!(run(&directory, SHORT, &["--repeat", "1"]).0, Some(0));
+    let (code, said) = run(&directory, SHORT, &[]);
     assert!(code == Some(4) && said.contains("is not empty"), "{said}");
 }
 
 #[test]
 fn repeated_runs_read_their_files_once() {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    let file = |name: &str| folder.path().join(name);
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = |name: &str| directory.path().join(name);
     let adapter = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
     fs::write(file("a.yaml"), adapter).expect("an adapter");
     fs::write(file("slow.dist"), "0 8192 -8192\n").expect("a table");
@@ -72,7 +72,7 @@ fn repeated_runs_read_their_files_once() {
     let scenario = scenario.replace("a.yaml", file("a.yaml").to_str().expect("a path"));
     fs::write(file("s.yaml"), &scenario).expect("a scenario");
     let path = file("s.yaml");
-    let mut run = Run::start(folder, &path, &["--repeat", "3"]);
+    let mut run = Run::start(directory, &path, &["--repeat", "3"]);
     run.await_word("run 1 of 3");
     for name in ["a.yaml", "slow.dist", "r.yaml", "s.yaml"] {
         fs::write(path.with_file_name(name), "edited, and broken: {").expect("a file");
@@ -88,10 +88,10 @@ fn repeated_runs_read_their_files_once() {
 fn an_adapter_on_the_command_line_is_used_as_it_is_written() {
     let scenario = SHORT.replace("adapter: embedded", "adapter: etcd, variant: v3.5");
     for (args, version) in [(&[][..], "3.5."), (&["--adapter", "etcd"][..], "3.4.")] {
-        let folder = Scratch::new("rqunit").expect("a folder");
-        let (code, said) = run(&folder, &scenario, args);
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let (code, said) = run(&directory, &scenario, args);
         assert_eq!(code, Some(0), "{said}");
-        let summary = fs::read(folder.path().join("out/summary.json")).expect("a summary");
+        let summary = fs::read(directory.path().join("out/summary.json")).expect("a summary");
         let summary: Value = serde_json::from_slice(&summary).expect("JSON");
         let shown = summary["program"]["version"].as_str().unwrap_or_default();
         assert!(shown.contains(&format!(" {version}")), "{shown}");
@@ -100,15 +100,15 @@ fn an_adapter_on_the_command_line_is_used_as_it_is_written() {
 
 #[test]
 fn a_nodes_log_cannot_act_on_the_terminal() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let adapter = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
     let (before, rest) = adapter.split_once("  program:").expect("a program");
     let rest = rest.split_once("  join_args:").expect("arguments").1;
     let prints = r"printf 'bad \033]0;title\007 \302\2332J\n'; exit 3";
     let node = format!("  program: sh\n  args: [-c, \"{}\"]\n", prints.replace('\\', r"\\"));
-    let path = folder.path().join("a.yaml");
+    let path = directory.path().join("a.yaml");
     fs::write(&path, format!("{before}{node}  join_args:{rest}")).expect("an adapter");
-    let (code, said) = run(&folder, SHORT, &["--adapter", path.to_str().expect("a path")]);
+    let (code, said) = run(&directory, SHORT, &["--adapter", path.to_str().expect("a path")]);
     assert_eq!(code, Some(5), "{said}");
     assert!(said.contains(r"bad \u{1b}]0;title\u{7} \u{9b}2J"), "{said}");
     assert!(!said.contains(['\u{1b}', '\u{7}', '\u{9b}']), "{said:?}");

@@ -38,10 +38,10 @@ checks: [linearizable, durable, recovers]
 ";
 
 /// Starts three nodes.
-fn start(name: &str, folder: &Scratch) -> (Adapter, Cluster) {
+fn start(name: &str, directory: &Scratch) -> (Adapter, Cluster) {
     let adapter = Adapter::load(name).expect("a shipped adapter");
-    let folder = folder.path().to_owned();
-    let options = Options { nodes: 3, topology: Topology::Loopback, folder };
+    let directory = directory.path().to_owned();
+    let options = Options { nodes: 3, topology: Topology::Loopback, directory };
     let cluster = Cluster::start(&adapter, &options);
     let cluster = cluster.unwrap_or_else(|e| panic!("{name} (`make setup` gets it): {e}"));
     (adapter, cluster)
@@ -60,8 +60,8 @@ fn call(session: &mut dyn Session, request: &Request) -> Answer {
 #[test]
 fn servers_answer_every_operation_as_their_adapters_say() {
     for name in SERVERS {
-        let folder = Scratch::new("rqunit").expect("a folder");
-        let (adapter, cluster) = start(name, &folder);
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let (adapter, cluster) = start(name, &directory);
         let leader = cluster.wait_for_leader(LIMIT).expect("a leader");
         let key = || "a/\"1\" ü".to_owned();
         let cas = |from: &str| Request::Cas { key: key(), from: from.into(), to: "c".into() };

@@ -1,8 +1,8 @@
 //! A verdict for a batch never releases a packet that is kept: tested with real packets and random
 //! answers.
 
-use super::Tested;
 use super::queue::{Lab, QUEUE, arrived, number, send, take_all, view};
+use super::{Open, Tested};
 use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use raftq_common::clock;

@@ -1,7 +1,7 @@
 //! Single datagrams: accepted, dropped, kept, replaced, lost.
 
-use super::Tested;
 use super::queue::{Lab, NONE, QUEUE, arrived, next, number, send, take_all};
+use super::{Open, Tested};
 use nix::sys::socket::{setsockopt, sockopt};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
 use raftq::kernel::queue::losses::Losses;

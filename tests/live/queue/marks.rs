@@ -1,7 +1,7 @@
 //! Marks that raftq sets on packets, and packets that are replaced immediately.
 
-use super::Tested;
 use super::queue::{Lab, QUEUE, arrived, next, number, rewritten, send, take_all, view};
+use super::{Open, Tested};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
 use raftq::engine::mangle;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};

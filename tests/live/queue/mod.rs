@@ -16,11 +16,16 @@ use raftq::kernel::queue::nfq_crate::NfqTwin;
 use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq_testkit::queue::{QUEUE, Tested};
 
-impl queue::Lab {
+/// Opens the queue of a laboratory.
+trait Open {
+    fn open_with<Q: Tested>(&self, options: QueueOptions) -> Q;
+
     fn open<Q: Tested>(&self, gso: bool) -> Q {
         self.open_with(QueueOptions::new(QUEUE, gso))
     }
+}
 
+impl Open for queue::Lab {
     fn open_with<Q: Tested>(&self, options: QueueOptions) -> Q {
         self.inside(|| Q::bind(options)).expect("no other program is bound")
     }

@@ -1,8 +1,8 @@
 //! TCP: connections, trimmed and replaced segments, and the effects of GSO. The tests of the second
 //! queue, which splits GSO packets, are in `second.rs`.
 
-use super::Tested;
 use super::queue::{Lab, QUEUE, pump, rewritten, view};
+use super::{Open, Tested};
 use pnet_packet::tcp::{MutableTcpPacket, ipv4_checksum};
 use raftq::engine::mangle;
 use raftq::kernel::queue::losses::Losses;

@@ -32,14 +32,15 @@ fn without_the_packets_of_a_node() {
 
 #[test]
 fn without_the_copies_of_a_node() {
-    let folder = Scratch::new("rqunit").expect("a directory");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let text =
         include_str!("../../../adapters/embedded/adapter.yaml").replace("{{ raftq }}", RAFTQ);
-    let (adapter, rules) = (folder.path().join("adapter.yaml"), folder.path().join("rules.yaml"));
+    let (adapter, rules) =
+        (directory.path().join("adapter.yaml"), directory.path().join("rules.yaml"));
     std::fs::write(&adapter, text).expect("an adapter");
     let adapter = Adapter::load(&adapter.display().to_string()).expect("it is right");
     let options =
-        Options { nodes: 3, topology: Topology::Namespaces, folder: folder.path().into() };
+        Options { nodes: 3, topology: Topology::Namespaces, directory: directory.path().into() };
     let cluster = Cluster::start(&adapter, &options).expect("a cluster");
     std::fs::write(&rules, cluster.cluster_yaml() + "rules: []\n").expect("a rule file");
     let attached = |disturb: &dyn Fn()| {

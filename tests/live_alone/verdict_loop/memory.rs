@@ -77,22 +77,22 @@ fn a_packet_on_its_way_allocates_nothing() {
 
 #[test]
 fn a_packet_that_is_traced_allocates_nothing_either() {
-    way_of_packets(|folder| CaptureOptions::lines(&folder[0]));
+    way_of_packets(|directory| CaptureOptions::lines(&directory[0]));
 }
 
 #[test]
 fn a_packet_that_is_captured_allocates_nothing_either() {
-    way_of_packets(|folder| {
-        let pcap = Pcap { path: &folder[1], all: true, max: 100_000_000, title: "a test" };
-        CaptureOptions { lines: Some(&folder[0]), pcap: Some(pcap), copies: false }
+    way_of_packets(|directory| {
+        let pcap = Pcap { path: &directory[1], all: true, max: 100_000_000, title: "a test" };
+        CaptureOptions { lines: Some(&directory[0]), pcap: Some(pcap), copies: false }
     });
 }
 
 fn way_of_packets(asked: fn(&[PathBuf; 2]) -> CaptureOptions<'_>) {
     let lab = Lab::new();
     let table = table(RULES);
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let paths = ["trace.jsonl", "wire.pcapng"].map(|name| folder.path().join(name));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let paths = ["trace.jsonl", "wire.pcapng"].map(|name| directory.path().join(name));
     let asked = asked(&paths);
     let on_record = asked.lines.is_some();
     let opened = on_record.then(|| capture::open(&asked, Names::new(Arc::clone(&table))));

@@ -56,13 +56,20 @@ struct Setup {
     reports: usize,
     questions: usize,
     tracer: Option<Tracer>,
-    ear: Option<MessageReader>,
+    message_reader: Option<MessageReader>,
 }
 
 impl Setup {
     fn new(table: &Arc<Table>) -> Self {
         let table = Arc::clone(table);
-        Self { table, shared: false, reports: 1_024, questions: 1_024, tracer: None, ear: None }
+        Self {
+            table,
+            shared: false,
+            reports: 1_024,
+            questions: 1_024,
+            tracer: None,
+            message_reader: None,
+        }
     }
 }
 
@@ -77,7 +84,7 @@ struct Running {
     reports: Inbox<Report>,
     questions: Inbox<Question>,
     counters: Arc<Counters>,
-    heart: Arc<Heartbeat>,
+    heartbeat: Arc<Heartbeat>,
     table: Arc<Table>,
     shared: bool,
     calls: memory::Calls,
@@ -119,15 +126,15 @@ impl<Q: Tested> Ready<Q> {
         let (orders, orders_in) = mailbox::post(1_024).expect("descriptors are left");
         let (reports_out, reports) = mailbox::post(setup.reports).expect("descriptors are left");
         let (ask, questions) = mailbox::post(setup.questions).expect("descriptors are left");
-        let heart = Arc::new(Heartbeat::new().expect("memory is left"));
+        let heartbeat = Arc::new(Heartbeat::new().expect("memory is left"));
         let wiring = Wiring {
             orders: orders_in,
             reports: reports_out,
             questions: ask,
             tracer: setup.tracer,
-            ear: setup.ear,
+            message_reader: setup.message_reader,
             injectors: Injectors::none(),
-            heart: Arc::clone(&heart),
+            heartbeat: Arc::clone(&heartbeat),
         };
         let lanes = self.lanes;
         let calls = memory::calls();
@@ -135,7 +142,7 @@ impl<Q: Tested> Ready<Q> {
             memory::watch_this_thread(calls);
             VerdictLoop::new(lanes, engine, wiring, false)?.run(false, |_| ())
         });
-        Running { orders, reports, questions, counters, heart, table, shared, calls, thread }
+        Running { orders, reports, questions, counters, heartbeat, table, shared, calls, thread }
     }
 
     /// The same, and starts the clock of the rules.

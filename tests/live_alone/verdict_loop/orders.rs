@@ -185,9 +185,9 @@ pub(crate) fn an_event_is_reported_before_the_rule_that_it_starts<Q: Tested>() {
     let (mut client, _server) = lab.tcp(N2);
     lab.queue("-p tcp --dport 7002", QUEUE);
     let opened = monitor::open(&table, None).expect("a thread can be started");
-    let (ear, _watcher) = opened.expect("the cluster names a protocol");
+    let (message_reader, _watcher) = opened.expect("the cluster names a protocol");
     // The loop does not read packets before the clock starts.
-    let running = ready.run(Setup { ear: Some(ear), ..Setup::new(&table) });
+    let running = ready.run(Setup { message_reader: Some(message_reader), ..Setup::new(&table) });
     // A frame of the embedded node: MsgHeartbeat from 1 to 2.
     let heartbeat = |term| [0, 0, 0, 8, 8, 8, 16, 2, 24, 1, 32, term];
     client.write_all(&[1, 2].map(heartbeat).concat()).expect("written");

@@ -5,7 +5,7 @@ use super::{N1, N2, Ready, Setup, Tested, compiled, peers, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
 use raftq::datapath::mailbox::Order;
 use raftq::engine::SocketOwner;
-use raftq::engine::sender_lookup::PATIENCE;
+use raftq::engine::sender_lookup::TIMEOUT;
 use raftq::packet::NodeId;
 use raftq::rules::Table;
 use raftq::time::Nanos;
@@ -21,8 +21,8 @@ pub(crate) fn a_flood_in_one_queue_leaves_the_other_its_turn<Q: Tested>() {
     // read them.
     send(&a, N2, 0..20_000, 64);
     send(&b, N1, 0..200, 64);
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("trace.jsonl");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("trace.jsonl");
     let names = Names::new(Arc::clone(&table));
     let Opened { tracer, writer, .. } =
         capture::open(&CaptureOptions::lines(&path), names).expect("it can be written");
@@ -62,7 +62,7 @@ pub(crate) fn a_sender_that_cannot_be_found_is_given_up_after_a_while<Q: Tested>
             send(&lab.udp("127.0.0.1:0"), "127.0.0.1:7002", number..=number, 64);
         }
         until("they are given up", || running.counters.totals.unattributed.get() == 3);
-        assert!(clock::now_ns().saturating_sub(start) >= PATIENCE, "that was early");
+        assert!(clock::now_ns().saturating_sub(start) >= TIMEOUT, "that was early");
         running.settle();
         assert_eq!(arrived(&b), if passes { vec![0, 1, 2] } else { vec![] });
         assert_eq!(running.counters.totals.asked.get(), 3);

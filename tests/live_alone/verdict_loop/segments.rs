@@ -73,8 +73,8 @@ fn a_link_with_a_chance_gets_segments_and_the_others_stay_fast() {
     let lab = Lab::new();
     lab.be_ethernet();
     let table = table(&format!("{CHANCE}{PASS}"));
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = folder.path().join("trace.jsonl");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("trace.jsonl");
     let names = Names::new(Arc::clone(&table));
     let Opened { tracer, writer, .. } =
         capture::open(&CaptureOptions::lines(&path), names).expect("it can be written");

@@ -62,10 +62,10 @@ fn a_loop_whose_answers_are_not_taken_makes_no_more_and_lives() {
     let (a, b) = peers(&lab);
     SHORT.store(true, Ordering::Relaxed);
     send(&a, N2, 0..5_000, 64);
-    let mut beat = running.heart.last_beat();
+    let mut beat = running.heartbeat.last_beat();
     for _ in 0..5 {
-        until("its heart beats", || running.heart.last_beat() > beat);
-        beat = running.heart.last_beat();
+        until("its heart beats", || running.heartbeat.last_beat() > beat);
+        beat = running.heartbeat.last_beat();
     }
     let judged = running.counters.totals.packets.get();
     assert!((1..=64).contains(&judged), "{judged} packets were judged");

@@ -63,10 +63,10 @@ impl Core {
 
     /// Answers a joining node that asks for its id. This node's state may be outdated, which is
     /// good enough for a refusal; an acceptance is agreed on by the cluster.
-    pub(super) fn join(&mut self, name: String, folder: u64, reply: Reply) {
-        match self.machine.members.refuses(&name, folder) {
+    pub(super) fn join(&mut self, name: String, directory: u64, reply: Reply) {
+        match self.machine.members.refuses(&name, directory) {
             Some(why) => reply.send(Outcome::NotDone(why)),
-            None => self.propose(Op::Claim { name, folder }, reply),
+            None => self.propose(Op::Claim { name, directory }, reply),
         }
     }
 

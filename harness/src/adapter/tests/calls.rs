@@ -39,7 +39,7 @@ fn a_command_is_judged_by_its_exit_and_what_it_printed() {
 
 #[test]
 fn a_command_that_takes_too_long_is_ended_with_what_it_started_and_is_unknown() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     let pids = scratch.path().join("pids");
     let script = format!("sleep 60 & echo $! $$ > {}; wait", pids.display());
     let found = call(&own(&command(&script)), &write(), Duration::from_millis(500));
@@ -82,7 +82,7 @@ fn read_key() -> Request {
 
 #[test]
 fn a_driver_says_what_its_answers_are_worth() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     let adapter = driver(
         &scratch,
         "    id, op = line['id'], line['op']\n    assert line['limit_ms'] > 0\n    \
@@ -111,7 +111,7 @@ fn a_driver_says_what_its_answers_are_worth() {
 
 #[test]
 fn a_late_answer_is_not_taken_for_the_next_calls() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     // The first answer arrives only during the second call, before that call's own answer.
     let adapter = driver(
         &scratch,
@@ -130,7 +130,7 @@ fn a_late_answer_is_not_taken_for_the_next_calls() {
 
 #[test]
 fn a_driver_that_misbehaves_leaves_its_call_unknown_and_the_next_one_gets_another() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     for wrong in [
         "sys.exit(3)",
         "say('garbage')",
@@ -161,7 +161,7 @@ fn a_driver_that_misbehaves_leaves_its_call_unknown_and_the_next_one_gets_anothe
 
 #[test]
 fn a_driver_that_is_not_ready_has_done_nothing() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    pass");
     let path = scratch.path().join("driver.py");
     for text in ["print('{\"ready\": false, \"why\": \"refused\"}')", "", "print('hello')"] {
@@ -175,7 +175,7 @@ fn a_driver_that_is_not_ready_has_done_nothing() {
 
 #[test]
 fn a_driver_is_handed_on_to_the_next_session_and_ends_with_the_adapter() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    say({'id': line['id'], 'value': str(os.getpid())})");
     let adapter = read(&file, &[]).expect("an adapter");
     let pid = |session: &mut Box<dyn Session>| match session.call(&read_key(), LIMIT) {
@@ -195,7 +195,7 @@ fn a_driver_is_handed_on_to_the_next_session_and_ends_with_the_adapter() {
 
 #[test]
 fn a_driver_that_starts_slower_than_calls_last_is_ready_in_the_end() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    say({'id': line['id'], 'is': 'done'})");
     let path = scratch.path().join("driver.py");
     let text = std::fs::read_to_string(&path).expect("a driver");
@@ -212,8 +212,8 @@ fn a_driver_that_starts_slower_than_calls_last_is_ready_in_the_end() {
 /// Opening a pipe for writing blocks until it has a reader, and so does the start of n1's driver.
 #[test]
 fn a_driver_that_takes_long_to_start_keeps_only_its_own_node_waiting() {
-    let scratch = Scratch::new("rqunit").expect("a folder");
-    let logs = Scratch::new("rqunit").expect("a folder");
+    let scratch = Scratch::new("rqunit").expect("a directory");
+    let logs = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    say({'id': line['id'], 'is': 'done'})");
     let path = scratch.path().join("driver.py");
     let text = std::fs::read_to_string(&path).expect("a driver");

@@ -15,9 +15,9 @@ const TOKEN: &str = "s3cret-/-t0ken";
 
 /// Creates the files of an authority, a node and a client: `ca.pem`, `node.pem`, `node.key` and so
 /// on.
-fn certificates(folder: &Path) {
+fn certificates(directory: &Path) {
     let key = || KeyPair::generate().expect("a key");
-    let write = |name: &str, text: String| fs::write(folder.join(name), text).expect("a file");
+    let write = |name: &str, text: String| fs::write(directory.join(name), text).expect("a file");
     let mut authority = CertificateParams::new(Vec::new()).expect("names");
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let own = key();
@@ -39,16 +39,16 @@ fn provider() -> Arc<CryptoProvider> {
 
 /// A node with TLS that sends one answer per connection. Its thread returns the requests that it
 /// received.
-fn serve(folder: &Path, asks: bool, answers: Vec<String>) -> (u16, JoinHandle<Vec<String>>) {
+fn serve(directory: &Path, asks: bool, answers: Vec<String>) -> (u16, JoinHandle<Vec<String>>) {
     use rustls::pki_types::pem::PemObject;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-    let chain = vec![CertificateDer::from_pem_file(folder.join("node.pem")).expect("a file")];
-    let key = PrivateKeyDer::from_pem_file(folder.join("node.key")).expect("a file");
+    let chain = vec![CertificateDer::from_pem_file(directory.join("node.pem")).expect("a file")];
+    let key = PrivateKeyDer::from_pem_file(directory.join("node.key")).expect("a file");
     let builder = ServerConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().expect("versions");
     let builder = if asks {
         let mut roots = RootCertStore::empty();
-        let ca = CertificateDer::from_pem_file(folder.join("ca.pem")).expect("a file");
+        let ca = CertificateDer::from_pem_file(directory.join("ca.pem")).expect("a file");
         roots.add(ca).expect("an authority");
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
         builder.with_client_cert_verifier(verifier.build().expect("a verifier"))
@@ -78,8 +78,8 @@ fn serve(folder: &Path, asks: bool, answers: Vec<String>) -> (u16, JoinHandle<Ve
     (port, std::thread::spawn(move || answers.into_iter().map(one).collect()))
 }
 
-/// An adapter for HTTPS, in a folder with certificates.
-fn adapter(folder: &Path, tls: &str) -> Result<Adapter> {
+/// An adapter for HTTPS, in a directory with certificates.
+fn adapter(directory: &Path, tls: &str) -> Result<Adapter> {
     let operations = WRITE.replace("    body:", "    headers: { X-Key: '{{ key }}' }\n    body:")
         + "  read:\n    promise: linearizable\n    get: /\n    answers: [{ value: text }]\n";
     let text = own(&operations).replace("http://", "https://")
@@ -89,24 +89,24 @@ fn adapter(folder: &Path, tls: &str) -> Result<Adapter> {
            X-User: \"{{ ('me:' ~ secret.token) | b64encode }}\" }\n\
            members: { get: /members, list: body, name: member.name, peer: member.peer, \
            client: member.client, id: member.id }\n";
-    fs::write(folder.join("token"), format!("{TOKEN}\n")).expect("a file");
-    let file = folder.join("a.yaml");
+    fs::write(directory.join("token"), format!("{TOKEN}\n")).expect("a file");
+    let file = directory.join("a.yaml");
     fs::write(&file, text).expect("an adapter");
     Adapter::load(&file.display().to_string())
 }
 
-fn folder() -> Scratch {
-    let folder = Scratch::new("rqunit").expect("a folder");
-    certificates(folder.path());
-    folder
+fn directory() -> Scratch {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    certificates(directory.path());
+    directory
 }
 
 #[test]
 fn a_call_over_tls_has_the_headers_of_the_file_and_its_own() {
-    let folder = folder();
-    let (port, server) = serve(folder.path(), true, vec![String::new()]);
+    let directory = directory();
+    let (port, server) = serve(directory.path(), true, vec![String::new()]);
     let own = "ca: ca.pem, cert: client.pem, key: client.key";
-    let adapter = adapter(folder.path(), own).expect("an adapter");
+    let adapter = adapter(directory.path(), own).expect("an adapter");
     assert_eq!(session(&adapter, port).call(&write(), LIMIT), Ok(Answer::Done));
     let asked = server.join().expect("a server").concat().to_lowercase();
     for header in [&format!("authorization: bearer {TOKEN}"), "x-key: k", "content-length: 1"] {
@@ -117,10 +117,10 @@ fn a_call_over_tls_has_the_headers_of_the_file_and_its_own() {
 
 #[test]
 fn a_certificate_is_refused_before_anything_is_sent_unless_the_file_says_otherwise() {
-    let folder = folder();
+    let directory = directory();
     let call = |tls: &str| {
-        let (port, server) = serve(folder.path(), false, vec![String::new()]);
-        let adapter = adapter(folder.path(), tls).expect("an adapter");
+        let (port, server) = serve(directory.path(), false, vec![String::new()]);
+        let adapter = adapter(directory.path(), tls).expect("an adapter");
         let answer = session(&adapter, port).call(&write(), LIMIT);
         (answer, server.join().expect("a server").concat())
     };
@@ -133,7 +133,7 @@ fn a_certificate_is_refused_before_anything_is_sent_unless_the_file_says_otherwi
 
 #[test]
 fn files_that_do_not_fit_are_reported_before_anything_starts() {
-    let folder = folder();
+    let directory = directory();
     for (tls, said) in [
         ("ca: nothing.pem", "tls.ca: "),
         ("ca: node.key", "has no certificate in PEM format"),
@@ -141,20 +141,20 @@ fn files_that_do_not_fit_are_reported_before_anything_starts() {
         ("cert: client.pem, key: node.key", "node.key does not belong to client.pem"),
         ("cert: client.pem, key: client.pem", "has no private key in PEM format"),
     ] {
-        let error = adapter(folder.path(), tls).expect_err(tls).to_string();
+        let error = adapter(directory.path(), tls).expect_err(tls).to_string();
         assert!(error.contains("a.yaml:19:") && error.contains(said), "{tls}: {error}");
     }
 }
 
 #[test]
 fn members_are_found_over_tls_and_asked_at_the_url_that_they_name() {
-    let folder = folder();
-    let (port, server) = serve(folder.path(), false, vec![String::new()]);
+    let directory = directory();
+    let (port, server) = serve(directory.path(), false, vec![String::new()]);
     let list = format!(
         r#"[{{"name":"a","id":7,"peer":"https://127.0.0.1:9","client":"https://localhost:{port}"}}]"#
     );
-    let (first, found) = serve(folder.path(), false, vec![list]);
-    let adapter = adapter(folder.path(), "ca: ca.pem").expect("an adapter");
+    let (first, found) = serve(directory.path(), false, vec![list]);
+    let adapter = adapter(directory.path(), "ca: ca.pem").expect("an adapter");
     let members = adapter.members(&format!("https://127.0.0.1:{first}"), LIMIT).expect("members");
     assert!(found.join().expect("a server").concat().contains(TOKEN));
     let [member] = members.as_slice() else { panic!("one member: {members:?}") };
@@ -168,13 +168,13 @@ fn members_are_found_over_tls_and_asked_at_the_url_that_they_name() {
 
 #[test]
 fn a_secret_that_a_node_sends_back_is_shown_nowhere() {
-    let folder = folder();
+    let directory = directory();
     let encoded = "bWU6czNjcmV0LS8tdDBrZW4=";
     let long = format!("{}{TOKEN}", "x".repeat(110));
     for answer in [TOKEN, encoded, &long] {
         let (port, server) =
-            serve(folder.path(), false, vec![answer.to_owned(), answer.to_owned()]);
-        let adapter = adapter(folder.path(), "insecure: true").expect("an adapter");
+            serve(directory.path(), false, vec![answer.to_owned(), answer.to_owned()]);
+        let adapter = adapter(directory.path(), "insecure: true").expect("an adapter");
         let mut session = session(&adapter, port);
         let read = session.call(&Request::Read { key: "k".into() }, LIMIT);
         let why = "the answer contains a secret, so it was not recorded";
@@ -191,15 +191,15 @@ fn a_secret_that_a_node_sends_back_is_shown_nowhere() {
 
 #[test]
 fn logs_of_other_programs_lose_secrets_and_nothing_else() {
-    let folder = folder();
-    let adapter = adapter(folder.path(), "").expect("an adapter");
-    let nodes = folder.path().join("nodes");
-    fs::create_dir(&nodes).expect("a folder");
+    let directory = directory();
+    let adapter = adapter(directory.path(), "").expect("an adapter");
+    let nodes = directory.path().join("nodes");
+    fs::create_dir(&nodes).expect("a directory");
     // One secret crosses the border of two blocks that are searched.
     let border = "x".repeat((1 << 20) - 5);
     let text = |token: &str| format!("{border}{token}\nand {token}{token}, in short s3cret\n");
     let log = nodes.join("n1.log");
     fs::write(&log, text(TOKEN)).expect("a log");
-    adapter.erase_secrets(folder.path()).expect("they can be overwritten");
+    adapter.erase_secrets(directory.path()).expect("they can be overwritten");
     assert!(fs::read_to_string(&log).expect("a log") == text(&"*".repeat(TOKEN.len())));
 }

@@ -56,7 +56,7 @@ fn what_only_a_variant_brings_about_is_reported_in_its_lines() {
 
 #[test]
 fn a_file_may_be_named_with_variants_and_saved_in_any_encoding() {
-    let folder = Scratch::new("rqunit").expect("a folder");
+    let directory = Scratch::new("rqunit").expect("a directory");
     let text = own(READ)
         + "variants:\n  a: { about: one }\n  b: { operations: { read: { promise: \
                             stale } } }\n";
@@ -66,7 +66,7 @@ fn a_file_may_be_named_with_variants_and_saved_in_any_encoding() {
         ("a.yml", format!("\u{feff}{text}").into_bytes()),
         ("a:b.yaml", utf16(&format!("\u{feff}{text}"))),
     ] {
-        let path = folder.path().join(name).display().to_string();
+        let path = directory.path().join(name).display().to_string();
         std::fs::write(&path, bytes).expect("a file");
         assert_eq!(
             Adapter::load(&path).expect(name).promises()[&Operation::Read],
@@ -81,7 +81,7 @@ fn a_file_may_be_named_with_variants_and_saved_in_any_encoding() {
     }
     assert_eq!(in_full("etcd:v3.5"), "etcd:v3.5");
     assert_eq!(in_full("Cargo.toml:x"), "Cargo.toml:x", "a name is not the path of a file");
-    let path = folder.path().canonicalize().expect("a folder").join("a.yml");
+    let path = directory.path().canonicalize().expect("a directory").join("a.yml");
     let full = format!("{}:x", path.display());
     assert_eq!(in_full(&full.replace("/a.yml", "/./a.yml")), full);
     assert_eq!(of_scenario("./a.yml:x", &path.with_file_name("s.yaml")), full);

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The most configurations that are made without reaching a later event.
-const PATIENCE: u64 = 200_000;
+const TIMEOUT: u64 = 200_000;
 
 /// How far a search for an order goes back, in penalties.
 const HORIZON: usize = 16;
@@ -128,7 +128,7 @@ pub(super) fn search(
         if sweep.furthest > best.0 {
             best = (sweep.furthest, sweep.made);
         }
-        let is_patient = sweep.made - best.1 < PATIENCE;
+        let is_patient = sweep.made - best.1 < TIMEOUT;
         let Some((_, next)) = sweep.todo.pop_last().filter(|_| is_patient) else {
             let is_complete = sweep.is_complete && is_patient;
             return Ok(Outcome::Stuck { at: sweep.furthest, is_complete });

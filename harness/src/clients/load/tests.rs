@@ -49,8 +49,8 @@ struct Ran {
 
 /// Runs the clients until `over` returns true, reads everything back, and checks the history.
 fn run(plan: Plan, sessions: &Sessions, over: impl Fn(&Load) -> bool) -> Ran {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("history.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("history.jsonl");
     let (workload, epoch) = (plan.workload, plan.epoch);
     let header = Header {
         isolation: None,

@@ -34,7 +34,8 @@ const DESCRIPTION: Description = Description {
     },
     mix: &[(Function::Read, 1), (Function::Add, 1)],
     check: CheckName::of_workload("counter"),
-    advice: "An addition was lost or applied twice: see the elections and restarts before the read.",
+    advice: "An addition was lost or applied twice: see the elections and restarts before the \
+             read.",
     local_reads: &[Extra::LocalRead],
     is_hunted: false,
     ..Description::USUAL

@@ -48,7 +48,8 @@ const DESCRIPTION: Description = Description {
     observers: Some((&WATCHERS, &WATCH_FOR)),
     is_exclusive: true,
     check: CheckName::of_workload("watch"),
-    advice: "See which node served the watch, and whether it restarted, compacted or got a snapshot.",
+    advice: "See which node served the watch, and whether it restarted, compacted or got a \
+             snapshot.",
     durability: Durability::MainCheck,
     hunt_mix: &[(Write, 20), (Remove, 10), (Read, 5), (COMPACT, 1)],
     ..Description::USUAL

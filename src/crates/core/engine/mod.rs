@@ -2,7 +2,7 @@
 //! only randomness is its seed. The same tables, packets and times give the same verdicts.
 //!
 //! ```text
-//! facts.rs      packet properties that rules match on;  verdict.rs  results of the engine
+//! packet_facts.rs      packet properties that rules match on;  verdict.rs  results of the engine
 //! identity.rs   which nodes are the sender and the receiver
 //! flows.rs      which connection a packet belongs to
 //! layout.rs     which rules are active on its link, by port (layout/)
@@ -11,11 +11,12 @@
 //! impair.rs     single actions;  memory.rs  their state between packets
 //! held.rs       packets held until they are due;  silence.rs  nodes whose packets are dropped
 //! holds.rs      packets that rules hold;  heal.rs  cuts that end with resets
-//! leadership.rs effects of decoded messages on rules;  special.rs  state that few rules need
+//! leadership.rs effects of decoded messages on rules;  rare_state.rs  state that few rules need
 //! stalls.rs     connections that were stalled or reset
-//! shared.rs     packets whose sender has to be looked up;  waiting.rs  packets that wait for it
+//! shared.rs     packets whose sender has to be looked up;  sender_lookup.rs  packets that wait for
+//!               it
 //! observing.rs  packets before the rules start, and after they were lifted
-//! dice/         randomness;  mangle/  changes to packets
+//! random/         randomness;  mangle/  changes to packets
 //! counters.rs, count.rs, lateness.rs  statistics
 //! ```
 //!
@@ -79,7 +80,7 @@ use identity::Ends;
 use lateness::Lateness;
 use leadership::Leadership;
 use packet_facts::Found;
-use sender_lookup::{PATIENCE, WAITING_MAX, Waiting};
+use sender_lookup::{TIMEOUT, WAITING_MAX, Waiting};
 use silence::Silence;
 use stalls::Stalls;
 use std::sync::Arc;
@@ -426,8 +427,8 @@ impl Engine {
             (None, _) | (_, Nanos::MAX) => None,
             (Some(start), edge) => Some(start + edge),
         };
-        let patience = self.waiting.first().map(|w| w.since + PATIENCE);
-        [self.held.next_due(), edge, patience].into_iter().flatten().min()
+        let timeout = self.waiting.first().map(|w| w.since + TIMEOUT);
+        [self.held.next_due(), edge, timeout].into_iter().flatten().min()
     }
 
     /// Releases everything in flow order, for detaching; rules no longer apply.

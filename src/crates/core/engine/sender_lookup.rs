@@ -10,9 +10,9 @@ use crate::time::Nanos;
 pub const WAITING_MAX: usize = 4_096;
 
 /// The longest time that a packet waits. A lookup takes microseconds to milliseconds, but on a busy
-/// host its thread may get no processor for much longer. By then TCP has sent the packet again: its
+/// host its thread may get no CPU for much longer. By then TCP has sent the packet again: its
 /// first timeout for a SYN is a second (RFC 6298, section 2).
-pub const PATIENCE: Nanos = Nanos::from_secs(1);
+pub const TIMEOUT: Nanos = Nanos::from_secs(1);
 
 /// Asks which process owns a socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@
 
 use super::flows::{Dialler, FlowId};
 use super::matching::matches;
-use super::sender_lookup::{PATIENCE, Question, SocketOwner, WAITING_MAX, Waiting};
+use super::sender_lookup::{Question, SocketOwner, TIMEOUT, WAITING_MAX, Waiting};
 use super::{
     Changes, Content, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Release, Token, Verdict,
 };
@@ -233,7 +233,7 @@ impl Engine {
     /// Ends the wait of packets that have waited too long. The next packet of their flow starts
     /// another lookup, since the question may have been lost.
     pub(super) fn give_up_waiting(&mut self, now: Nanos, out: &mut impl Outlet) {
-        let over = self.waiting.partition_point(|waiting| waiting.since + PATIENCE <= now);
+        let over = self.waiting.partition_point(|waiting| waiting.since + TIMEOUT <= now);
         for i in 0..over {
             let waiting = self.waiting[i];
             let flow = self.flows.same(waiting.flow, waiting.generation);

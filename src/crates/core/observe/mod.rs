@@ -2,21 +2,21 @@
 //! invariants hold. No I/O, no clock.
 //!
 //! ```text
-//! seen.rs     the events that the observer receives
-//! lives.rs    which process sent a message, and whether it kept its data
+//! events.rs     the events that the observer receives
+//! incarnations.rs    which process sent a message, and whether it kept its data
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
 //! group.rs    one group: leaders, votes, terms
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
-//! alarm.rs    the invariants, and violations with their evidence; words.rs has their text
-//! watched.rs  the results
+//! alarm.rs    the invariants, and violations with their evidence; alarm_text.rs has their text
+//! results.rs  the results
 //! leaders.rs  the current leader, for the verdict loop
 //! file.rs     all events as text, to be judged again
 //! ```
 //!
 //! A false alarm is the worst possible error here. So nothing is concluded from what was *not*
-//! seen, and order is trusted only within one direction of one connection, and between the
-//! processes of a node if `lives.rs` is certain. Messages may be missing anywhere.
+//! events, and order is trusted only within one direction of one connection, and between the
+//! processes of a node if `incarnations.rs` is certain. Messages may be missing anywhere.
 
 mod alarm;
 mod alarm_text;

@@ -14,7 +14,7 @@ use crate::time::Nanos;
 use rustc_hash::FxHashMap;
 
 /// Limit of restarts that are kept for a node. Its messages prove nothing after as many
-/// (`lives.rs`).
+/// (`incarnations.rs`).
 const RESTARTS_MAX: usize = 4_096;
 
 /// Those restarts, and what they leave undecided.

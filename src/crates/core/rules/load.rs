@@ -42,17 +42,17 @@ fn too_large(name: &str, size: Option<u64>) -> Diagnostic {
         .help("4 MiB are enough for 20,000 rules; is this the right file?")
 }
 
-/// Reads a distribution table; the path is relative to the folder of `by`.
+/// Reads a distribution table; the path is relative to the directory of `by`.
 ///
-/// In the folder of a run, the tables are next to the rules, whatever their paths in these.
+/// In the directory of a run, the tables are next to the rules, whatever their paths in these.
 pub(super) fn dist(by: &Source, path: &str) -> Result<DistTable, String> {
     if !by.names_files() {
         return Err("rules that are sent to raftq cannot name files of this host".to_owned());
     }
     let source = by.named(path, || {
-        let folder = Path::new(by.name()).parent().unwrap_or(Path::new(""));
-        let written = folder.join(path);
-        let beside = Path::new(path).file_name().map(|name| folder.join(name));
+        let directory = Path::new(by.name()).parent().unwrap_or(Path::new(""));
+        let written = directory.join(path);
+        let beside = Path::new(path).file_name().map(|name| directory.join(name));
         let kept = beside.filter(|beside| !written.exists() && beside.exists());
         Source::read(&kept.unwrap_or(written)).map_err(|wrong| wrong.message)
     })?;

@@ -26,7 +26,7 @@ pub const HELD_MAX: usize = 256 << 10;
 pub const PIECES_MAX: usize = 64;
 
 /// How long a hole may stay open while later bytes arrive.
-pub const PATIENCE: Nanos = Nanos::from_secs(3);
+pub const TIMEOUT: Nanos = Nanos::from_secs(3);
 
 /// No byte of a stream can be farther from its present position: no TCP window is larger (RFC
 /// 7323).
@@ -182,7 +182,7 @@ impl Stream {
         if end > self.next || end == self.next && !whole || self.cut == Some(self.next) {
             self.place_bytes(at, start, payload, whole, sink);
         }
-        if !self.held.is_empty() && at.saturating_sub(self.open_since) > PATIENCE {
+        if !self.held.is_empty() && at.saturating_sub(self.open_since) > TIMEOUT {
             self.give_up(at, sink);
         }
     }

@@ -1,6 +1,6 @@
 //! Compares a stream with a simple model: an array of bytes of which the first copy counts.
 
-use super::stream::{Arrival, HELD_MAX, PATIENCE, PIECES_MAX, Piece, Stream};
+use super::stream::{Arrival, HELD_MAX, PIECES_MAX, Piece, Stream, TIMEOUT};
 use crate::packet::tcp_flags::{ACK, FIN, SYN};
 use crate::time::Nanos;
 use proptest::collection::vec;
@@ -187,7 +187,7 @@ fn a_hole_is_given_up_after_so_many_pieces_bytes_or_so_much_time() {
     let mut stream = Stream::default();
     take(&mut stream, &piece(0, 0, b"x"));
     assert_eq!(take(&mut stream, &piece(5, 2, b"y")), []);
-    let late = PATIENCE.0 / 1_000_000 + 5;
+    let late = TIMEOUT.0 / 1_000_000 + 5;
     assert_eq!(take(&mut stream, &piece(late, 3, b"z")), []);
     let got = take(&mut stream, &piece(late + 1, 5, b"!"));
     assert_eq!(got, [(vec![], 1), (b"y".to_vec(), 0), (b"z".to_vec(), 0)]);

@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt;
 
 pub(super) const SECOND: i64 = 1_000_000_000;
 
-/// Numbers that are the same on all processors, and that `libc` does not have for all.
+/// Numbers that are the same on all CPUs, and that `libc` does not have for all.
 const SYS_FUTEX_WAIT: i64 = 455;
 const FUTEX_LOCK_PI2: i32 = 13;
 

@@ -1,7 +1,7 @@
 //! Wrong clocks for unmodified programs.
 //!
 //! Programs read the time in the vDSO, also static ones. While a clock is wrong, the node's
-//! processes are traced, and their copies of the vDSO lead to other code (`kernel/vdso/`).
+//! processes are traced, and their copies of the vDSO lead to other code (`kernel/process/vdso/`).
 //!
 //! ```text
 //! shift.rs      what the active faults add to each clock

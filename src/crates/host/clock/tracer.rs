@@ -345,7 +345,7 @@ fn lives(id: u32) -> bool {
     Stat::of(id).is_some_and(|stat| stat.lives() && !stat.is_ending())
 }
 
-/// Whether a thread is on a processor, or waits for one.
+/// Whether a thread is on a CPU, or waits for one.
 fn runs(id: u32) -> bool {
     fs::read_to_string(format!("/proc/{id}/status")).is_ok_and(|it| it.contains("\nState:\tR"))
 }

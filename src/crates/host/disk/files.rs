@@ -21,7 +21,7 @@ pub(super) fn identity(file: &File) -> io::Result<Identity> {
     file.metadata().map(|about| (about.ino(), about.created().ok()))
 }
 
-/// Whether a pattern matches the name of a file, or its path from the data folder.
+/// Whether a pattern matches the name of a file, or its path from the data directory.
 pub(super) fn matches(pattern: &str, path: &Path) -> bool {
     let both = [path.as_os_str(), path.file_name().unwrap_or_default()];
     both.iter().any(|text| WildMatch::new(pattern).matches(&text.to_string_lossy()))
@@ -32,13 +32,13 @@ pub(super) fn each(
     root: &Path,
     mut visit: impl FnMut(&Path, &File) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (mut folders, mut files) = (vec![PathBuf::new()], Vec::new());
-    while let Some(folder) = folders.pop() {
+    let (mut directories, mut files) = (vec![PathBuf::new()], Vec::new());
+    while let Some(directory) = directories.pop() {
         // A running node may remove things meanwhile.
-        for entry in fs::read_dir(root.join(&folder)).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
             match entry.file_type() {
-                Ok(kind) if kind.is_dir() => folders.push(folder.join(entry.file_name())),
-                Ok(kind) if kind.is_file() => files.push(folder.join(entry.file_name())),
+                Ok(kind) if kind.is_dir() => directories.push(directory.join(entry.file_name())),
+                Ok(kind) if kind.is_file() => files.push(directory.join(entry.file_name())),
                 _ => {}
             }
         }

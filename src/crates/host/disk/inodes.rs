@@ -29,7 +29,7 @@ impl Inodes {
         self.file(inode).map(|file| path_of(&file))
     }
 
-    /// Its path from the data folder, for patterns.
+    /// Its path from the data directory, for patterns.
     pub(super) fn name(&self, inode: INodeNo) -> PathBuf {
         let whole = |inode| self.path(inode).and_then(fs::read_link).unwrap_or_default();
         whole(inode).strip_prefix(whole(INodeNo::ROOT)).map(Path::to_owned).unwrap_or_default()

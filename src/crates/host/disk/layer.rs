@@ -36,7 +36,7 @@ type Listing = Vec<(u64, FileType, OsString)>;
 
 pub(super) struct Layer {
     below: Arc<Below>,
-    /// The entries of open folders. They keep their places while a program removes some.
+    /// The entries of open directories. They keep their places while a program removes some.
     listings: Mutex<HashMap<u64, Listing>>,
     opened: AtomicU64,
 }

@@ -4,13 +4,14 @@
 //! node -> FUSE layer, if a rule needs it -> ext4 or XFS -> loop device -> an image without a name
 //!
 //! files.rs      the files on it, and damage to them
-//! layer.rs      passes operations on to the file system below (mounted.rs, below.rs, inodes.rs)
+//! layer.rs      passes operations on to the file system below (mounted.rs, passthrough.rs,
+//!               inodes.rs)
 //! faults.rs     delays them, or lets them fail
 //! cache.rs      what was changed through the layer, and not synced:
 //!   names.rs      names, which a power failure undoes
 //!   torn.rs       writes, of which parts may survive it
 //!   unsynced.rs   pages that a failed sync has not written
-//!   marker.rs     notices `syncfs`
+//!   syncfs.rs     notices `syncfs`
 //! ```
 
 mod cache;
@@ -61,7 +62,7 @@ const DIRECTORIES: [&str; 2] = ["data", "removed"];
 
 pub(crate) struct Disk {
     pub(crate) faults: Arc<Faults>,
-    folder: PathBuf,
+    directory: PathBuf,
     plan: DiskPlan,
     device: (File, PathBuf),
     /// The node's directory in the file system below the layer, while that is mounted.
@@ -77,13 +78,13 @@ pub(crate) struct Disk {
 
 impl Disk {
     /// Mounts an empty disk at `folder`, in a new mount namespace of this process.
-    pub(crate) fn new(folder: PathBuf, plan: DiskPlan) -> Result<Self> {
+    pub(crate) fn new(directory: PathBuf, plan: DiskPlan) -> Result<Self> {
         let attach = || {
             unshare(CloneFlags::CLONE_NEWNS)?;
             let none = None::<&str>;
             mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
             // Not `O_TMPFILE`, which overlayfs has only since Linux 6.10.
-            let path = folder.join(format!("image-{}", std::process::id()));
+            let path = directory.join(format!("image-{}", std::process::id()));
             let image =
                 File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
             fs::remove_file(path)?;
@@ -94,7 +95,7 @@ impl Disk {
             .context(|| "a disk of its own needs root, loop devices and Linux 5.8".into())?;
         let mut disk = Self {
             faults: Arc::default(),
-            folder,
+            directory,
             plan,
             device,
             root: None,
@@ -128,11 +129,11 @@ impl Disk {
                 String::from_utf8_lossy(&made.stderr).trim()
             )));
         }
-        // Some systems refuse a data folder that is not empty.
+        // Some systems refuse a data directory that is not empty.
         self.mount(|root| fs::remove_dir(root.join("lost+found")).or(Ok(())))
     }
 
-    /// The folder of the file system below the layer.
+    /// The directory of the file system below the layer.
     pub(crate) fn root(&self) -> Result<PathBuf> {
         self.root.as_ref().map(path_of).ok_or_else(|| Error::new("its disk is not mounted"))
     }
@@ -142,7 +143,7 @@ impl Disk {
         let root = self.root().map_err(io::Error::other)?;
         self.faults.set_released(false);
         for (path, text) in files {
-            let path = root.join(path.strip_prefix(&self.folder).unwrap_or(path));
+            let path = root.join(path.strip_prefix(&self.directory).unwrap_or(path));
             // The disk may be full by now.
             if !fs::read(&path).is_ok_and(|there| there == text.as_bytes()) {
                 fs::create_dir_all(path.parent().unwrap_or(&root))?;
@@ -228,13 +229,19 @@ impl Disk {
             _ => ("ext4", "noauto_da_alloc,nobarrier,dioread_lock,noinit_itable"),
         };
         let failed = || format!("mounting {kind}");
-        mount(Some(&self.device.1), &self.folder, Some(kind), MsFlags::MS_NOATIME, Some(options))
-            .context(failed)?;
-        let root = self.root.insert(File::open(&self.folder).context(failed)?);
+        mount(
+            Some(&self.device.1),
+            &self.directory,
+            Some(kind),
+            MsFlags::MS_NOATIME,
+            Some(options),
+        )
+        .context(failed)?;
+        let root = self.root.insert(File::open(&self.directory).context(failed)?);
         let mut hidden = None;
         if self.has_layer {
             let [data, removed] = DIRECTORIES.map(|name| {
-                let path = self.folder.join(name);
+                let path = self.directory.join(name);
                 fs::create_dir_all(&path).and_then(|()| File::open(path)).context(failed)
             });
             (*root, hidden) = (data?, Some(removed?));
@@ -245,7 +252,7 @@ impl Disk {
             let loses_names = self.plan.kind == FileSystem::Own;
             let names = loses_names.then(|| Names::new(root, hidden, self.is_new));
             let names = names.transpose().context(failed)?;
-            let layer = Mounted::new(&self.folder, root, names, Arc::clone(&self.faults));
+            let layer = Mounted::new(&self.directory, root, names, Arc::clone(&self.faults));
             self.layer = Some(layer.context(|| "mounting the FUSE layer".into())?);
         }
         self.set_full(self.is_full)
@@ -259,7 +266,7 @@ impl Disk {
         }
         // The kernel closes the files of a killed process a little later.
         let (limit, step) = (Duration::from_secs(3), Duration::from_millis(2));
-        wait_for("all files on its disk to be closed", limit, step, || umount(&self.folder).ok())
+        wait_for("all files on its disk to be closed", limit, step, || umount(&self.directory).ok())
     }
 }
 
@@ -284,6 +291,6 @@ fn path_of(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
-fn nameless(folder: &Path) -> io::Result<File> {
-    File::options().read(true).write(true).mode(0o600).custom_flags(O_TMPFILE).open(folder)
+fn nameless(directory: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).mode(0o600).custom_flags(O_TMPFILE).open(directory)
 }

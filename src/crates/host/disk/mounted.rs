@@ -22,7 +22,7 @@ const THREADS: usize = 8;
 /// The layer, until this is dropped.
 pub(super) struct Mounted {
     pub(super) cache: Arc<Cache>,
-    folder: PathBuf,
+    directory: PathBuf,
     session: Option<BackgroundSession>,
     /// Removing a `fuseblk` waits for a response of its server. If this process is killed, this
     /// file keeps the mount until `/dev/fuse` is closed, so that it does not wait for itself.
@@ -36,7 +36,7 @@ pub(super) fn device() -> io::Result<File> {
 impl Mounted {
     /// Shows the directory `root` at `folder`.
     pub(super) fn new(
-        folder: &Path,
+        directory: &Path,
         root: &File,
         names: Option<Names>,
         faults: Arc<Faults>,
@@ -53,9 +53,9 @@ impl Mounted {
         );
         // The layer does not clear set-user-ID bits when a file is written.
         let flags = MsFlags::MS_NOATIME | MsFlags::MS_NOSUID;
-        mount(Some(&source), folder, Some("fuseblk"), flags, Some(&*options))?;
-        let mut mounted = Self { cache, folder: folder.to_owned(), session: None, pin: None };
-        mounted.pin = Some(File::options().read(true).custom_flags(O_PATH).open(folder)?);
+        mount(Some(&source), directory, Some("fuseblk"), flags, Some(&*options))?;
+        let mut mounted = Self { cache, directory: directory.to_owned(), session: None, pin: None };
+        mounted.pin = Some(File::options().read(true).custom_flags(O_PATH).open(directory)?);
         mounted.cache.catch_up()?;
         // fuser gives each thread a buffer of 16 MiB, of which little is used.
         raftq_kernel::process::heap::map_large_buffers();
@@ -69,7 +69,7 @@ impl Mounted {
 
 impl Drop for Mounted {
     fn drop(&mut self) {
-        if let Err(e) = umount2(&self.folder, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH) {
+        if let Err(e) = umount2(&self.directory, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH) {
             log::warn!("the FUSE layer was not removed: {e}");
             return std::mem::forget(self.pin.take());
         }

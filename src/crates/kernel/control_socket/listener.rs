@@ -4,7 +4,7 @@
 //! Identifies the client, and reads and writes without blocking. `http.rs` and the API handle the
 //! requests.
 
-use crate::state_directory::folder;
+use crate::state_directory::directory;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::unistd::Uid;
 use raftq_common::Error;
@@ -18,7 +18,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-/// The file extension of control sockets in the run folder.
+/// The file extension of control sockets in the run directory.
 pub const ENDING: &str = "sock";
 
 /// The file extension of control sockets that do not accept connections yet.
@@ -68,7 +68,7 @@ impl fmt::Debug for Token {
 /// A listening socket. Dropping it closes it, and deletes the file of a Unix socket.
 #[derive(Debug)]
 pub enum Door {
-    /// A Unix socket in the run folder.
+    /// A Unix socket in the run directory.
     Own(UnixListener, PathBuf),
     /// A loopback address.
     Loopback(TcpListener, Listen),
@@ -179,13 +179,13 @@ impl fmt::Display for Door {
 /// The path of a run's control socket.
 #[must_use]
 pub fn path(run_id: &str) -> PathBuf {
-    folder().join(format!("{run_id}.{ENDING}"))
+    directory().join(format!("{run_id}.{ENDING}"))
 }
 
-/// The control sockets in the run folder: the run's id and the path of each.
+/// The control sockets in the run directory: the run's id and the path of each.
 pub fn sockets() -> io::Result<Vec<(String, PathBuf)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder())? {
+    for entry in fs::read_dir(directory())? {
         let path = entry?.path();
         let is_socket = path.extension().is_some_and(|ending| ending == ENDING);
         if let Some(id) = path.file_stem().filter(|_| is_socket) {
@@ -303,9 +303,9 @@ mod tests {
 
     #[test]
     fn a_control_socket_accepts_connections_as_soon_as_its_file_exists() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         for i in 0..200 {
-            let path = folder.path().join(format!("{i}.sock"));
+            let path = directory.path().join(format!("{i}.sock"));
             let wanted = path.clone();
             let client = std::thread::spawn(move || {
                 while !wanted.exists() {}

@@ -70,16 +70,16 @@ impl Kernel {
     pub(super) fn look() -> Self {
         let read = |path: &Path| fs::read_to_string(path).ok();
         let release = read(Path::new("/proc/sys/kernel/osrelease")).unwrap_or_default();
-        let folder = PathBuf::from("/lib/modules").join(release.trim());
+        let directory = PathBuf::from("/lib/modules").join(release.trim());
         let closed = read(Path::new("/proc/sys/kernel/modules_disabled"));
         // Built-in parts have no symbols in a kernel without a symbol list, so this list is read
         // too.
-        let built_in = read(&folder.join("modules.builtin")).unwrap_or_default();
+        let built_in = read(&directory.join("modules.builtin")).unwrap_or_default();
         let mut there = File::open("/proc/kallsyms").map_or_else(|_| Vec::new(), symbols);
         there.extend(ALL.iter().map(|part| part.module).filter(|name| lists(&built_in, name)));
         Self {
             there,
-            on_disk: read(&folder.join("modules.dep")),
+            on_disk: read(&directory.join("modules.dep")),
             is_closed: closed.is_some_and(|text| text.trim() == "1"),
         }
     }

@@ -3,8 +3,8 @@
 //! Our jump is the last rule: one before it that ends the chain hides packets from raftq. A packet
 //! that raftq accepts leaves the chain: rules after the jump and the chain's policy do not see it.
 //! Both are reported, never changed. Reads `iptables-save`; a rule is assumed to match a peer
-//! packet unless its words clearly exclude it. Next: `standing.rs`, which repeats the check for as
-//! long as raftq is attached.
+//! packet unless its words clearly exclude it. Next: `bypass_check.rs`, which repeats the check for
+//! as long as raftq is attached.
 
 use super::chains::{Spec, base_chain};
 use super::iptables::Flavour;

@@ -245,8 +245,8 @@ pub fn table<'a>(save: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
     lines.take_while(|line| *line != "COMMIT")
 }
 
-/// Finds a program by name: in `PATH`, then in the folders of administrators' programs, which the
-/// `PATH` of a plain `su` leaves out.
+/// Finds a program by name: in `PATH`, then in the directories of administrators' programs, which
+/// the `PATH` of a plain `su` leaves out.
 #[must_use]
 pub fn which(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();

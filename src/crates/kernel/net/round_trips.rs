@@ -81,7 +81,7 @@ impl Stacks {
                 *place = place.filter(|other| *other == id);
             }
         }
-        let (mut all, mut troubles, mut seen) = (Vec::new(), Vec::new(), FxHashSet::default());
+        let (mut all, mut errors, mut seen) = (Vec::new(), Vec::new(), FxHashSet::default());
         for id in (0..nodes.len()).map(NodeId::at) {
             if seen.contains(&id) {
                 continue;
@@ -91,10 +91,10 @@ impl Stacks {
                     seen.extend(stack.local.iter().copied());
                     all.push(stack);
                 }
-                Err(trouble) => troubles.push(trouble),
+                Err(error) => errors.push(error),
             }
         }
-        (Self { all, by_addr, by_end }, troubles)
+        (Self { all, by_addr, by_end }, errors)
     }
 
     /// What the kernel has measured so far, sorted by sender and receiver.

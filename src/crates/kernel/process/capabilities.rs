@@ -42,7 +42,7 @@ use Capability::{
 
 /// For a thread that only computes, or uses what is open already.
 pub const NONE: &[Capability] = &[];
-/// For a thread that may remove a file that it made in another user's folder.
+/// For a thread that may remove a file that it made in another user's directory.
 pub const FILES: &[Capability] = &[DacOverride];
 /// For the verdict loop, which changes its scheduling.
 pub const VERDICTS: &[Capability] = &[NetAdmin, SysNice];
@@ -97,10 +97,10 @@ impl Capability {
 
 /// Calls [`keep_only`] at the start of a thread, or after a setup that needs more. A failure is
 /// logged and changes nothing else. `folder` is where the thread still has files to write.
-pub fn limit_thread(needed: &[Capability], folder: Option<&Path>) {
+pub fn limit_thread(needed: &[Capability], directory: Option<&Path>) {
     let own = nix::unistd::geteuid().as_raw();
-    let is_foreign = |path: &Path| path.metadata().is_ok_and(|folder| folder.uid() != own);
-    let more = folder.filter(|path| is_foreign(path)).map(|_| DacOverride);
+    let is_foreign = |path: &Path| path.metadata().is_ok_and(|directory| directory.uid() != own);
+    let more = directory.filter(|path| is_foreign(path)).map(|_| DacOverride);
     let all: Vec<Capability> = needed.iter().copied().chain(more).collect();
     if let Err(e) = keep_only(&all) {
         log::warn!("a thread keeps capabilities that it does not need ({e})");

@@ -19,9 +19,9 @@ pub fn map_large_buffers() {
 /// Lets the calling thread allocate 24 MiB more without changing the address space. The pages take
 /// no memory until they are used.
 ///
-/// glibc grows a thread's heap page by page with `mprotect`, which waits for the lock of the address
-/// space. An ordinary thread may hold that lock while it has no CPU: on a busy host for seconds.
-/// A heap that has been large once stays accessible.
+/// glibc grows a thread's heap page by page with `mprotect`, which waits for the lock of the
+/// address space. An ordinary thread may hold that lock while it has no CPU: on a busy host for
+/// seconds. A heap that has been large once stays accessible.
 pub fn reserve_for_this_thread() {
     // Larger blocks would get mappings of their own.
     let blocks: Vec<Vec<u8>> = (0..256).map(|_| Vec::with_capacity(96 << 10)).collect();

@@ -25,8 +25,8 @@ const SETTINGS: [(&str, &str, &str); 3] = [
 /// Options of every file system that is mounted here.
 const SAFE: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 
-/// The folders of `ip netns` and raftq in `/run`, and the lock of iptables.
-const OWN_FOLDERS: [&str; 2] = ["netns", "raftq"];
+/// The directories of `ip netns` and raftq in `/run`, and the lock of iptables.
+const OWN_DIRECTORIES: [&str; 2] = ["netns", "raftq"];
 const LOCK: &str = "xtables.lock";
 
 /// Makes this process root in new namespaces, unless it may create networks already. Root in a
@@ -70,15 +70,15 @@ fn become_root() -> io::Result<()> {
 
 /// `ip netns`, iptables and raftq itself keep files in `/run`, where only the host's root may
 /// write. So raftq gets a `/run` of its own with places for these files. Everything else stays
-/// where it was: users have folders there, and may want results in them.
+/// where it was: users have directories there, and may want results in them.
 fn replace_run() -> io::Result<()> {
     let none = None::<&str>;
     let host = fs::File::open("/run")?;
     let old = format!("/proc/self/fd/{}", host.as_raw_fd());
     let tmpfs = |place: &str| mount(Some("tmpfs"), place, Some("tmpfs"), SAFE, Some("mode=755"));
     tmpfs("/run")?;
-    for folder in OWN_FOLDERS {
-        let place = format!("/run/{folder}");
+    for directory in OWN_DIRECTORIES {
+        let place = format!("/run/{directory}");
         fs::create_dir(&place)?;
         tmpfs(&place)?;
     }
@@ -86,14 +86,14 @@ fn replace_run() -> io::Result<()> {
     for entry in fs::read_dir(&old)? {
         let entry = entry?;
         let name = entry.file_name();
-        if OWN_FOLDERS.iter().chain([&LOCK]).all(|own| name != *own) {
+        if OWN_DIRECTORIES.iter().chain([&LOCK]).all(|own| name != *own) {
             // Writing there then fails with an error, since the new `/run` is read-only.
             keep(&entry, &Path::new("/run").join(&name)).unwrap_or_else(|e| {
                 log::debug!("/run/{} is missing in the new namespace: {e}", name.display());
             });
         }
     }
-    // Results in a new folder here would disappear with the namespace.
+    // Results in a new directory here would disappear with the namespace.
     let read_only = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | SAFE;
     Ok(mount(none, "/run", none, read_only, none)?)
 }

@@ -32,16 +32,16 @@ impl Signals {
     /// SIGTTOU is blocked and never read: with `stty tostop`, output to the terminal would stop a
     /// raftq in the background, with its rules in place.
     pub fn block() -> io::Result<Self> {
-        let wishes =
+        let signal_requests =
             [Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT, Signal::SIGHUP, Signal::SIGTSTP];
-        let wishes = SigSet::from_iter(wishes);
+        let signal_requests = SigSet::from_iter(signal_requests);
         let cont = SigSet::from_iter([Signal::SIGCONT]);
-        for set in [&wishes, &cont, &SigSet::from_iter([Signal::SIGTTOU])] {
+        for set in [&signal_requests, &cont, &SigSet::from_iter([Signal::SIGTTOU])] {
             set.thread_block()?;
         }
         let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
         Ok(Self {
-            fd: SignalFd::with_flags(&wishes, flags)?,
+            fd: SignalFd::with_flags(&signal_requests, flags)?,
             continued: SignalFd::with_flags(&cont, flags)?,
         })
     }

@@ -1,8 +1,8 @@
 //! The fast queue socket: one message to configure it, packets in batches, verdicts in one send.
 //!
 //! Speaks `nfnetlink_queue` directly (`include/uapi/linux/netfilter/nfnetlink_queue.h`). Packets
-//! are read with `recvmmsg`; their verdicts are appended to one buffer (`outbox.rs`) and sent
-//! together.
+//! are read with `recvmmsg`; their verdicts are appended to one buffer (`verdict_batch.rs`) and
+//! sent together.
 //!
 //! Once the queue is open, no call waits. The socket does not report loss (it asks for no ENOBUFS);
 //! `losses.rs` reads it where the kernel counts it.

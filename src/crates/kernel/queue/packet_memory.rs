@@ -1,7 +1,7 @@
 //! Memory that the kernel can write packets to without a page fault.
 //!
 //! Such a fault waits for the lock of the address space, which an ordinary thread may hold while it
-//! has no processor: on a busy host for a second. Private memory faults again after every fork, so
+//! has no CPU: on a busy host for a second. Private memory faults again after every fork, so
 //! with every start of a node. Shared memory does not.
 
 #![expect(unsafe_code, reason = "a mapping of its own")]

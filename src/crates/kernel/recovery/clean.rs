@@ -107,15 +107,16 @@ impl fmt::Display for Report {
 }
 
 /// Like [`clean`], but also removes chains of raftq without a record from every namespace of this
-/// host. It does not if this raftq has a record folder of its own: the chains may be recorded
+/// host. It does not if this raftq has a record directory of its own: the chains may be recorded
 /// elsewhere.
 pub fn clean_all() -> Result<Report, Error> {
     let mut report = clean()?;
-    if !record::is_common_folder() {
+    if !record::is_common_directory() {
         return Ok(report);
     }
-    // Without the folder no raftq has attached since the last boot, so there is none to wait for.
-    let _lock = record::folder().exists().then(record::lock).transpose()?;
+    // Without the directory no raftq has attached since the last boot, so there is none to wait
+    // for.
+    let _lock = record::directory().exists().then(record::lock).transpose()?;
     let mut spaces: Vec<NetNs> = NetNs::current().into_iter().collect();
     spaces.extend(NetNs::all_named());
     spaces.extend(NetNs::all_of_processes());
@@ -133,8 +134,8 @@ pub fn clean_all() -> Result<Report, Error> {
 /// Cleans up after every dead raftq.
 pub fn clean() -> Result<Report, Error> {
     let mut report = Report::default();
-    // Without the folder no raftq has ever attached here, and `lock` would create it.
-    if !record::folder().exists() {
+    // Without the directory no raftq has ever attached here, and `lock` would create it.
+    if !record::directory().exists() {
         return Ok(report);
     }
     let lock = record::lock()?;
@@ -221,7 +222,7 @@ fn sweep_halves() {
     let spared = |path: &Path| {
         live.iter().any(|record| path.file_stem().is_some_and(|stem| stem == &*record.run_id))
     };
-    let entries = fs::read_dir(record::folder()).into_iter().flatten().flatten();
+    let entries = fs::read_dir(record::directory()).into_iter().flatten().flatten();
     let endings = ["new", listener::UNREADY, listener::ENDING];
     let half = |path: &Path| path.extension().is_some_and(|e| endings.iter().any(|end| e == *end));
     for path in entries.map(|e| e.path()).filter(|path| half(path)) {

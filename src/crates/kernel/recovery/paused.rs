@@ -5,7 +5,7 @@
 //! the guardian or `raftq clean` can continue them if raftq cannot.
 
 use super::undo::{self, Known};
-use crate::state_directory::folder;
+use crate::state_directory::directory;
 use nix::errno::Errno;
 use raftq_common::clock::Deadline;
 use raftq_common::process::{self, Stat};
@@ -199,7 +199,7 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 fn path_of(run_id: &str) -> PathBuf {
-    folder().join(format!("{run_id}.paused"))
+    directory().join(format!("{run_id}.paused"))
 }
 
 /// Writes the list, or deletes it if it is empty. The file is replaced by renaming, so that a

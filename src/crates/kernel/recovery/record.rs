@@ -10,7 +10,7 @@ use crate::firewall::iptables::{Installed, Prepared};
 use crate::net::links;
 use crate::net::netns::{NetNs, NsRef};
 use crate::net::topology::{Plan, Topology, ips};
-pub use crate::state_directory::{folder, is_common_folder};
+pub use crate::state_directory::{directory, is_common_directory};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::poll::{PollTimeout, poll};
@@ -65,7 +65,7 @@ pub struct RecordedNode {
     pub endpoints: Vec<SocketAddr>,
 }
 
-/// The lock of the run folder, held while records and firewall change together.
+/// The lock of the run directory, held while records and firewall change together.
 #[derive(Debug)]
 pub struct Lock(Flock<File>);
 
@@ -75,11 +75,11 @@ impl AsFd for Lock {
     }
 }
 
-/// Takes the lock of the run folder; waits for another raftq, but only for a limited time.
+/// Takes the lock of the run directory; waits for another raftq, but only for a limited time.
 pub fn lock() -> Result<Lock, Error> {
-    let path = folder().join("lock");
+    let path = directory().join("lock");
     let failed = |e: io::Error| unwritable(&path, &e);
-    make_folder().map_err(failed)?;
+    make_directory().map_err(failed)?;
     let mut options = File::options();
     let mut file = options.write(true).create(true).mode(0o600).open(&path).map_err(failed)?;
     let limit = clock::now_ns() + LOCK_LIMIT;
@@ -187,7 +187,7 @@ impl Record {
     }
 
     fn write(&self, path: &Path) -> io::Result<()> {
-        make_folder()?;
+        make_directory()?;
         let half = path.with_extension("new");
         let mut options = File::options();
         let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&half)?;
@@ -204,7 +204,7 @@ impl Record {
     }
 
     fn path(&self) -> PathBuf {
-        folder().join(format!("{}.json", self.run_id))
+        directory().join(format!("{}.json", self.run_id))
     }
 
     /// Why another raftq must not attach to the same cluster.
@@ -250,12 +250,12 @@ fn passed(nodes: &[Node], plan: &Plan) -> Vec<NsRef> {
     all
 }
 
-pub(crate) fn make_folder() -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(folder())
+pub(crate) fn make_directory() -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory())
 }
 
 fn files() -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder()).into_iter().flatten().flatten();
+    let entries = fs::read_dir(directory()).into_iter().flatten().flatten();
     let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
     files.retain(|path| path.extension().is_some_and(|e| e == "json"));
     files.sort();
@@ -284,7 +284,7 @@ fn start_time(pid: u32) -> Option<u64> {
 pub(crate) fn unwritable(path: &Path, e: &io::Error) -> Error {
     let hint = match e.kind() {
         io::ErrorKind::PermissionDenied => "run raftq as root: sudo raftq ...",
-        _ => "set RAFTQ_RUN_DIR to a folder that you can write to and that lasts until a reboot",
+        _ => "set RAFTQ_RUN_DIR to a directory that you can write to and that lasts until a reboot",
     };
     Error::with_hint(format!("cannot write {} ({e})", path.display()), hint)
 }

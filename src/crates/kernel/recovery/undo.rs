@@ -1,11 +1,11 @@
 //! Records what the helper of a node changes on its host, so that it can be undone after a SIGKILL.
 //!
-//! Each change has a file in the run folder, written before the change and deleted after it was
+//! Each change has a file in the run directory, written before the change and deleted after it was
 //! undone. The helper holds a lock on the file, so a file without a lock belongs to a dead one.
 //! A record may contain a command for root, so it is trusted only if no other user can have written
 //! it. `host/undo.rs` undoes the changes.
 
-use super::record::{boot_id, folder, make_folder, unwritable};
+use super::record::{boot_id, directory, make_directory, unwritable};
 use crate::net::netns::{NetNs, NsRef};
 use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
@@ -148,18 +148,18 @@ pub struct Recorded {
 impl Recorded {
     /// Records a change that is about to be made.
     pub fn new(change: &Change) -> Result<Self, Error> {
-        Self::write(change).map_err(|e| unwritable(&folder(), &e))
+        Self::write(change).map_err(|e| unwritable(&directory(), &e))
     }
 
     fn write(change: &Change) -> io::Result<Self> {
-        make_folder()?;
+        make_directory()?;
         let text = serde_json::to_vec(&Content { boot_id: boot_id()?, change: change.clone() })?;
         // Changes are undone by their names, from the last one. Controllers are shared, so they
         // have to wait for the limits of all helpers.
         let rank = u8::from(!matches!(change, Change::Controller(..)));
         loop {
             let name = format!("{rank}-{:020}-{}.{ENDING}", now_ns().0, std::process::id());
-            let path = folder().join(name);
+            let path = directory().join(name);
             let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
             file.lock()?;
             // Before it was locked, it may have been taken for that of a dead helper.
@@ -223,7 +223,7 @@ pub fn put_back(path: &Path, inode: u64, former: &str) -> io::Result<bool> {
 }
 
 fn paths() -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder()).into_iter().flatten().flatten();
+    let entries = fs::read_dir(directory()).into_iter().flatten().flatten();
     let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|it| it == ENDING));
     paths.sort_by(|one, other| other.cmp(one));
@@ -232,10 +232,10 @@ fn paths() -> Vec<PathBuf> {
 
 /// Locks and reads a record. `None` if its helper lives, or nothing is left to undo.
 fn take(path: &Path) -> io::Result<Option<(File, Change)>> {
-    let directory = File::open(folder())?;
+    let opened = File::open(directory())?;
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
     let name = path.file_name().unwrap_or_default();
-    let mut file = match openat(&directory, name, flags, Mode::empty()) {
+    let mut file = match openat(&opened, name, flags, Mode::empty()) {
         Err(nix::Error::ENOENT) => return Ok(None),
         opened => File::from(opened?),
     };
@@ -248,7 +248,7 @@ fn take(path: &Path) -> io::Result<Option<(File, Change)>> {
         return Ok(None);
     }
     let own = nix::unistd::geteuid().as_raw();
-    for (what, about) in [("its directory", &directory.metadata()?), ("it", &about)] {
+    for (what, about) in [("its directory", &opened.metadata()?), ("it", &about)] {
         if ![0, own].contains(&about.uid()) || about.mode() & 0o022 != 0 {
             return Err(io::Error::other(format!("not trusted: another user can write to {what}")));
         }

@@ -163,10 +163,10 @@ fn text_of(buffer: &Buffer) -> String {
 
 fn golden(name: &str, buffer: &Buffer) {
     let text = text_of(buffer);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/watch");
-    let path = folder.join(format!("{name}.txt"));
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/watch");
+    let path = directory.join(format!("{name}.txt"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::create_dir_all(&folder).expect("a folder");
+        fs::create_dir_all(&directory).expect("a directory");
         fs::write(&path, &text).expect("a file");
     }
     let expected = fs::read_to_string(&path).unwrap_or_default();

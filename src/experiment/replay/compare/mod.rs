@@ -1,4 +1,4 @@
-//! Compares a run with its repetition, from the files in their folders.
+//! Compares a run with its repetition, from the files in their directories.
 //!
 //! Only what should be the same is compared. The calls of each client are compared in order, as far
 //! as both runs went: by function, key and written value. The generation of a key, and the value
@@ -25,7 +25,7 @@ const LISTED_MAX: usize = 8;
 /// The result of a comparison.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
-    /// The folder of the run that was repeated.
+    /// The directory of the run that was repeated.
     pub of: String,
     /// Starts and ends of rules, faults and phases.
     pub schedule: Schedule,
@@ -53,7 +53,7 @@ pub struct Schedule {
 /// The calls of one workload.
 #[derive(Debug, Serialize)]
 pub struct Calls {
-    /// Its file's name in both folders.
+    /// Its file's name in both directories.
     pub history: String,
     /// Number of clients that are in both runs.
     pub clients: usize,
@@ -77,7 +77,7 @@ pub struct Decisions {
 }
 
 impl Comparison {
-    /// Compares the folders of two runs.
+    /// Compares the directories of two runs.
     #[must_use]
     pub fn of(first: &Path, second: &Path) -> Self {
         Self {
@@ -142,9 +142,9 @@ impl Schedule {
     }
 }
 
-fn edges(folder: &Path) -> Edges {
+fn edges(directory: &Path) -> Edges {
     let mut edges = Edges::new();
-    for line in lines(&folder.join("events.jsonl")) {
+    for line in lines(&directory.join("events.jsonl")) {
         let (Some(rule), Some(what)) = (line["rule"].as_str(), line["what"].as_str()) else {
             continue;
         };
@@ -182,7 +182,7 @@ fn calls(first: &Path, second: &Path) -> Vec<Calls> {
 }
 
 fn calls_of(history: String, first: &Path, second: &Path) -> Calls {
-    let [was, is] = [first, second].map(|folder| by_client(&folder.join(&history)));
+    let [was, is] = [first, second].map(|directory| by_client(&directory.join(&history)));
     let made = [&was, &is].map(|clients| clients.values().map(Vec::len).sum());
     let mut result =
         Calls { history, clients: 0, common: 0, alike: 0, made, differences: Vec::new() };
@@ -231,7 +231,7 @@ fn called(event: &Event) -> String {
 
 fn decisions(first: &Path, second: &Path) -> Option<Decisions> {
     const TRACE: &str = "trace.jsonl";
-    let paths = [first, second].map(|folder| folder.join(TRACE));
+    let paths = [first, second].map(|directory| directory.join(TRACE));
     if !paths.iter().all(|path| path.is_file()) {
         return None;
     }
@@ -257,8 +257,8 @@ fn by_link(trace: &Path) -> BTreeMap<[String; 2], Vec<[String; 2]>> {
     links
 }
 
-fn verdict(folder: &Path) -> Option<String> {
-    let text = input::document(&folder.join("summary.json")).ok()?;
+fn verdict(directory: &Path) -> Option<String> {
+    let text = input::document(&directory.join("summary.json")).ok()?;
     let summary: Value = serde_json::from_str(&text).ok()?;
     summary["verdict"].as_str().map(str::to_owned)
 }

@@ -1,18 +1,18 @@
-//! Compares pairs of folders that are written here.
+//! Compares pairs of directories that are written here.
 
 use super::*;
 use std::fs;
 
-fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().expect("a temporary directory");
     for (name, text) in files {
-        fs::write(folder.path().join(name), text).expect("a temporary file");
+        fs::write(directory.path().join(name), text).expect("a temporary file");
     }
-    folder
+    directory
 }
 
 fn compared(first: &[(&str, &str)], second: &[(&str, &str)]) -> Comparison {
-    let (first, second) = (folder(first), folder(second));
+    let (first, second) = (directory(first), directory(second));
     Comparison::of(first.path(), second.path())
 }
 

@@ -1,7 +1,7 @@
 //! Checks whether writes succeeded all the time, and again after healing.
 //!
 //! A cluster may be slow for two reasons that break no promise: it is always slow, as the warm-up
-//! has measured ([`raftq_harness::clients::Limit`]), or its host had no processor time for it
+//! has measured ([`raftq_harness::clients::Limit`]), or its host had no CPU time for it
 //! ([`raftq_harness::starvation`]). A delay that the host can explain is undecided, a longer one is
 //! a violation. See `docs/checks.md`.
 

@@ -4,7 +4,7 @@
 //! ```text
 //! tables.rs     tables, until they are in force on all hosts
 //! silences.rs   silent nodes, on all hosts
-//! turns.rs      what one host has observed, for all others
+//! elections.rs  what one host has observed, for all others
 //! pings.rs      clocks, lost messages and lost hosts
 //! ```
 
@@ -58,7 +58,7 @@ pub(super) struct Wiring {
     pub(super) signer: Arc<Signer>,
     pub(super) bucket: Bucket,
     pub(super) run: String,
-    pub(super) patience: Nanos,
+    pub(super) timeout: Nanos,
     pub(super) orders: Inbox<Order>,
     pub(super) incoming: Inbox<(String, Incoming)>,
     pub(super) reports: Post<Report>,
@@ -254,9 +254,9 @@ impl Agents {
                 self.report(Report::Warned(what));
             }
             News::Ended(ended) => {
-                let troubles = host.ended.insert(*ended).troubles.join("; ");
+                let errors = host.ended.insert(*ended).errors.join("; ");
                 if !self.is_detaching {
-                    let why = if troubles.is_empty() { "see its agent's log" } else { &troubles };
+                    let why = if errors.is_empty() { "see its agent's log" } else { &errors };
                     self.lose(i, &format!("raftq has detached there; {why}"));
                 }
             }
@@ -348,7 +348,7 @@ impl Agents {
             let on = |what: &String| format!("{name}: {what}");
             let gaps = ended.gaps.iter().map(|gap| Gap { cause: on(&gap.cause), ..*gap });
             elsewhere.gaps.extend(gaps);
-            elsewhere.troubles.extend(ended.troubles.iter().map(on));
+            elsewhere.errors.extend(ended.errors.iter().map(on));
         }
         let _ = self.wiring.detached.set(self.hosts);
         LoopResults { engine, faults, injected, elsewhere }

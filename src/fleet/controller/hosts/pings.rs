@@ -60,7 +60,7 @@ impl Agents {
             let error = offset.error + Nanos(drift);
             (worst, host.clock_error) = (worst.max(error), host.clock_error.max(error));
             let silent = now.saturating_sub(host.heard);
-            if silent > self.wiring.patience {
+            if silent > self.wiring.timeout {
                 let seconds = silent.as_secs_f64();
                 self.lose(i, &format!("out of reach for {seconds:.1} s, and removes its rules"));
             }

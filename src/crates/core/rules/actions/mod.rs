@@ -1,8 +1,8 @@
 //! The actions of `do`, one file each: its fields as they are written, which editors show, how they
 //! are read and compiled, and how the action is shown.
 //!
-//! A new action needs its file, its lines in [`Action`], [`Action::describe`] and [`OF_PACKETS`], and
-//! its effect on a packet in `engine/walk.rs`.
+//! A new action needs its file, its lines in [`Action`], [`Action::describe`] and [`OF_PACKETS`],
+//! and its effect on a packet in `engine/walk.rs`.
 
 mod accept;
 mod chance;

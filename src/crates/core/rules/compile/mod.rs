@@ -30,14 +30,14 @@ use super::table::{
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
 use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
-use clients::{Clients};
+use clients::Clients;
 use compiled::Compiled;
 use groups::SetArg;
 use phases::Phases;
 use protocol::{Spoken, spoken};
 use sets::{Known, Sets, Side};
 use std::collections::HashMap;
-use times::{Clock};
+use times::Clock;
 
 /// Packets per second that a cluster's links are assumed to carry by default.
 const MAX_RATE: u32 = 20_000;

@@ -1,7 +1,7 @@
 //! The conditions of `where`: as they are written, which editors show, and compiled.
 //!
 //! A new condition on the packet needs its field and its key here, its compiled form in
-//! `packet.rs`, and its test of a packet in `engine/special.rs`.
+//! `packet.rs`, and its test of a packet in `engine/rare_state.rs`.
 
 pub(super) mod packet;
 

@@ -69,7 +69,7 @@ impl DistTable {
         &self.values
     }
 
-    /// The name of its file, without folders; `None` if it has none.
+    /// The name of its file, without directories; `None` if it has none.
     #[must_use]
     pub fn file_name(&self) -> Option<&str> {
         Path::new(&*self.path).file_name()?.to_str()

@@ -1,7 +1,7 @@
 //! Random models that rules can name: models of loss, and distributions of delays.
 //!
 //! Types only, with netem's names (`man tc-netem`), so that knowledge of netem applies here;
-//! `engine/dice/` draws from them. A share is a whole number of 2^32 everywhere, so that the same
+//! `engine/random/` draws from them. A share is a whole number of 2^32 everywhere, so that the same
 //! file gives the same results on every machine. Independent loss is no model here: it is a rule's
 //! `chance`.
 

@@ -47,8 +47,6 @@ pub const TRIGGERS_MAX: usize = 1_024;
 /// Limit of links that all rules of a table may have together, which limits its memory.
 pub const RULE_LINKS_MAX: usize = 128 << 20;
 
-
-
 /// A whole rule file, compiled.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Table {

@@ -348,7 +348,7 @@ impl<'a> Reader<'a> {
         match read(text) {
             Ok(value) => Some(At { value, span: node.span }),
             Err(Refused { why, help }) => {
-                // For example a quote from a word processor, which is no quote in YAML.
+                // For example a quote from a word CPU, which is no quote in YAML.
                 let (why, help) = match typos::look_alike(text) {
                     Some(typo) => (typo.wrong, typo.help),
                     None => (why, help),

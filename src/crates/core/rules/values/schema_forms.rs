@@ -1,12 +1,10 @@
 //! JSON schemas of scalars, and of values that can be written in more than one form.
 
-use crate::time::DURATION_PATTERN;
 use super::{Bits, Chance, NodeSet, Range, Size, Times};
 use crate::rules::model::raft_conditions::Bounds;
+use crate::time::DURATION_PATTERN;
 use crate::wire::{Kind, Protocol, protocols};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-
-
 
 /// Defines the schema of a type that can be written in more than one form.
 macro_rules! forms {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! dialler   "raftq-node/1 <cluster> <id> <address>\n", then frames: length u32 BE | Message
-//! dialler   "raftq-join/1 <cluster> <name> <folder>\n", answered by one line
+//! dialler   "raftq-join/1 <cluster> <name> <directory>\n", answered by one line
 //! ```
 //!
 //! The acceptor of a member's connection sends nothing. Nodes without a preamble are read, too: a

@@ -36,7 +36,7 @@ pub(super) fn sockets_of(pid: u32, sockets: &mut Vec<HeldFd>) -> io::Result<()> 
         Ok(entries) => entries,
     };
     for entry in entries {
-        // The process ended while its folder was read. What was read until then is kept.
+        // The process ended while its directory was read. What was read until then is kept.
         let Ok(entry) = entry else { break };
         let name = entry.file_name();
         let Some(fd) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
@@ -67,9 +67,9 @@ fn socket_inode(target: &Path) -> Option<u32> {
 /// A shell's cgroup, or one that two nodes share, does not qualify: a connection from there may
 /// come from any of its processes.
 pub(super) struct OwnCgroup {
-    /// The id that the kernel returns with a socket; it is the inode number of the folder.
+    /// The id that the kernel returns with a socket; it is the inode number of the directory.
     pub(super) id: u64,
-    folder: PathBuf,
+    directory: PathBuf,
     pids: Vec<u32>,
 }
 
@@ -80,15 +80,15 @@ impl OwnCgroup {
         if others.iter().any(|pid| cgroup_path(*pid).as_ref() != Some(&path)) {
             return None;
         }
-        let folder = cgroup_mount()?.join(path.strip_prefix('/')?);
-        let id = fs::metadata(&folder).ok()?.ino();
-        Some(Self { id, folder, pids }).filter(Self::is_own)
+        let directory = cgroup_mount()?.join(path.strip_prefix('/')?);
+        let id = fs::metadata(&directory).ok()?.ino();
+        Some(Self { id, directory, pids }).filter(Self::is_own)
     }
 
     /// Whether it still contains no other process: one may enter at any time (`docker exec`).
     pub(super) fn is_own(&self) -> bool {
         let ours = |line: &str| line.parse().is_ok_and(|pid| self.pids.contains(&pid));
-        let members = fs::read_to_string(self.folder.join("cgroup.procs"));
+        let members = fs::read_to_string(self.directory.join("cgroup.procs"));
         members.is_ok_and(|members| !members.is_empty() && members.lines().all(ours))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The verdict loop writes the time into it. The guardian process reads it, and removes the rules
 //! if it is too old. Both use only atomics, so neither side can ever wait for the other.
-//! `heart/pulse.rs` explains why the loop has stopped, and `heart/hurry.rs` raises priorities.
+//! `heart/stall.rs` explains why the loop has stopped, and `heart/priority.rs` raises priorities.
 
 pub mod priority;
 mod schedstat;
@@ -108,7 +108,7 @@ impl Heartbeat {
         self.pulse().why(now, sleeps.map_or(Nanos::ZERO, |since| now.saturating_sub(since)))
     }
 
-    /// Gives the loop the highest priority for good if it is ready to run and gets no processor.
+    /// Gives the loop the highest priority for good if it is ready to run and gets no CPU.
     /// Used at the end, when packets wait for what the loop still has to do.
     pub fn hasten(&self) {
         self.pulse().hasten(clock::now_ns());

@@ -19,7 +19,7 @@ pub(super) struct Account {
 pub(super) struct Times {
     /// How long it has run.
     pub(super) ran: Nanos,
-    /// How long it was ready to run and had no processor; a wait is added when it is over.
+    /// How long it was ready to run and had no CPU; a wait is added when it is over.
     pub(super) waited: Nanos,
     /// Whether it runs or is ready to run now.
     pub(super) is_ready: bool,

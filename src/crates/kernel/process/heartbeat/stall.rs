@@ -1,7 +1,7 @@
 //! Explains why the verdict loop did not beat, from the scheduling statistics of its thread.
 //!
 //! ```text
-//! it was ready to run and did not     no processor: tasks of higher priority, or too much load
+//! it was ready to run and did not     no CPU: tasks of higher priority, or too much load
 //! it slept, though a timer wakes it   raftq was stopped, or the machine was frozen
 //! otherwise                           a bug in raftq
 //! ```
@@ -59,7 +59,7 @@ impl Pulse {
         self.last.filter(|_| standstill.lasted <= FRESH).unwrap_or(standstill).explain()
     }
 
-    /// Gives the loop the highest priority if it gets no processor.
+    /// Gives the loop the highest priority if it gets no CPU.
     pub(super) fn hasten(&self, now: Nanos) {
         let standstill = self.standstill(now, Nanos::ZERO);
         if let Some(account) = &self.account
@@ -67,9 +67,7 @@ impl Pulse {
             && standstill.is_mostly(standstill.waited)
             && !priority::go_first(account.thread)
         {
-            log::debug!(
-                "the verdict loop got no processor time, and its priority cannot be raised"
-            );
+            log::debug!("the verdict loop got no CPU time, and its priority cannot be raised");
         }
     }
 
@@ -106,7 +104,7 @@ impl Standstill {
         let all = seconds(lasted);
         if self.is_mostly(waited) {
             return format!(
-                "the verdict loop was ready to run, but got no processor for {} of {all} (run \
+                "the verdict loop was ready to run, but got no CPU for {} of {all} (run \
                  delay of its thread): real-time tasks of a higher priority, or too much load, \
                  kept it from running",
                 seconds(waited)
@@ -119,7 +117,7 @@ impl Standstill {
             );
         }
         format!(
-            "in {all} the verdict loop ran for {}, and waited for a processor for {}: it was busy \
+            "in {all} the verdict loop ran for {}, and waited for a CPU for {}: it was busy \
              or blocked, which is a bug in raftq",
             seconds(ran),
             seconds(waited)
@@ -135,8 +133,8 @@ mod tests {
     fn only_a_loop_that_could_have_beaten_is_called_a_bug() {
         let (none, all) = (Nanos::ZERO, Nanos::from_secs(4));
         for (slept, ran, waited, cause) in [
-            (none, none, all, "got no processor for 4.0 s of 4.0 s"),
-            (all, none, all, "got no processor for 4.0 s of 4.0 s"),
+            (none, none, all, "got no CPU for 4.0 s of 4.0 s"),
+            (all, none, all, "got no CPU for 4.0 s of 4.0 s"),
             (all, none, none, "raftq did not run for 4.0 s"),
             (none, all, none, "a bug in raftq"),
             (none, none, none, "a bug in raftq"),

@@ -35,7 +35,7 @@ std::arch::global_asm!(include_str!("x86_64.s"));
 #[cfg(target_arch = "aarch64")]
 std::arch::global_asm!(include_str!("aarch64.s"));
 
-/// The code, if there is any for this processor.
+/// The code, if there is any for this CPU.
 #[must_use]
 pub fn code() -> Option<&'static [u8; SIZE]> {
     #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]

@@ -49,16 +49,16 @@ fields!(SLOW, slow_schema:
     "jitter": Nanos = "How much shorter or longer a delay may be.",
     "rate": String = "Bytes per second, such as `1MB/s`.",
     "of": Operations = "Which operations. Default: all.",
-    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+    "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
 );
 fields!(ERROR, error_schema:
     "of": Operations = "Which operations. Default: all.",
-    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+    "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
     "times": u32 = "How many operations fail in each activation. Default: all.",
 );
 fields!(DAMAGE, damage_schema:
     "how": HarmForm = "Flip bits, overwrite pages, or cut off the end. Default: `flip`.",
-    "files": String = "A pattern for names or paths in the data folder, such as `*.wal`.",
+    "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
     "count": Size = "Bits, pages or bytes of each file. Default: 1, or a drawn number of bytes.",
 );
 

@@ -29,7 +29,7 @@ impl Activation {
 /// What a helper is asked to do. It answers with a [`Response`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Mount an empty disk at this folder, in place of a former one.
+    /// Mount an empty disk at this directory, in place of a former one.
     Format(PathBuf, DiskPlan),
     /// Write these files to the disk, before the node starts.
     Write(Vec<(PathBuf, String)>),

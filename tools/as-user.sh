@@ -1,0 +1,7 @@
+#!/bin/sh
+# as-user.sh COMMAND...: runs a test as the user who built it, in the current directory. Root would
+# leave its own files in the tree.
+set -eu
+# shellcheck source=/dev/null
+. "$(dirname "$0")/lib.sh"
+as_user "$@"
