@@ -9,8 +9,9 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads
 
-.PHONY: help setup setup-host setup-dev setup-dist build install uninstall dist demo demo-etcd \
-	$(FINDS:%=find-%) test tests-built test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
+.PHONY: help setup setup-host setup-test setup-dev setup-dist build install uninstall dist demo demo-etcd \
+	$(FINDS:%=find-%) test test-timing test-systems tests-built \
+	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
 	test-upgrade test-healthy test-deaths test-fleet finds bench-hunt bench-fleet bench-disk \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
@@ -27,7 +28,9 @@ help:
 	@echo 'make find-NAME   a real bug of a released system, and a control without it; about two minutes:'
 	@echo '                $(FINDS)'
 	@echo 'make finds       all of them, with their rates; writes docs/finds.md'
-	@echo 'make test        every test; what needs root runs as root'
+	@echo 'make test        the quick tests; what needs root runs as root'
+	@echo 'make test-timing  the tests that need an idle machine'
+	@echo 'make test-systems whole clusters, outside servers, containers, ssh, browser, tutorial'
 	@echo 'make test-deaths each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME   one scenario: $(SCENARIOS)'
@@ -62,11 +65,14 @@ setup-dist:
 	@tools/setup.sh dist
 
 # Only one of them at a time can use apt.
-setup-dev: setup-host
+setup-test: setup-host
+	@tools/setup.sh test
+
+setup-dev: setup-test
 	@tools/setup.sh dev
 
 build:
-	@tools/run.sh user cargo build --release --workspace
+	@tools/run.sh user cargo build --release --workspace --exclude raftq-testkit
 
 install:
 	@tools/run.sh user cargo build --release --package raftq --bins
@@ -96,24 +102,25 @@ finds: setup build
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds all
 
-test: setup-dev
-	@tools/test.sh all
+test: setup-test
+	@tools/test.sh default
+	@tools/run.sh user cargo test --quiet --workspace --doc
 
-# What the first tests need. CI builds it while it installs the rest.
-tests-built: setup-host
+test-timing: setup-test
+	@tools/test.sh timing
+
+test-systems: setup-dev
+	@tools/test.sh systems
+	@tools/web.sh test
+
+tests-built: setup-test
 	@tools/test.sh built
 
-# Builds a test program, and prints its path.
-test_program = $$(tools/run.sh user cargo test --no-run --workspace \
-	--message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\/$(1)-[^"/]*\)".*/\1/p')
-
-test-deaths: setup
-	@tools/run.sh root env RAFTQ_DEATHS=20 $(call test_program,live_alone) \
-		--test-threads=1 --nocapture death::
+test-deaths: setup-test
+	@RAFTQ_DEATHS=20 tools/test.sh long --no-capture death::
 
 test-fleet: setup-dev
-	@tools/run.sh root tools/sandbox.sh env RAFTQ_FLEET_SEEDS=$(or $(SEEDS),3) \
-		$(call test_program,live) --test-threads=1 --nocapture fleet::
+	@RAFTQ_FLEET_SEEDS=$(or $(SEEDS),3) tools/test.sh long --no-capture fleet::
 
 $(SCENARIOS:%=test-%) test-upgrade: test-%: setup build
 	@tools/run.sh root $(TARGET)/release/raftq run tests/scenarios/$*.yaml $(RUN_ARGS)
@@ -135,7 +142,7 @@ test-all: setup build
 	@tools/run.sh root tools/matrix.py $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/matrix docs/matrix.md $(SCENARIOS)
 
-check: lint
+check: lint setup-test
 	@tools/test.sh rootless
 
 # Root only measures: files of its own in target/ would be in the user's way.
@@ -190,12 +197,11 @@ lint-web: setup-dev
 	@tools/web.sh check
 
 pictures: setup-dev build
+	@tools/run.sh user cargo build --release --workspace --bin raftq-picture
 	@tools/run.sh root tools/pictures.sh $(abspath $(TARGET))/release
 
 page: setup-dev
 	@tools/web.sh build
 
-# raftq goes first: its record names namespaces that the second command removes.
 clean-host: build
 	@tools/run.sh root $(TARGET)/release/raftq clean
-	@tools/run.sh root $(TARGET)/release/harness-clean

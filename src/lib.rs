@@ -1,28 +1,7 @@
 //! raftq controls the network of a real Raft cluster.
 //!
-//! The directories, from the top. Each imports only from those below it; `tests/cli/tidy.rs` checks
-//! it.
-//!
-//! ```text
-//! cli         command-line arguments
-//! hunt        `raftq hunt` and `raftq shrink`: many runs of changed scenarios
-//! report      the directory of a run, as a page or a comparison
-//! watch       the live view
-//! simulate    rules applied to recorded packets
-//! experiment  `raftq run`: phases, clients, verdict; repeated runs
-//! fleet       clusters over several hosts: agents and their controller
-//! control     the main thread of an attached raftq; its API, metrics and status
-//! nemesis     faults of roles and processes, and who leads
-//! attach      on and off a running cluster
-//! datapath    the verdict loop, what it records, and the reading of Raft messages
-//! results     the files of a run directory
-//! api         the documents of the API, and its client
-//! kernel      queues, iptables, namespaces, sockets, clock; all unsafe code
-//! core        rules, what happens to a packet, decoders, invariants       (no I/O, no clock)
-//! common      waiting, processes, text of files; shared with the harness
-//! ```
-//!
-//! `ARCHITECTURE.md` has the reasons; `core/engine/mod.rs` describes what happens to a packet.
+//! `ARCHITECTURE.md` has the layers and their reasons; `core/engine/mod.rs` describes what happens
+//! to a packet.
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 

@@ -36,10 +36,3 @@ as_user() {
         PATH="$PATH:${HOME:-/root}/.cargo/bin" "$@"
     fi
 }
-
-# tests_of PROGRAM MODULE: arguments that choose the tests of one module, or none for `-`.
-tests_of() {
-    [ "$2" = - ] && return
-    echo --exact
-    "$1" --list | sed -n "s/^\($2::[^:]*\): test\$/\1/p"
-}

@@ -1,9 +1,9 @@
 #!/bin/sh
-# setup.sh [host|dist|user|dev]: installs what is missing on a fresh Debian or Ubuntu machine. If
+# setup.sh [host|dist|user|test|dev]: installs what is missing on a fresh Debian or Ubuntu machine. If
 # nothing is missing, it is quick and does not use apt. `host` is what raftq and its own cluster need,
 # and `dist` adds what packages for other machines need. `user` (the default) adds to `host` the
-# systems that the shipped adapters start, and `dev` what raftq's tests and lints need as well: a
-# browser for the report, tshark, promtool, npm for the page's packages, podman with runc for
+# systems that the shipped adapters start, `test` what `make test` needs as well, and `dev` what
+# all tests and lints need: a browser for the report, tshark, promtool, npm for the page's packages, podman with runc for
 # containers (no image is downloaded), ssh with a server that is not started, and linters of scripts.
 set -eu
 cd "$(dirname "$0")/.."
@@ -21,6 +21,7 @@ missing() {
         programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
         [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
         ;;
+    test) programs="$programs xfsprogs:mkfs.xfs" ;;
     dev)
         programs="$programs chromium:chromium chromium-driver:chromedriver tshark:tshark npm:npm"
         programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
@@ -47,6 +48,20 @@ need_cargo() {
         die "setup: Rust $needed or newer is needed, and this cargo is $version." "$how"
 }
 
+# Building it takes minutes, so conda-forge's build is used where micromamba is installed.
+need_nextest() {
+    needed=$(sed -n 's/^nextest-version = "\(.*\)"/\1/p' .config/nextest.toml)
+    version=$(PATH="$PWD/.tools/nextest/bin:$PATH" as_user cargo nextest --version 2>/dev/null |
+        sed -n '1s/^cargo-nextest \([0-9.]*\).*/\1/p')
+    [ "$(printf '%s\n' "$needed" "$version" | sort -V | head -n 1)" != "$needed" ] || return 0
+    say "setup: installing cargo-nextest into .tools/nextest"
+    if command -v micromamba >/dev/null; then
+        as_user micromamba create -q -y -p "$PWD/.tools/nextest" -c conda-forge --override-channels \
+            "cargo-nextest>=$needed" && return
+    fi
+    as_user env -u RUSTC_WORKSPACE_WRAPPER cargo install --locked --root .tools/nextest cargo-nextest
+}
+
 need_cargo
 to_install=$(missing | tr '\n' ' ')
 if [ -n "$to_install" ]; then
@@ -59,6 +74,7 @@ case $for_whom in host | dist) exit 0 ;; esac
 for script in adapters/*/setup.sh; do
     "$script"
 done
+case $for_whom in test | dev) need_nextest ;; esac
 # promtool checks that Prometheus accepts the metrics and the dashboard's queries.
 if [ "$for_whom" = dev ] && [ ! -x .tools/prometheus/usr/bin/promtool ] &&
     ! command -v promtool >/dev/null; then

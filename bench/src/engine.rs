@@ -40,7 +40,7 @@ pub(crate) enum Engine {
 pub(crate) enum Hook {
     /// INPUT in both nodes' namespaces
     Nodes,
-    /// FORWARD in the namespace of the bridge
+    /// PREROUTING in the namespace of the bridge
     Bridge,
     /// INPUT in the namespace of two nodes that share its loopback
     Loopback,
@@ -107,7 +107,8 @@ impl Hook {
 
     /// Firewall rules like those of raftq, for measurements without raftq.
     pub(crate) fn plain_rules(self) -> String {
-        let (net, hook) = (self.network(), if self == Self::Bridge { "FORWARD" } else { "INPUT" });
+        let (net, hook) =
+            (self.network(), if self == Self::Bridge { "PREROUTING" } else { "INPUT" });
         let mut rules = String::from("*mangle\n");
         for (from, to) in [(1, 2), (2, 1)] {
             for proto in ["tcp", "udp"] {

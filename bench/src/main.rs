@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! main.rs     the commands
-//! driver.rs   the rounds of `run`, and its results in docs/benchmarks.md
+//! driver.rs   the rounds of `run`, and its results in bench/README.md
 //! clients.rs  the rounds of `clients`: the verdict loop with and without a thousand clients
 //! measure.rs  one sample of each experiment
 //! starts.rs   whether packets pass a rule after its start

@@ -2,7 +2,7 @@
 //! can affect need not be queued.
 //!
 //! The copies are read in the order in which the packets arrived, a little later: the kernel hands
-//! them over in blocks (`kernel/packets/tap/`). They are counted, and their Raft messages go to the
+//! them over in blocks (`kernel/tap.rs`). They are counted, and their Raft messages go to the
 //! watcher. Packets that are also queued have copies, too. If the kernel has no room for a copy,
 //! that is counted, and the observation is incomplete.
 
@@ -158,14 +158,14 @@ pub struct Place {
 }
 
 /// Starts reading. `elsewhere` are the nodes on other hosts, `shared` those that share a network
-/// stack, and `stacks` their stacks; `ear` is there if the cluster has a protocol, and `tracer` if
-/// all packets are captured.
+/// stack, and `stacks` their stacks; `decoding` is there if the cluster has a protocol, and
+/// `tracer` if all packets are captured.
 pub fn start(
     places: Vec<Place>,
     table: &Table,
     elsewhere: Vec<NodeId>,
     (shared, stacks): (&[NodeId], Stacks),
-    (messages, tracer): (Option<MessageReader>, Option<Tracer>),
+    (decoding, tracer): (Option<MessageReader>, Option<Tracer>),
     reports: Post<Report>,
 ) -> io::Result<Copies> {
     let arrived = Arc::new(Arrived::new(table.links()));
@@ -173,7 +173,7 @@ pub fn start(
     let orders = Arc::new(Orders::default());
     let leaders = Arc::new(Mutex::new(Leaders::of(table.group.as_deref())));
     let (moves, places_in) = unbounded();
-    let whole = messages.is_some() || tracer.is_some();
+    let whole = decoding.is_some() || tracer.is_some();
     let reader = Reader {
         sources: places.into_iter().enumerate().flat_map(sources).collect(),
         moved: places_in,
@@ -185,7 +185,7 @@ pub fn start(
         leaders: Arc::clone(&leaders),
         arrived: Arc::clone(&arrived),
         orders: Arc::clone(&orders),
-        messages,
+        decoding,
         tracer,
         short: Vec::new(),
         reports,
@@ -259,7 +259,7 @@ struct Reader {
     leaders: Arc<Mutex<Leaders>>,
     arrived: Arc<Arrived>,
     orders: Arc<Orders>,
-    messages: Option<MessageReader>,
+    decoding: Option<MessageReader>,
     /// Captures all packets.
     tracer: Option<Tracer>,
     /// The sender and the receiver of connections of which only the first bytes are copied.
@@ -277,8 +277,8 @@ impl Reader {
         loop {
             // Another host may correct it.
             let start = Nanos(self.orders.start.load(Ordering::Acquire));
-            if let Some(messages) = self.messages.as_ref().filter(|_| start > Nanos::ZERO) {
-                messages.start(start);
+            if let Some(decoding) = self.decoding.as_ref().filter(|_| start > Nanos::ZERO) {
+                decoding.start(start);
             }
             let over = self.orders.over.load(Ordering::Acquire);
             if over {
@@ -307,8 +307,8 @@ impl Reader {
             }
             poll::pause(ROUND);
         }
-        if let Some(messages) = &mut self.messages {
-            messages.finish(clock::now_ns());
+        if let Some(decoding) = &mut self.decoding {
+            decoding.finish(clock::now_ns());
         }
     }
 
@@ -348,7 +348,7 @@ impl Reader {
             leaders,
             arrived,
             orders,
-            messages,
+            decoding,
             tracer,
             reports,
             ..
@@ -365,8 +365,8 @@ impl Reader {
                     && !elsewhere.is_empty()
                     && elsewhere.contains(&link.ends(senders.nodes()).1)
                 {
-                    if let Some(messages) = messages {
-                        messages.read_outgoing(at, &view, bytes);
+                    if let Some(decoding) = decoding {
+                        decoding.read_outgoing(at, &view, bytes);
                     }
                     tap.advance();
                     continue;
@@ -375,14 +375,14 @@ impl Reader {
                 if let Some(tracer) = tracer {
                     tracer.observed(at, link, &view, bytes);
                 }
-                if let Some(messages) = messages {
-                    let (messages, entries) = messages.listen(at, &view, bytes);
+                if let Some(decoding) = decoding {
+                    let (messages, entries) = decoding.listen(at, &view, bytes);
                     if !messages.is_empty() && !orders.silent.load(Ordering::Acquire) {
                         let content = Content { payload: &[], messages, entries };
                         let mut leaders = leaders.lock().unwrap_or_else(PoisonError::into_inner);
                         report(&mut leaders, from, at.saturating_sub(start), &content, reports);
                     }
-                    messages.pass_on(at, link);
+                    decoding.pass_on(at, link);
                 }
             }
             tap.advance();
@@ -392,10 +392,10 @@ impl Reader {
     /// Has the kernel copy less of connections that cannot be read, because they are encrypted or
     /// transfer a snapshot, until they can be read again.
     fn shorten(&mut self) {
-        let Some(messages) = self.messages.as_mut().filter(|_| self.tracer.is_none()) else {
+        let Some(decoding) = self.decoding.as_mut().filter(|_| self.tracer.is_none()) else {
             return;
         };
-        let reader = messages.reader();
+        let reader = decoding.reader();
         let mut short = self.short.clone();
         short.retain(|&(from, to)| !reader.reads(from, to));
         short.extend(reader.unreadable().filter(|one| !self.short.contains(one)));
@@ -416,8 +416,8 @@ impl Reader {
         let missed = self.missed_before + lost.sum::<u64>();
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
-            if let Some(messages) = &mut self.messages {
-                messages.mark_gap(now);
+            if let Some(decoding) = &mut self.decoding {
+                decoding.mark_gap(now);
             }
         }
     }

@@ -15,7 +15,8 @@ fn root() -> &'static Path {
 fn pages() -> Vec<(PathBuf, String)> {
     let docs = fs::read_dir(root().join("docs")).expect("a directory of the project");
     let docs = docs.map(|entry| entry.expect("a readable directory").path());
-    let single = ["README.md", "ARCHITECTURE.md", "SECURITY.md", "adapters/README.md"];
+    let single =
+        ["README.md", "ARCHITECTURE.md", "SECURITY.md", "adapters/README.md", "bench/README.md"];
     let all = single.iter().map(|name| root().join(name)).chain(docs);
     let all = all.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
     let read = |path: PathBuf| {
@@ -149,4 +150,32 @@ fn commands_are_understood() {
         }
     }
     assert!(checked >= 25, "only {checked} commands were found");
+}
+
+#[test]
+fn every_key_of_the_schemas_is_in_the_docs() {
+    fn collect(schema: &serde_json::Value, keys: &mut Vec<String>) {
+        keys.extend(schema["properties"].as_object().into_iter().flat_map(|it| it.keys().cloned()));
+        let maps = schema.as_object().into_iter().flat_map(|it| it.values());
+        maps.chain(schema.as_array().into_iter().flatten()).for_each(|it| collect(it, keys));
+    }
+    let docs: String = pages().into_iter().map(|(_, text)| text).collect();
+    let is_named = |key: &String| {
+        [
+            format!("`{key}`"),
+            format!(".{key}`"),
+            format!(" {key}:"),
+            format!("`{key}:"),
+            format!("\n{key}:"),
+        ]
+        .iter()
+        .any(|form| docs.contains(form))
+    };
+    for file in ["tests/scenarios/schema.json", "adapters/schema.json", "rules/schema.json"] {
+        let (text, mut keys) = (fs::read(root().join(file)).expect("a schema"), Vec::new());
+        collect(&serde_json::from_slice(&text).expect("JSON"), &mut keys);
+        assert!(keys.len() > 30, "{file}: {keys:?}");
+        keys.retain(|key| !is_named(key));
+        assert!(keys.is_empty(), "{file}: no page has {keys:?}");
+    }
 }

@@ -2,7 +2,7 @@
 //! with their expected output and exit code, and runs in `NAME.in/`, which has the files. `[..]`
 //! matches any text within a line, `...` any lines.
 //!
-//! Inputs that need root or a cluster are in `tests/live/inputs/`.
+//! Inputs that need root or a cluster are in `tests/systems/inputs/`.
 
 #[test]
 fn every_input_has_the_expected_result() {

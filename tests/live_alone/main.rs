@@ -1,5 +1,4 @@
-//! Tests that need root and measure times, or load all CPUs: `tools/test.sh` runs one module
-//! after the other.
+//! Tests that need root and measure times, or load all CPUs. They run one after the other.
 
 mod backlog;
 mod bugs;

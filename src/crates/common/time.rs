@@ -1,7 +1,7 @@
 //! Time in nanoseconds of one monotonic clock, always passed as an argument.
 //!
 //! Nothing on the lower floors reads a clock. The verdict loop reads it once for each batch, after
-//! the batch was received (`kernel/clock.rs`), and passes the value down. So the same packets at
+//! the batch was received (`clock.rs`), and passes the value down. So the same packets at
 //! the same times give the same verdicts, and no delayed packet leaves early.
 
 use serde::{Deserialize, Serialize};

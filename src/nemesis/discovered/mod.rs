@@ -7,7 +7,7 @@
 //!
 //! A URL does not identify the member that answers: all members on one host may name `localhost`,
 //! and several may share one address. So each answer counts for the member whose id is in it
-//! (`found/claims.rs`). If a file has all members, its nodes are used (`found/listed.rs`).
+//! (`claims.rs`). If a file has all members, its nodes are used (`listed.rs`).
 
 mod claims;
 mod listed;

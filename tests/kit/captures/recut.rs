@@ -13,7 +13,7 @@ const BLOCK: usize = 24;
 const PIECE: u64 = 90;
 
 /// Pseudorandom numbers; the same seed gives the same ones.
-pub struct Dice(pub pub(crate) u64);
+pub struct Dice(pub u64);
 
 impl Dice {
     pub fn roll(&mut self, sides: u64) -> u64 {

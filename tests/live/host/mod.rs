@@ -7,7 +7,6 @@ mod disks;
 mod killed;
 mod limits;
 mod power;
-mod runs;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

@@ -2,7 +2,7 @@
 //!
 //! A [`Report`] collects every [`Diagnostic`] of one compilation, in the order of the file, and
 //! renders them with the offending line. What is an error is decided in `document.rs`, `parse.rs`
-//! and `compile.rs`.
+//! and `compile/`.
 
 use super::source::Source;
 use annotate_snippets::{AnnotationKind, Element, Group, Level, Origin, Renderer, Snippet};

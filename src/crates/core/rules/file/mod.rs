@@ -1,7 +1,7 @@
 //! A rule file as it was written: the types of the grammar and of its JSON schema.
 //!
 //! Nothing here is checked against anything else: names may be unknown and times impossible.
-//! `parse.rs` creates these values, `compile.rs` interprets them. Editors show the docs of the
+//! `parse.rs` creates these values, `compile/` interprets them. Editors show the docs of the
 //! fields as descriptions, so they are written for users.
 
 pub(crate) mod parse;

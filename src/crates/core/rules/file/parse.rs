@@ -1,6 +1,6 @@
 //! Reads a [`RuleFile`] from the tree of a text.
 //!
-//! Checks each value by itself: keys, types, words, durations. `compile.rs` checks values in
+//! Checks each value by itself: keys, types, words, durations. `compile/` checks values in
 //! combination. A wrong value is reported and left out, and reading continues.
 
 use super::{

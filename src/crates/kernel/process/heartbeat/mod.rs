@@ -2,7 +2,7 @@
 //!
 //! The verdict loop writes the time into it. The guardian process reads it, and removes the rules
 //! if it is too old. Both use only atomics, so neither side can ever wait for the other.
-//! `heart/stall.rs` explains why the loop has stopped, and `heart/priority.rs` raises priorities.
+//! `stall.rs` explains why the loop has stopped, and `priority.rs` raises priorities.
 
 pub mod priority;
 mod schedstat;

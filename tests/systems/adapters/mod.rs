@@ -57,7 +57,7 @@ fn programs(directory: &Path) -> PathBuf {
     let bin = directory.join("bin");
     fs::create_dir(&bin).expect("a directory");
     for file in ["kvd.py", "kvc.sh", "kvd-driver.py"] {
-        let source = root().join("tests/live/adapters").join(file);
+        let source = root().join("tests/systems/adapters").join(file);
         let program = bin.join(file).with_extension("");
         fs::copy(source, &program).expect("a program");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("its mode");

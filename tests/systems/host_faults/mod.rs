@@ -45,7 +45,7 @@ lasts: 3s";
 
 #[test]
 fn a_clock_fault_blames_only_the_program_that_has_a_bug() {
-    let adapter = raftq_testkit::experiment::root().join("tests/live/host/ticking.yaml");
+    let adapter = raftq_testkit::experiment::root().join("tests/systems/host_faults/ticking.yaml");
     let ran = |clock: &str, mode: &str| {
         let text = format!(
             "cluster: {{ adapter: {}, nodes: 1 }}

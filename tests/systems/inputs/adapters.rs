@@ -22,7 +22,7 @@ const STEP: Duration = Duration::from_millis(20);
 const TOKEN: &str = "s3cret-t0ken-of-the-test";
 
 fn server(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/inputs/adapters").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/systems/inputs/adapters").join(name)
 }
 
 /// A run in its own directory.

@@ -71,7 +71,7 @@ fn is_not_available(ran: &Ran, beside: &str) {
 /// A run with the server `kvd`, which processes one write at a time and takes 100 ms for each.
 fn slow(rules: &str) -> Ran {
     let directory = Scratch::new("rqunit").expect("a directory");
-    let source = fs::read_to_string(root().join("tests/live/adapters/kvd.py")).expect("kvd");
+    let source = fs::read_to_string(root().join("tests/systems/adapters/kvd.py")).expect("kvd");
     let write = "            data[self.path] = body";
     let slow = format!("            __import__('time').sleep(0.1)\n{write}");
     assert!(source.contains(write), "kvd has changed");

@@ -19,7 +19,7 @@ settle: 200ms
 
 /// Runs `flawed.py`, with this flaw on these nodes from the start of the rules on.
 fn run_flawed(flaw: &str, nodes: &str, more_rules: &str) -> Ran {
-    let adapter = root().join("tests/live/verdict/flawed.yaml");
+    let adapter = root().join("tests/systems/verdict/flawed.yaml");
     let scenario = format!(
         "cluster: {{ adapter: '{}' }}
 load: {{ workload: register, clients: 1, keys: 1, rate: 10, timeout: 5s }}
