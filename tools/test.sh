@@ -15,7 +15,8 @@ trap 'rm -rf "$scratch"' EXIT
 as_user cargo nextest list --workspace --all-targets --list-type binaries-only \
     --message-format json >"$scratch/binaries.json"
 [ "$profile" != built ] || exit 0
-as_user cargo metadata --format-version 1 >"$scratch/cargo.json"
+host=$(as_user rustc -vV | sed -n 's/^host: //p')
+as_user cargo metadata --format-version 1 --filter-platform "$host" >"$scratch/cargo.json"
 nextest=$(as_user sh -c 'command -v cargo-nextest')
 
 who=root

@@ -125,13 +125,16 @@ fn a_broken_line_is_reported_with_its_column_and_what_is_expected() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("h.jsonl");
     let text = "{\"raftq_history\":1,\"workload\":\"register\"}\n\
-        {\"t\":1,\"process\":1,\"type\":\"invoke\",\"f\":\"reed\",\"key\":\"k\"}\n\
+        {\"t\":1,\"process\":1,\"type\":\"invoce\",\"f\":\"read\",\"key\":\"k\"}\n\
         {\"t\":2,\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"key\":\"k\"}\n";
     fs::write(&path, text).expect("a file");
     let message = judge(&path, Budget::default()).expect_err("not a history").to_string();
     // The parser has read to the end of the wrong word.
-    assert!(message.contains("h.jsonl:2:45: not a line of a history, such as {"), "{message}");
-    assert!(message.contains("`reed`"), "{message}");
+    assert!(message.contains("h.jsonl:2:34: not a line of a history, such as {"), "{message}");
+    assert!(message.contains("`invoce`"), "{message}");
+    fs::write(&path, text.replace("invoce", "invoke").replace("read", "reed")).expect("a file");
+    let message = judge(&path, Budget::default()).expect_err("not a history").to_string();
+    assert!(message.contains("h.jsonl:2: `reed` does not belong to this workload"), "{message}");
     fs::write(&path, "").expect("a file");
     let message = judge(&path, Budget::default()).expect_err("not a history").to_string();
     assert!(message.contains("is empty"), "{message}");

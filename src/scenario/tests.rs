@@ -89,7 +89,7 @@ fn a_mix_that_never_calls_and_unknown_functions_are_refused() {
     };
     assert!(mix("{ add: 0 }").contains("never calls anything"));
     assert!(mix("{ ad: 1 }").contains("did you mean `add`?"));
-    assert!(mix("{ cas: 1 }").contains("it has add, read"));
+    assert!(mix("{ cas: 1 }").contains("it has read, add"));
 }
 
 #[test]

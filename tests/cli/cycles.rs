@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use syn::visit::{self, Visit};
 
 /// The source directories of the packages.
-const PACKAGES: [&str; 12] = [
+const PACKAGES: [&str; 11] = [
     "src",
     "src/crates/api",
     "src/crates/bus",
@@ -18,7 +18,6 @@ const PACKAGES: [&str; 12] = [
     "src/crates/watch",
     "harness/src",
     "adapters/embedded/src",
-    "tests/kit",
     "bench/src",
 ];
 

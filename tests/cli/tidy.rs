@@ -40,7 +40,7 @@ fn sources() -> Vec<(PathBuf, String)> {
 
 /// The modules, the packages and the modules of `core`, from the top. Each may import only from
 /// those after it.
-const LAYERS: [&str; 28] = [
+const LAYERS: [&str; 27] = [
     "lib",
     "main",
     "bin",
@@ -67,7 +67,6 @@ const LAYERS: [&str; 28] = [
     "yaml",
     "wire",
     "packet",
-    "time",
     "common",
 ];
 

@@ -84,7 +84,7 @@ fn a_killed_owner_leaves_no_process_and_what_it_leaves_is_cleaned() {
     let inside = Launch { args: [&inside.args[..], &address].concat(), ..inside };
     let mut stranger = Process::spawn(inside).expect("it starts");
     let output = Command::new(raftq_testkit::RAFTQ).arg("clean").output().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{output:?}");
     for (space, _) in &held {
         assert!(!space.exists(), "{} is left; it said:\n{said}", space.display());

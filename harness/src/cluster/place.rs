@@ -166,3 +166,20 @@ impl Net {
         self.node(number - 1)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_nodes_may_share_a_port_or_an_address_but_not_both() {
+        let ports = BTreeMap::from([("peer".to_owned(), 7000)]);
+        let places = |hosts: [u8; 2]| {
+            let hosts = hosts.map(|host| (IpAddr::from([10, 0, 0, host]), PathBuf::new()));
+            Net::elsewhere(hosts.into()).places(&ports, 2, Path::new(""))
+        };
+        assert_eq!(Net::check_distinct(&places([1, 2])), Ok(()));
+        let error = Net::check_distinct(&places([1, 1])).expect_err("they collide");
+        assert!(error.message.starts_with("n2: its peer port 10.0.0.1:7000"), "{error}");
+    }
+}

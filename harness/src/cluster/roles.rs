@@ -152,3 +152,41 @@ fn ask(mut watch: Box<dyn Watch>, view: &Mutex<View>, stop: &AtomicBool) {
         pause(EVERY);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes that have each reported whom they follow, and their term. Node `i` has the id `i`.
+    fn roles(nodes: &[(usize, u64)]) -> Roles {
+        let view = |(i, &(leader, term)): (usize, &(usize, u64))| {
+            let status = NodeStatus {
+                leads: i == leader,
+                leader: Some(leader.to_string()),
+                member: None,
+                term: Some(term),
+            };
+            // In the future, so that it is fresh however slow the test is.
+            Mutex::new(View { status: Some(status), at: Duration::MAX, ..View::default() })
+        };
+        let views = Arc::new(nodes.iter().enumerate().map(view).collect());
+        Roles { views, stop: Arc::default(), threads: Vec::new() }
+    }
+
+    #[test]
+    fn of_two_leaders_the_one_of_the_higher_term_counts() {
+        let split = roles(&[(0, 2), (2, 3), (2, 3)]);
+        assert_eq!(split.leader(), Some((2, 3)));
+        assert_eq!(
+            [&[0, 1, 2][..], &[1, 2], &[1], &[]].map(|among| split.agreed(among)),
+            [None, Some(2), None, None]
+        );
+    }
+
+    #[test]
+    fn an_old_status_does_not_count() {
+        let all = roles(&[(0, 2), (0, 2)]);
+        all.views[0].lock().expect("no panic").at = now().saturating_sub(FRESH);
+        assert_eq!((all.leader(), all.agreed(&[0, 1])), (None, None));
+    }
+}

@@ -142,3 +142,40 @@ fn pem(path: &Path) -> Result<PathBuf> {
     let path = path.display();
     Err(Error::new(format!("{path} is not a PEM file in ASCII, without a byte order mark")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn access(url: &str) -> Access {
+        Access { urls: vec![url.into()], ..Access::default() }
+    }
+
+    #[test]
+    fn the_login_in_a_url_is_used_and_never_shown() {
+        let known = access("nats://ann:s%40cret@host:4222");
+        assert_eq!(known.login_in_urls(), Ok(Some("ann\ns@cret".into())));
+        assert_eq!(
+            (known.to_string(), known.public_urls()),
+            ("host:4222".into(), "nats://host:4222".into())
+        );
+        let error = access("ftp://ann:secret@host").check().expect_err("it is not NATS");
+        assert!(!error.to_string().contains("secret"), "{error}");
+    }
+
+    #[test]
+    fn a_login_has_one_line_or_two_however_they_end() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("login");
+        for (text, is_login) in [
+            ("token", true),
+            ("\u{feff}ann\r\npassword\r\n", true),
+            ("", false),
+            ("a\nb\nc", false),
+        ] {
+            std::fs::write(&path, text).expect("a file");
+            let checked = Access { login: Some(path.clone()), ..access("nats://host") }.check();
+            assert_eq!(checked.is_ok(), is_login, "{text:?}: {checked:?}");
+        }
+    }
+}

@@ -107,3 +107,26 @@ fn refuse_mode(path: &Path, bits: u32, can: &str, right: &str) -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_signed_bytes_pass_and_only_with_the_signers_key() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = |name: &str, text: String| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).expect("a file");
+            path
+        };
+        let [(secret, public), (_, other)] = [(); 2].map(|()| SigningKey::create().expect("keys"));
+        let signature = SigningKey::read(&file("secret", secret)).expect("a key").sign(b"order");
+        let [public, other] = [file("public", public), file("other", other)];
+        assert!(SigningKey::read(&public).is_err());
+        let [public, other] = [public, other].map(|path| PublicKey::read(&path).expect("a key"));
+        assert!(public.verifies(b"order", &signature));
+        assert!(!public.verifies(b"other", &signature) && !other.verifies(b"order", &signature));
+        assert!(!public.verifies(b"order", &signature[1..]));
+    }
+}

@@ -60,6 +60,7 @@ struct Host {
     directory: Scratch,
     records: Scratch,
     seed: u64,
+    has_layer: bool,
 }
 
 impl Host {
@@ -72,7 +73,8 @@ impl Host {
         if let Some(plan) = disk {
             request(&mut helper, &Request::Format(directory.path().into(), plan)).expect("a disk");
         }
-        Self { node: start(&mut helper, &directory), helper, directory, records, seed: 1 }
+        let (node, has_layer) = (start(&mut helper, &directory), disk.is_some_and(|it| it.layer));
+        Self { node, helper, directory, records, seed: 1, has_layer }
     }
 
     fn with_layer() -> Self {
@@ -102,7 +104,10 @@ impl Host {
         request(&mut self.helper, &Request::Release).expect("it is released");
         self.node.0.wait().expect("it ends");
         if let Some(action) = action {
-            self.begin(action);
+            let Request::Inject(fault) = begin("it", action, self.seed) else { unreachable!() };
+            // Without the layer a power failure acts only in part, which the rule has to allow.
+            let fault = Activation { optional: !self.has_layer, ..fault };
+            request(&mut self.helper, &Request::Inject(fault)).expect(action);
         }
         self.node = start(&mut self.helper, &self.directory);
     }

@@ -124,3 +124,51 @@ impl Faults {
         if fails { Err(Errno::EIO.into()) } else { Ok(()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(effect: Effect) -> Faults {
+        let faults = Faults::default();
+        faults.begin(
+            "it",
+            &IoFault { of: vec![Operation::Sync], files: Some("*.wal".into()), effect },
+            1,
+        );
+        faults
+    }
+
+    fn sync(faults: &Faults, path: &str) -> Fate {
+        faults.decide(Operation::Sync, 0, || path.into())
+    }
+
+    #[test]
+    fn an_error_hits_only_the_first_operations_of_the_named_kind_and_files() {
+        let faults = with(Effect::Error(2));
+        assert!(!faults.decide(Operation::Write, 0, || "a.wal".into()).fails);
+        let failed = ["a.db", "log/a.wal", "b.wal", "b.wal"].map(|path| sync(&faults, path).fails);
+        assert_eq!(failed, [false, true, true, false]);
+        assert!(!faults.may_sync_fail());
+        assert_eq!(faults.end("it"), 2);
+    }
+
+    #[test]
+    fn a_hanging_operation_goes_on_when_its_rule_ends_and_fails_when_its_node_is_killed() {
+        for is_killed in [false, true] {
+            let faults = with(Effect::Hang);
+            let fate = sync(&faults, "a.wal");
+            assert!(fate.is_delayed());
+            std::thread::scope(|scope| {
+                let waiting = scope.spawn(|| faults.wait(fate).map_err(|e| e.kind()));
+                if is_killed {
+                    faults.set_released(true)
+                } else {
+                    assert_eq!(faults.end("it"), 1)
+                }
+                let expected = if is_killed { Err(io::ErrorKind::Interrupted) } else { Ok(()) };
+                assert_eq!(waiting.join().expect("it ends"), expected);
+            });
+        }
+    }
+}

@@ -151,3 +151,36 @@ fn lost_sectors(file: &File, writes: &[(u64, Vec<u8>)]) -> io::Result<Vec<(u64, 
     }
     Ok(lost)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A file of 8 sectors after a power failure, of which a write of ones was not synced.
+    fn torn(seed: u64, truncated_to: u64) -> Vec<u8> {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("wal");
+        std::fs::write(&path, [0; 8 * SECTOR]).expect("a file");
+        let file = identity(&File::open(&path).expect("a file")).expect("its inode");
+        let mut writes = Writes::default();
+        writes.push(file, 0, vec![1; 8 * SECTOR]);
+        writes.truncate(file, truncated_to);
+        writes.keep_parts(directory.path(), seed).expect("it can be written");
+        std::fs::read(&path).expect("a file")
+    }
+
+    #[test]
+    fn some_whole_sectors_of_a_write_are_kept_as_the_seed_decides() {
+        for seed in 0..20 {
+            let bytes = torn(seed, u64::from(u32::MAX));
+            assert!(bytes.chunks(SECTOR).all(|sector| sector.iter().all(|it| *it == sector[0])));
+            assert!(bytes.contains(&0) && bytes.contains(&1), "seed {seed}");
+            assert_eq!(bytes, torn(seed, u64::from(u32::MAX)));
+        }
+    }
+
+    #[test]
+    fn what_was_truncated_away_does_not_come_back() {
+        assert!((0..20).all(|seed| !torn(seed, 2 * SECTOR as u64)[2 * SECTOR..].contains(&1)));
+    }
+}
