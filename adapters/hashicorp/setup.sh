@@ -1,5 +1,6 @@
 #!/bin/sh
 # Builds the server into .tools/, with Debian's packages of hashicorp/raft. `make setup` runs it.
+# shellcheck disable=SC2154 # begin_part sets $part.
 set -eu
 cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null

@@ -1,6 +1,7 @@
 #!/bin/sh
 # setup.sh [RELEASE]: puts PySyncObj and the server into .tools/.
 # `make setup` runs it without a release.
+# shellcheck disable=SC2154 # begin_part sets $part.
 set -eu
 cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null

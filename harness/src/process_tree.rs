@@ -27,12 +27,12 @@ const STEP: Duration = Duration::from_millis(1);
 
 /// A process and its descendants. Dropping it kills them all.
 #[derive(Debug)]
-pub(crate) struct Family {
+pub(crate) struct ProcessTree {
     first: Process,
     mark: String,
 }
 
-impl Family {
+impl ProcessTree {
     pub(crate) fn spawn(mut launch: Launch) -> Result<Self> {
         let mark = owner::unique("rqnode");
         launch.env.push((MARK.into(), mark.clone()));
@@ -150,7 +150,7 @@ impl Family {
     }
 }
 
-impl Drop for Family {
+impl Drop for ProcessTree {
     fn drop(&mut self) {
         if self.first.session().is_some() {
             let _ = self.kill();

@@ -207,7 +207,7 @@ impl Request {
 
 /// The response to a call that took effect, or whose condition was not met.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum Response {
     /// To a read: the value, or `None` if the key is absent.
     Value(Option<String>),
     /// To a list: full keys with their values, sorted by key.
@@ -247,7 +247,7 @@ pub enum Promise {
 /// of the clients. Connections are kept between calls, and calls are never repeated.
 pub trait Session: Send {
     /// Makes a call, and returns after `limit` at the latest.
-    fn call(&mut self, request: &Request, limit: Duration) -> Result<Answer, Failure>;
+    fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure>;
 
     /// What the system promises for its last response, if that differs from the promise for the
     /// operation.

@@ -62,7 +62,7 @@ fn watches() {
         ("no client made", "write 12 fail; watch 6 [7,12]"),
         ("also has revision 4", "watch 6 [7,11]"),
         ("two changes", "write 12 4"),
-        ("after 4 had been given", "write 12 3"),
+        ("after revision 4 had been seen", "write 12 3"),
         ("another value", "read 4 10"),
         ("another value", "read 3 null"),
         ("undecided", "watch 1 []"),

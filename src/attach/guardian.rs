@@ -13,7 +13,7 @@ use crate::kernel::control_socket::listener;
 use crate::kernel::firewall::iptables::{self, Installed};
 use crate::kernel::poll::Poller;
 use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::kernel::process::heartbeat::priority::Hurry;
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
 use crate::kernel::process::heartbeat::{Heartbeat, Phase};
 use crate::kernel::recovery::{paused, record};
 use crate::time::Nanos;
@@ -37,12 +37,12 @@ const FROZEN: Nanos = Nanos::from_millis(250);
 
 /// What the guardian has to remove. It receives this before any rule is put in.
 #[derive(Debug, Serialize, Deserialize)]
-struct Charge {
+struct CleanupList {
     run_id: String,
     installed: Vec<Installed>,
 }
 
-impl Charge {
+impl CleanupList {
     /// The rules where they are now, from raftq's record: they move with nodes that start again in
     /// another namespace.
     fn installed(&self) -> Vec<Installed> {
@@ -72,7 +72,7 @@ impl Guardian {
             .process_group(0)
             .spawn()?;
         let mut pipe = child.stdin.take();
-        let charge = Charge { run_id: run_id.into(), installed: installed.to_vec() };
+        let charge = CleanupList { run_id: run_id.into(), installed: installed.to_vec() };
         if let Some(pipe) = &mut pipe {
             serde_json::to_writer(&mut *pipe, &charge)?;
             pipe.write_all(b"\n")?;
@@ -124,7 +124,7 @@ fn guard() -> io::Result<()> {
         // raftq died before it had sent what it would put in, so it never put it in.
         return Ok(());
     }
-    let charge: Charge = serde_json::from_str(&line)?;
+    let charge: CleanupList = serde_json::from_str(&line)?;
     limit_thread(capabilities::FIREWALL, Some(&record::directory()));
     let mut poller = Poller::new()?;
     let stdin = io::stdin();
@@ -169,7 +169,7 @@ fn guard() -> io::Result<()> {
 /// Cleans up after raftq has died. Programs that it had started to put rules in may still run, and
 /// hold the lock. There is time to wait for them: raftq's queues are closed, so its rules let
 /// packets pass.
-fn after_death(charge: &Charge) {
+fn after_death(charge: &CleanupList) {
     // First, because the rest may take its time.
     resume(charge);
     // Nothing listens there any more, whether the rules can be removed or not.
@@ -189,7 +189,7 @@ fn after_death(charge: &Charge) {
 }
 
 /// Resumes the processes that raftq has stopped. Returns whether that succeeded.
-fn resume(charge: &Charge) -> bool {
+fn resume(charge: &CleanupList) -> bool {
     match paused::resume_all(&charge.run_id) {
         Ok(0) => true,
         Ok(n) => {
@@ -204,8 +204,8 @@ fn resume(charge: &Charge) -> bool {
 }
 
 /// Resumes stopped processes and removes all rules. Returns whether nothing is left.
-fn take_away(charge: &Charge, why: &str) -> bool {
-    let _hurry = Hurry::begin();
+fn take_away(charge: &CleanupList, why: &str) -> bool {
+    let _hurry = RaisedPriority::begin();
     let mut whole = resume(charge);
     let all = charge.installed();
     for (installed, result) in all.iter().zip(iptables::remove_all(&all)) {

@@ -18,7 +18,7 @@ use crate::datapath::wiring::Wiring;
 use crate::datapath::{copies, mailbox, socket_lookup};
 use crate::engine::{Engine, Limits, Prepared};
 use crate::kernel::doctor;
-use crate::kernel::firewall::bypass_check::Standing;
+use crate::kernel::firewall::bypass_check::BypassCheck;
 use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables;
 use crate::kernel::firewall::restore::Flavour;
@@ -30,7 +30,7 @@ use crate::kernel::process::heartbeat::Heartbeat;
 use crate::kernel::process::sched::Urgency;
 use crate::kernel::queue::PacketQueue;
 use crate::kernel::queue::losses::Losses;
-use crate::kernel::queue::nfq_crate::NfqTwin;
+use crate::kernel::queue::nfq_crate::NfqCrateQueue;
 use crate::kernel::queue::nfqueue::NfQueue;
 use crate::kernel::recovery::paused::Paused;
 use crate::kernel::recovery::record::{self, Record};
@@ -89,7 +89,7 @@ pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Erro
             // The `nfq` crate can neither have a second queue nor change its settings later.
             let gso = !table.needs_segments();
             let whole = whole || table.needs().bytes;
-            let opening = Opening { open: NfqTwin::open, gso, whole, has_second: false };
+            let opening = Opening { open: NfqCrateQueue::open, gso, whole, has_second: false };
             attach_with(table, options, opening)
         }
     }
@@ -134,7 +134,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     for (site, &queue) in plan.sites.iter().zip(&opened.numbers) {
         let spec = Spec { site, nodes: &table.nodes, chain: &chain, queue };
         for ready in iptables::prepare(&spec, flavour)? {
-            let (state, sentences) = Standing::new(&spec, &ready.installed);
+            let (state, sentences) = BypassCheck::new(&spec, &ready.installed);
             standing.push(state);
             warnings.extend(sentences);
             prepared.push(ready);

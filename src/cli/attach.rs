@@ -149,7 +149,7 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
 }
 
 /// The result of attaching, and the directory of the session, if one was requested.
-struct Came {
+struct AttachOutcome {
     result: Result<Outcome, Error>,
     session: Option<Session>,
 }
@@ -158,7 +158,7 @@ struct Came {
 fn perform(
     args: &AttachArgs,
     go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Error>,
-) -> Result<Came, ExitCode> {
+) -> Result<AttachOutcome, ExitCode> {
     let color = status::color();
     let asked = discovery::find(args)?;
     let found = asked.as_ref().map(|asked| Arc::clone(&asked.found));
@@ -241,10 +241,10 @@ fn perform(
     if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
         fleet.collect(outcome);
     }
-    Ok(Came { result: result.map(|outcome| outcome.judged(found.is_none())), session })
+    Ok(AttachOutcome { result: result.map(|outcome| outcome.judged(found.is_none())), session })
 }
 
-impl Came {
+impl AttachOutcome {
     /// Prints the result, closes the directory, and returns the exit code. The first `printed`
     /// warnings are not printed again.
     fn finish(self, printed: usize, json: bool) -> ExitCode {

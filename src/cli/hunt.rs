@@ -32,7 +32,7 @@ pub(super) struct HuntArgs {
     /// Seed of random decisions
     #[arg(long, value_name = "N", default_value_t = 0)]
     seed: u64,
-    /// Directory of the hunt; one that is in there goes on [default: runs/hunt-NAME]
+    /// Output directory; an existing hunt is resumed [default: runs/hunt-NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]

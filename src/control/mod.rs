@@ -33,9 +33,9 @@ use crate::control::healing::Healing;
 use crate::control::remote::{Command, Controller};
 use crate::control::status::Status;
 use crate::datapath::mailbox::Order;
-use crate::kernel::control_socket::listener::{Door, Listen};
+use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::process::heartbeat::priority::Hurry;
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
 use crate::kernel::process::signals::SignalRequest;
 use crate::kernel::terminal::color::Line;
 use crate::nemesis::binding::parked;
@@ -142,7 +142,7 @@ pub fn apply<T>(
     let scheduled = idle.as_ref().unwrap_or(&table);
     let disturb = Disturb::new(scheduled, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
-    let loopback = run.listen.map(Door::loopback).transpose()?;
+    let loopback = run.listen.map(ControlListener::loopback).transpose()?;
     let written = run.end_of(scheduled);
     let table = Arc::new(parked(table));
     let mut attached = match run.attach {
@@ -521,7 +521,7 @@ impl Control<'_> {
 
     fn finish<T>(mut self, finish: impl FnOnce(RulesEnded) -> T) -> T {
         // High priority until `detach`, which asks for it itself.
-        let hurry = Hurry::begin();
+        let hurry = RaisedPriority::begin();
         self.settle();
         self.look_at_last();
         // This closes the control socket, so no rule is switched from here on.

@@ -1,4 +1,4 @@
-//! A raftq whose rules are decided about on another host: it gets tables and orders from there, and
+//! Agent mode: raftq gets its rule tables and commands from a controller on another host, and
 //! sends reports back. It has no schedule of its own, and ends when it is asked to.
 
 use super::Control;
@@ -80,8 +80,7 @@ pub(super) fn start_with(
                     let late = clock::now_ns().saturating_sub(attached.start + after);
                     if late > Nanos::ZERO {
                         let ms = late.as_secs_f64() * 1e3;
-                        let what =
-                            format!("rules acted only from {ms:.1} ms on, because it is slow");
+                        let what = format!("started its rules {ms:.1} ms late");
                         attached.warnings.push(what);
                     }
                 }

@@ -3,7 +3,7 @@
 
 use crate::attach::attached::Attached;
 use crate::engine::{Edge, Prepared};
-use crate::kernel::terminal::color::{Line, Tone, paint};
+use crate::kernel::terminal::color::{Line, TextStyle, paint};
 use crate::rules::Table;
 use crate::rules::table::Rule;
 use crate::time::Nanos;
@@ -70,12 +70,12 @@ impl Status {
 
     /// Prints a warning, quiet or not.
     pub fn warn(&mut self, line: &str) {
-        self.write_line(&paint("warning: ", Tone::Doubt, self.color), line);
+        self.write_line(&paint("warning: ", TextStyle::Doubt, self.color), line);
     }
 
     /// Prints a violation, quiet or not.
     pub fn violated(&mut self, line: &str) {
-        self.write_line(&paint("violated on the wire: ", Tone::Bad, self.color), line);
+        self.write_line(&paint("violated on the wire: ", TextStyle::Bad, self.color), line);
     }
 
     /// Prints that a rule started or ended.
@@ -192,16 +192,20 @@ impl Status {
         let some = |n: u64, what: &str| if n > 0 { format!("{n} {what}") } else { String::new() };
         let active: Vec<&str> = self.active(table).collect();
         let (active, tone) = match active.as_slice() {
-            [] => ("no rule is active".to_owned(), Tone::Quiet),
-            active => (active.join(", "), Tone::Doubt),
+            [] => ("no rule is active".to_owned(), TextStyle::Quiet),
+            active => (active.join(", "), TextStyle::Doubt),
         };
         Line::new()
-            .piece(format!("{:6.1}s", t.as_secs_f64()), Tone::Strong, 9)
-            .piece(format!("{} packets", attached.packets()), Tone::Plain, 4)
-            .piece(format!("{matched} matched"), Tone::Plain, 5)
-            .piece(format!("{} held", totals.held.get()), Tone::Plain, 3)
-            .piece(format!("{lost} lost"), if lost > 0 { Tone::Doubt } else { Tone::Plain }, 6)
-            .piece(some(totals.unattributed.get(), "unattributed"), Tone::Doubt, 2)
+            .piece(format!("{:6.1}s", t.as_secs_f64()), TextStyle::Strong, 9)
+            .piece(format!("{} packets", attached.packets()), TextStyle::Plain, 4)
+            .piece(format!("{matched} matched"), TextStyle::Plain, 5)
+            .piece(format!("{} held", totals.held.get()), TextStyle::Plain, 3)
+            .piece(
+                format!("{lost} lost"),
+                if lost > 0 { TextStyle::Doubt } else { TextStyle::Plain },
+                6,
+            )
+            .piece(some(totals.unattributed.get(), "unattributed"), TextStyle::Doubt, 2)
             .list(format!("[{active}]"), tone, 7)
     }
 

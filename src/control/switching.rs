@@ -9,10 +9,10 @@ use crate::control::api::{Command, Switch, To};
 use crate::control::status::Status;
 use crate::engine::{Prepared, Silenced};
 use crate::kernel::control_socket::http::Response;
-use crate::kernel::control_socket::listener::{Door, Visitor};
+use crate::kernel::control_socket::listener::{ControlListener, Visitor};
 use crate::nemesis::binding::parked;
 use crate::nemesis::switches::{Switched, Switches, Unable, bind};
-use crate::nemesis::{Disturb, Happened, Ordered as Done};
+use crate::nemesis::{Disturb, Happened, SwitchResult};
 use crate::results::gap::{Gap, Missing};
 use crate::rules::table::Rule;
 use crate::rules::table::binding::Bound;
@@ -29,7 +29,7 @@ const RULES: &str = "rules";
 /// The rules in force, and tables that are not in force yet.
 pub(super) struct Tables<'a> {
     /// Tables that were ordered and not yet reported as adopted, in order.
-    pub(super) pending: VecDeque<Ordered<'a>>,
+    pub(super) pending: VecDeque<PendingTable<'a>>,
     /// The rules of the file, and which of them were switched.
     pub(super) switches: Switches,
     /// Clients that wait for the silence of a fault that they have switched on.
@@ -43,7 +43,7 @@ impl Tables<'_> {
 }
 
 /// A table that was ordered and is not in force yet.
-pub(super) struct Ordered<'a> {
+pub(super) struct PendingTable<'a> {
     pub(super) pending: Pending,
     why: Why<'a>,
 }
@@ -65,11 +65,11 @@ pub(super) enum Why<'a> {
 pub(super) struct Asked {
     id: u64,
     by: Visitor,
-    deed: Deed,
+    deed: SwitchRequest,
 }
 
 #[derive(Debug)]
-enum Deed {
+enum SwitchRequest {
     Switched(String, To, Option<Nanos>),
     Loaded(String, Value),
 }
@@ -84,11 +84,11 @@ struct Silence {
 /// that was asked for is required, and open by now.
 pub(super) fn serve(
     attached: &mut Attached,
-    loopback: Option<Door>,
+    loopback: Option<ControlListener>,
     status: &mut Status,
 ) -> Result<Option<Server>, Error> {
     let mut doors = Vec::new();
-    match Door::own(attached.run_id()) {
+    match ControlListener::own(attached.run_id()) {
         Ok(own) => doors.push(own),
         Err(e) => attached.warnings.push(format!(
             "there is no control socket, so `raftq rules` cannot reach this run ({e})"
@@ -173,7 +173,7 @@ impl<'a> Control<'a> {
                         _ => None,
                     };
                     self.tables.switches.set(&name, to);
-                    let deed = Deed::Switched(name, switch.to, until);
+                    let deed = SwitchRequest::Switched(name, switch.to, until);
                     self.order_table(Why::Asked(Asked { id, by, deed }))?;
                     None
                 }
@@ -186,11 +186,13 @@ impl<'a> Control<'a> {
         };
         let done = self.disturb.switch(t, i, switch.to, switch.lasts);
         let lasts = switch.lasts.or(lasts).filter(|_| switch.to == To::On);
-        let deed = Deed::Switched(name, switch.to, lasts.map(|lasts| t + lasts));
+        let deed = SwitchRequest::Switched(name, switch.to, lasts.map(|lasts| t + lasts));
         let asked = Asked { id, by, deed };
         match done {
-            Ok(Done::Now) => self.report_done(t, asked),
-            Ok(Done::OnceSilent(fault)) => self.tables.silences.push(Silence { fault, asked }),
+            Ok(SwitchResult::Now) => self.report_done(t, asked),
+            Ok(SwitchResult::OnceSilent(fault)) => {
+                self.tables.silences.push(Silence { fault, asked });
+            }
             Err(unable) => return Ok(Some(refused(unable))),
         }
         Ok(None)
@@ -259,7 +261,7 @@ impl<'a> Control<'a> {
                 return Some(Response::json(422, &value));
             }
         };
-        let deed = Deed::Loaded(name, compiled.warnings.json());
+        let deed = SwitchRequest::Loaded(name, compiled.warnings.json());
         match self.replace_rules(compiled.table, Asked { id, by, deed }) {
             Ok(()) => None,
             Err(error) => Some(Response::error(409, &error.message, &error.hint)),
@@ -307,14 +309,14 @@ impl<'a> Control<'a> {
         let former =
             self.tables.pending.back().map_or(&self.attached.table, |last| &last.pending.table);
         let pending = self.attached.adopt(table, former)?;
-        self.tables.pending.push_back(Ordered { pending, why });
+        self.tables.pending.push_back(PendingTable { pending, why });
         Ok(())
     }
 
     /// The first table in `pending` is in force since `at`.
     pub(super) fn adopted(&mut self, at: Nanos, active: Vec<u16>, former: &Prepared) {
         let ordered = self.tables.pending.pop_front();
-        let why = ordered.map(|Ordered { pending, why }| {
+        let why = ordered.map(|PendingTable { pending, why }| {
             self.attached.take_over(pending);
             why
         });
@@ -402,14 +404,14 @@ impl<'a> Control<'a> {
         let since =
             json!({ "in_force_s": t.as_secs_f64(), "in_force_ns": t.0, "by": by.to_string() });
         let (rule, what, answer) = match deed {
-            Deed::Switched(name, to, until) => {
+            SwitchRequest::Switched(name, to, until) => {
                 let lasts = until
                     .map_or(String::new(), |until| format!(" until {:.3} s", until.as_secs_f64()));
                 let what = format!("switched {}{lasts} by {by}", to.word());
                 let until = until.map(Nanos::as_secs_f64);
                 (name.clone(), what, json!({ "rule": name, "switched": to, "until_s": until }))
             }
-            Deed::Loaded(file, warnings) => {
+            SwitchRequest::Loaded(file, warnings) => {
                 let rules = self.attached.table.rules.len();
                 let what = format!("replaced by {file}, {rules} rules, by {by}");
                 (RULES.to_owned(), what, json!({ "rules": rules, "warnings": warnings }))

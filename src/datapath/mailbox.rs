@@ -97,9 +97,9 @@ pub enum Report {
 
 /// An eventfd that one thread rings and another polls.
 #[derive(Clone, Debug)]
-pub struct Bell(Arc<EventFd>);
+pub struct Waker(Arc<EventFd>);
 
-impl Bell {
+impl Waker {
     /// Creates a silent bell.
     pub fn new() -> io::Result<Self> {
         let flags = EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK;
@@ -118,7 +118,7 @@ impl Bell {
     }
 }
 
-impl AsFd for Bell {
+impl AsFd for Waker {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }
@@ -128,7 +128,7 @@ impl AsFd for Bell {
 #[derive(Debug)]
 pub struct Post<T> {
     sender: Sender<T>,
-    bell: Bell,
+    bell: Waker,
     flag: Arc<AtomicBool>,
 }
 
@@ -143,14 +143,14 @@ impl<T> Clone for Post<T> {
 pub struct Inbox<T> {
     receiver: Receiver<T>,
     /// Rings when something was posted.
-    pub bell: Bell,
+    pub bell: Waker,
     flag: Arc<AtomicBool>,
 }
 
 /// A channel for at most `capacity` letters.
 pub fn post<T>(capacity: usize) -> io::Result<(Post<T>, Inbox<T>)> {
     let (sender, receiver) = bounded(capacity);
-    let bell = Bell::new()?;
+    let bell = Waker::new()?;
     let flag = Arc::new(AtomicBool::new(false));
     let outer = Post { sender, bell: bell.clone(), flag: Arc::clone(&flag) };
     Ok((outer, Inbox { receiver, bell, flag }))

@@ -7,9 +7,9 @@
 //! that keeps them from being queued.
 
 use super::lanes::{Info, Lanes};
-use super::stored_packets::Parcels;
+use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
-use crate::datapath::capture::{Fate, Own, Tracer, Went};
+use crate::datapath::capture::{Fate, Own, PacketOutcome, Tracer};
 use crate::engine::held::COPIES;
 use crate::engine::mangle::{self, COMPOSED_MAX};
 use crate::engine::{
@@ -29,7 +29,7 @@ use std::io;
 /// Handles the packets of one queue.
 pub(crate) struct PacketPath<'a> {
     pub(crate) engine: &'a mut Engine,
-    pub(crate) parcels: &'a mut Parcels,
+    pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) wiring: &'a mut Wiring,
     /// When the batch was fetched. Delays count from this time.
     pub(crate) now: Nanos,
@@ -43,7 +43,7 @@ pub(crate) struct PacketPath<'a> {
 enum Bytes {
     /// Its own.
     Same,
-    /// Those in [`Parcels::written`].
+    /// Those in [`StoredPackets::written`].
     Written,
     /// Those of a parcel, since it is held.
     Stored(u16),
@@ -53,7 +53,7 @@ enum Bytes {
 #[derive(Clone, Copy)]
 enum Reply {
     Kernel(PacketVerdict<'static>),
-    /// The packet is replaced by [`Parcels::written`], with this mark.
+    /// The packet is replaced by [`StoredPackets::written`], with this mark.
     Replace(Option<u32>),
 }
 
@@ -177,7 +177,7 @@ impl PacketPath<'_> {
                 }
                 _ => None,
             };
-            tracer.note(self.now, token, packet, view, decision, Went { fate, instead });
+            tracer.note(self.now, token, packet, view, decision, PacketOutcome { fate, instead });
         }
         if matches!(fate, Fate::Reset | Fate::Rejected) {
             answer_sender(self.wiring, self.parcels, self.now, token, packet, view, decision);
@@ -276,7 +276,7 @@ impl PacketPath<'_> {
 #[inline(never)]
 fn answer_sender(
     wiring: &mut Wiring,
-    parcels: &Parcels,
+    parcels: &StoredPackets,
     now: Nanos,
     token: Token,
     packet: &Packet<'_>,
@@ -324,7 +324,7 @@ const OFTEN: u32 = 1_024;
 /// Releases held packets and copies.
 pub(crate) struct Leaving<'a, Q> {
     pub(crate) lanes: &'a mut Lanes<Q>,
-    pub(crate) parcels: &'a mut Parcels,
+    pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) tracer: &'a mut Option<Tracer>,
     pub(crate) injectors: &'a mut Injectors,
     /// Held packets that left in this round: link and due time.

@@ -33,7 +33,7 @@ impl Live {
 
 /// What all other hosts reported when they ended, added up.
 #[derive(Clone, Debug, Default)]
-pub struct Elsewhere {
+pub struct RemoteReports {
     /// The result of each host.
     pub hosts: Vec<HostOutcome>,
     /// Whether a network device went down.

@@ -12,7 +12,7 @@ const PLACE: usize = 65_536;
 
 /// The stored bytes. A place that was never used costs address space, but no memory.
 #[derive(Debug)]
-pub struct Parcels {
+pub struct StoredPackets {
     memory: Vec<u8>,
     lens: Box<[u32]>,
     free: Vec<u16>,
@@ -21,7 +21,7 @@ pub struct Parcels {
     written: usize,
 }
 
-impl Parcels {
+impl StoredPackets {
     /// Creates the storage, with all places free.
     #[must_use]
     pub fn new() -> Self {
@@ -45,8 +45,8 @@ impl Parcels {
         Some(slot)
     }
 
-    /// Writes bytes that replace a packet at once; [`Parcels::written`] has them until the next
-    /// call. `None` if nothing is written.
+    /// Writes bytes that replace a packet at once; [`StoredPackets::written`] has them until the
+    /// next call. `None` if nothing is written.
     pub fn write(&mut self, write: impl FnOnce(&mut [u8]) -> Option<usize>) -> Option<()> {
         self.written = write(&mut self.scratch)?;
         Some(())
@@ -71,7 +71,7 @@ impl Parcels {
     }
 }
 
-impl Default for Parcels {
+impl Default for StoredPackets {
     fn default() -> Self {
         Self::new()
     }

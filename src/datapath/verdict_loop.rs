@@ -19,9 +19,9 @@ use super::lanes::Lanes;
 use super::mailbox::{KnownConnections, Order, Post, Report};
 use super::packet_path::{Leaving, PacketPath, send_rst};
 use super::priority::{Change, Priority};
-use super::remote_reports::Elsewhere;
+use super::remote_reports::RemoteReports;
 use super::spin::{STRETCH, SpinBudget};
-use super::stored_packets::Parcels;
+use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
 use crate::datapath::capture::Tracer;
 use crate::engine::flows::FlowKey;
@@ -61,7 +61,7 @@ pub struct VerdictLoop<Q> {
     wiring: Wiring,
     /// The tracer of `wiring` while packets are only observed, since those are not recorded.
     idle_tracer: Option<Tracer>,
-    parcels: Parcels,
+    parcels: StoredPackets,
     /// Polls the bell of the orders, the pulse, and the queues in the order of their numbers.
     poller: Poller,
     /// Polls only the bell and the pulse, while no packets are read.
@@ -90,7 +90,7 @@ pub struct LoopResults {
     /// Counts of raftq's own packets.
     pub injected: Injected,
     /// What loops on other hosts reported.
-    pub elsewhere: Elsewhere,
+    pub elsewhere: RemoteReports,
 }
 
 impl<Q: PacketQueue> VerdictLoop<Q> {
@@ -121,7 +121,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             engine,
             wiring,
             idle_tracer: None,
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             poller,
             idle,
             pulse,
@@ -178,7 +178,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             engine: self.engine,
             faults,
             injected: self.wiring.injectors.counts(),
-            elsewhere: Elsewhere::default(),
+            elsewhere: RemoteReports::default(),
         })
     }
 

@@ -1,7 +1,7 @@
 //! Attaches to the network of an experiment before its nodes start, so that raftq reads each
 //! connection from its first byte.
 
-use super::{Course, Experiment, Failure, PCAP, WIRE};
+use super::{Experiment, Failure, PCAP, RunState, WIRE};
 use crate::attach::attached::Attached;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
@@ -59,7 +59,7 @@ impl Experiment {
     }
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     /// The options of the attached raftq, without its files.
     pub(super) fn attach_options<'a>(&self) -> Options<'a> {
         Options {

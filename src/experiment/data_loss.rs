@@ -7,7 +7,7 @@ use raftq_harness::Result;
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::Cluster;
-use raftq_harness::system::{Answer, Operation, Promise, Request};
+use raftq_harness::system::{Operation, Promise, Request, Response};
 use std::time::Duration;
 
 const KEY: &str = "probe/first";
@@ -32,7 +32,8 @@ impl Marker {
         }
         let write = Request::Write { key: KEY.into(), value: "1".into() };
         let is_stored = |node| {
-            call(sessions, node, &write) == Some(Answer::Done) && read(sessions, node) == Some(true)
+            call(sessions, node, &write) == Some(Response::Done)
+                && read(sessions, node) == Some(true)
         };
         let stored = || (0..cluster.size()).any(is_stored).then_some(Self(()));
         cluster.clients().inside(|| wait_for("the first write", ATTEMPTS, STEP, stored).ok())
@@ -65,11 +66,11 @@ pub(super) fn prepare_again(cluster: &Cluster) -> Result<()> {
 /// Whether the marker exists; `None` without an answer.
 fn read(sessions: &Sessions, node: usize) -> Option<bool> {
     match call(sessions, node, &Request::Read { key: KEY.into() })? {
-        Answer::Value(value) => Some(value.is_some()),
+        Response::Value(value) => Some(value.is_some()),
         _ => None,
     }
 }
 
-fn call(sessions: &Sessions, node: usize, request: &Request) -> Option<Answer> {
+fn call(sessions: &Sessions, node: usize, request: &Request) -> Option<Response> {
     sessions(node).ok()?.call(request, CALL).ok()
 }

@@ -4,8 +4,8 @@ use super::attaching::Attachment;
 use super::fast_clocks::FastClocks;
 use super::loads::Loads;
 use super::partitions::{Partition, Reachability};
-use super::progress::Standing;
-use super::{Course, Failure};
+use super::progress::ProgressLine;
+use super::{Failure, RunState};
 use crate::attach::Options;
 use crate::control::after_rules::{Observing, RulesEnded};
 use crate::control::{self, Progress, Run};
@@ -34,7 +34,7 @@ pub(super) struct Disturbed {
     pub(super) cuts: bool,
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     /// Runs the fault phase.
     pub(super) fn disturb(
         &self,
@@ -64,7 +64,7 @@ impl Course<'_> {
         let beside = |progress: &Progress| {
             let writable = !recorder.has_failed() && loads.failure().is_none();
             writable.then(|| {
-                Standing {
+                ProgressLine {
                     phase: "faults",
                     left: progress.left,
                     share: progress.share,

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 /// After an interruption, kills the cluster's processes before anything waits for its clients: a
 /// call without a response would take until its timeout.
-pub(super) struct Hurry(pub(super) Arc<Cluster>);
+pub(super) struct AbortCallsOnDrop(pub(super) Arc<Cluster>);
 
-impl Drop for Hurry {
+impl Drop for AbortCallsOnDrop {
     fn drop(&mut self) {
         if interrupted() {
             for node in 0..self.0.size() {

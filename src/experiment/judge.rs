@@ -1,7 +1,7 @@
 //! Judges a history on a separate thread, so that progress is shown and Ctrl-C ends it at once.
 
 use crate::control::status::Status;
-use crate::kernel::terminal::color::{Line, Tone};
+use crate::kernel::terminal::color::{Line, TextStyle};
 use crate::time::Nanos;
 use raftq_common::clock;
 use raftq_harness::check::{Judgement, Progress, Watch};
@@ -90,16 +90,16 @@ pub fn judge(
 fn line(path: &Path, progress: Option<&Progress>) -> Line {
     let file = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     let Some(progress) = progress else {
-        return Line::new().piece(format!("reading {file}"), Tone::Strong, 9);
+        return Line::new().piece(format!("reading {file}"), TextStyle::Strong, 9);
     };
     let Progress { object, done, objects, used, explains } = progress;
     let what = if *explains { "violated; searching for the smallest contradiction" } else { "" };
     Line::new()
-        .piece(format!("judging {file}"), Tone::Strong, 7)
-        .piece(format!("{done} of {objects} objects done"), Tone::Plain, 6)
-        .piece(object.as_str(), Tone::Plain, 8)
-        .piece(what, Tone::Bad, 4)
-        .piece(format!("{:.0} % of its budget", used * 100.0), Tone::Plain, 5)
+        .piece(format!("judging {file}"), TextStyle::Strong, 7)
+        .piece(format!("{done} of {objects} objects done"), TextStyle::Plain, 6)
+        .piece(object.as_str(), TextStyle::Plain, 8)
+        .piece(what, TextStyle::Bad, 4)
+        .piece(format!("{:.0} % of its budget", used * 100.0), TextStyle::Plain, 5)
 }
 
 #[cfg(test)]

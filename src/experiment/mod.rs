@@ -29,11 +29,11 @@ use crate::control::status::Status;
 use crate::datapath::capture::{CaptureWord, Pcap};
 use crate::experiment::judge::judge;
 use crate::experiment::loads::{LoadResults, Loads};
-use crate::experiment::progress::Standing;
+use crate::experiment::progress::ProgressLine;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{Findings, Judged, Summary};
 use crate::fleet::controller::{Fleet, Settings};
-use crate::kernel::control_socket::listener::{Door, Listen};
+use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::poll;
 use crate::kernel::process::sched;
@@ -45,7 +45,7 @@ use crate::rules::Report;
 use crate::scenario::{Scenario, TopologyWord};
 use crate::time::Nanos;
 use fault_phase::Disturbed;
-use interrupt::Hurry;
+use interrupt::AbortCallsOnDrop;
 use raftq_common::check::CheckName;
 use raftq_common::clock;
 use raftq_harness::adapter::Adapter;
@@ -159,7 +159,7 @@ impl Experiment {
 
     /// Runs the experiment, and judges the result.
     pub fn run(&self) -> Result<Summary, Failure> {
-        let course = Course {
+        let course = RunState {
             run: self,
             // Without iptables, nothing is started. Other hosts have their own.
             flavour: if self.fleet.is_some() { None } else { Some(Flavour::found()?) },
@@ -226,7 +226,7 @@ impl Experiment {
 }
 
 /// The state of a run.
-struct Course<'a> {
+struct RunState<'a> {
     run: &'a Experiment,
     flavour: Option<Flavour>,
     epoch: Duration,
@@ -239,11 +239,11 @@ struct Course<'a> {
     phase: Cell<&'static str>,
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     fn phases(&self) -> Result<Summary, Failure> {
         let (run, epoch) = (self.run, self.epoch);
         // Checked now, although the address is only needed in the fault phase.
-        run.listen.map(Door::loopback).transpose()?;
+        run.listen.map(ControlListener::loopback).transpose()?;
         let signals = Signals::block()
             .map_err(|e| Failure::Environment(format!("cannot set up signal handling ({e})")))?;
         let signals = Arc::new(signals);
@@ -273,7 +273,7 @@ impl Course<'_> {
         )?;
         let netns = cluster.clients().path();
         let probe = Probe::start(cluster.size(), &sessions, Some(&netns), epoch)?;
-        let hurry = Hurry(Arc::clone(&cluster));
+        let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
         drop(listening);
@@ -458,7 +458,7 @@ impl Course<'_> {
             let mut status = self.status.borrow_mut();
             if status.is_due(now) {
                 let leader = cluster.roles().leader();
-                let standing = Standing {
+                let standing = ProgressLine {
                     phase,
                     left: (time > SOON).then_some(left),
                     share: (time > SOON).then(|| 1.0 - left.as_secs_f64() / time.as_secs_f64()),

@@ -1,7 +1,7 @@
 //! The state of an experiment in one line: its phase, the leader, the call rate, and what is being
 //! done to the cluster.
 
-use crate::kernel::terminal::color::{Line, Tone, bar};
+use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::time::Nanos;
 
 /// Width of the progress bar, columns.
@@ -9,7 +9,7 @@ const BAR: usize = 12;
 
 /// The contents of the line.
 #[derive(Clone, Debug)]
-pub(crate) struct Standing<'a> {
+pub(crate) struct ProgressLine<'a> {
     /// The phase of the run.
     pub(crate) phase: &'a str,
     /// Time left in the phase, if that is known.
@@ -24,40 +24,40 @@ pub(crate) struct Standing<'a> {
     pub(crate) active: &'a [String],
 }
 
-impl Standing<'_> {
+impl ProgressLine<'_> {
     /// The line. If it is too long, the least important parts are left out.
     pub(crate) fn line(&self) -> Line {
         let bar = self.share.map_or(String::new(), |share| bar(share, BAR));
         let left = self.left.map_or(String::new(), |l| format!("{:.0} s left", l.as_secs_f64()));
         let (leader, tone) = match &self.leader {
-            Some((name, Some(term))) => (format!("{name} leads term {term}"), Tone::Leader),
-            Some((name, None)) => (format!("{name} leads"), Tone::Leader),
-            None => ("nobody leads".to_owned(), Tone::Doubt),
+            Some((name, Some(term))) => (format!("{name} leads term {term}"), TextStyle::Leader),
+            Some((name, None)) => (format!("{name} leads"), TextStyle::Leader),
+            None => ("nobody leads".to_owned(), TextStyle::Doubt),
         };
-        let rate_tone = if self.rate == 0 { Tone::Doubt } else { Tone::Plain };
+        let rate_tone = if self.rate == 0 { TextStyle::Doubt } else { TextStyle::Plain };
         let active = match self.active {
             [] => String::new(),
             active => format!("[{}]", active.join(", ")),
         };
         Line::new()
-            .piece(self.phase, Tone::Strong, 9)
-            .piece(bar, Tone::Quiet, 1)
-            .piece(left, Tone::Plain, 5)
+            .piece(self.phase, TextStyle::Strong, 9)
+            .piece(bar, TextStyle::Quiet, 1)
+            .piece(left, TextStyle::Plain, 5)
             .piece(leader, tone, 4)
             .piece(format!("{} calls/s", self.rate), rate_tone, 6)
-            .list(active, Tone::Doubt, 7)
+            .list(active, TextStyle::Doubt, 7)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Standing;
+    use super::ProgressLine;
     use crate::time::Nanos;
 
     #[test]
     fn what_matters_least_gives_way_on_a_narrow_terminal() {
         let active = ["cut the leader off".to_owned()];
-        let standing = Standing {
+        let standing = ProgressLine {
             phase: "faults",
             left: Some(Nanos::from_secs(5)),
             share: Some(0.5),
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_missing_leader_is_shown() {
-        let standing = Standing {
+        let standing = ProgressLine {
             phase: "settling",
             left: None,
             share: None,

@@ -1,7 +1,7 @@
 //! The phases after the faults: healing, and waiting until writes succeed and go on succeeding.
 
 use super::loads::Loads;
-use super::{Course, Failure, since};
+use super::{Failure, RunState, since};
 use crate::results::verdict_stored::Recovery;
 use crate::time::Nanos;
 use raftq_harness::clients::Probe;
@@ -15,7 +15,7 @@ const TIMEOUT: u64 = 2;
 /// The interval between two checks of a condition.
 pub(super) const STEP: Nanos = Nanos::from_millis(20);
 
-impl Course<'_> {
+impl RunState<'_> {
     /// Resumes paused nodes, and starts those that are down or have exited because of a fault.
     /// Returns the present time if there was such a node.
     pub(super) fn mend(&self, cluster: &Cluster) -> Result<Option<u64>, Failure> {

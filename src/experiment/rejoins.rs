@@ -2,7 +2,7 @@
 
 use super::recovery::STEP;
 use super::starved_host::weigh;
-use super::{Course, Failure, replicas, since};
+use super::{Failure, RunState, replicas, since};
 use crate::kernel::poll;
 use crate::results::run_record::Checked;
 use crate::results::verdicts::CheckVerdict;
@@ -12,7 +12,7 @@ use raftq_common::clock;
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, NodeState};
-use raftq_harness::system::{Answer, Extra, Operation, Promise, Request};
+use raftq_harness::system::{Extra, Operation, Promise, Request, Response};
 use std::time::Duration;
 
 /// The key that is written last, and that each node has to have.
@@ -71,7 +71,7 @@ struct Inspection<'a> {
     is_written: bool,
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     /// Waits until all members are back. `cut_for` is the longest that links may have been cut.
     /// Unless the cluster `has_recovered`, only nodes that have exited are reported.
     pub(super) fn rejoins(
@@ -187,8 +187,8 @@ impl Inspection<'_> {
             return None;
         }
         match self.call(node, &Request::Read { key: KEY.into() }) {
-            Some(Answer::Value(Some(_))) => None,
-            Some(Answer::Value(None)) => Some(Absence::Late(format!(
+            Some(Response::Value(Some(_))) => None,
+            Some(Response::Value(None)) => Some(Absence::Late(format!(
                 "{name} has not caught up: it is missing the last write"
             ))),
             // Followers may refuse ordinary reads.
@@ -198,10 +198,10 @@ impl Inspection<'_> {
 
     fn writes(&self, node: usize) -> bool {
         let write = Request::Write { key: KEY.into(), value: "1".into() };
-        self.call(node, &write) == Some(Answer::Done)
+        self.call(node, &write) == Some(Response::Done)
     }
 
-    fn call(&self, node: usize, request: &Request) -> Option<Answer> {
+    fn call(&self, node: usize, request: &Request) -> Option<Response> {
         (self.sessions)(node).ok()?.call(request, TIMEOUT).ok()
     }
 }

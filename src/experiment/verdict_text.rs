@@ -3,7 +3,7 @@
 
 use super::verdict::Summary;
 use crate::experiment::WIRE;
-use crate::kernel::terminal::color::{Tone, paint};
+use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::verdicts::CheckVerdict;
 use raftq_common::keyword::Keyword;
@@ -135,7 +135,7 @@ fn checked(text: &mut String, summary: &Summary, color: bool) {
     let _ = writeln!(text, "\nChecked against what is promised ({}):", promises.join("; "));
     for finding in &summary.findings {
         let word = format!("{:9}", finding.verdict);
-        let word = paint(&word, Tone::of_verdict(finding.verdict.word()), color);
+        let word = paint(&word, TextStyle::of_verdict(finding.verdict.word()), color);
         let _ =
             writeln!(text, "  {word} {:12} {}", finding.check, on_terminal(&finding.detail, false));
     }
@@ -153,7 +153,7 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         }
         _ => "the host did not do its part; the reason is above",
     };
-    let word = paint(verdict.word(), Tone::of_verdict(verdict.word()), color);
+    let word = paint(verdict.word(), TextStyle::of_verdict(verdict.word()), color);
     let version = summary.program.as_ref().and_then(|program| program.version.as_ref());
     let version = version.map_or(String::new(), |version| format!(" ({version})"));
     let _ = writeln!(
@@ -165,7 +165,7 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         let checks: Vec<&str> = of_word.map(|finding| finding.check.as_str()).collect();
         if !checks.is_empty() {
             let word = verdict.word();
-            let painted = paint(&format!("{word:9}"), Tone::of_verdict(word), color);
+            let painted = paint(&format!("{word:9}"), TextStyle::of_verdict(word), color);
             let _ = writeln!(text, "  {painted} {}", counted(&checks));
         }
     }

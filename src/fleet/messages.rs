@@ -27,7 +27,7 @@ use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use raftq_common::Error;
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
-use raftq_harness::system::{self, Answer, Failure, Promise};
+use raftq_harness::system::{self, Failure, Promise, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
@@ -79,7 +79,7 @@ pub(super) struct Present {
     pub(super) controller: Option<String>,
     /// Whether it starts programs.
     pub(super) programs: bool,
-    /// Its later answer to [`Asked::Find`].
+    /// Its later answer to [`RequestBody::Find`].
     #[serde(skip)]
     pub(super) nodes: Found,
 }
@@ -91,11 +91,11 @@ pub(super) type Found = Vec<Result<Nearness, String>>;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) run: String,
-    pub(super) asked: Asked,
+    pub(super) asked: RequestBody,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Asked {
+pub(super) enum RequestBody {
     /// Which of these nodes are on your host? Returns [`Found`].
     Find { challenge: String, nodes: Vec<Node> },
     /// Take part in this run, until the controller is silent for so long. Returns its directory
@@ -152,7 +152,7 @@ pub(super) enum Step {
 }
 
 /// The result of a client's call.
-pub(super) type Called = (Result<Answer, Failure>, Option<Promise>);
+pub(super) type Called = (Result<Response, Failure>, Option<Promise>);
 
 /// A part of a file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -169,7 +169,8 @@ pub(super) struct Attach {
     pub(super) local: Vec<NodeId>,
     pub(super) urgent: bool,
     pub(super) inline: bool,
-    /// Whether packets are only observed from [`Asked::Start`] until [`Ordered::StartAfter`].
+    /// Whether packets are only observed from [`RequestBody::Start`] until
+    /// [`ControllerCommand::StartAfter`].
     pub(super) observes: bool,
     pub(super) flavour: Option<Flavour>,
     pub(super) capture: Option<Capture>,
@@ -200,11 +201,11 @@ pub(super) enum ToAll {
     /// The controller is there. `sent` is on its clock.
     Ping { sent: Nanos, wants_trips: bool },
     /// An order and its number, from 0.
-    Order(u64, Ordered),
+    Order(u64, ControllerCommand),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Ordered {
+pub(super) enum ControllerCommand {
     /// Put the next table into force.
     Adopt(Box<Table>),
     /// Drop all packets to and from these nodes, for a fault. `except` has done so already.
@@ -217,7 +218,7 @@ pub(super) enum Ordered {
     QueueAll(Nanos),
     /// A client has called this node, or was answered.
     Called(Event, NodeId),
-    /// Start the rules' clock so long after the time of [`Asked::Start`].
+    /// Start the rules' clock so long after the time of [`RequestBody::Start`].
     StartAfter(Nanos),
     /// End all rules, but go on reading messages.
     Observe,
@@ -228,17 +229,17 @@ pub(super) enum Ordered {
 /// To the controller, after the id of the agent.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ToController {
-    Said(Box<Said>),
+    StatusReport(Box<StatusReport>),
     Pong(Pong),
 }
 
 /// News and counters of a host.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Said {
+pub(super) struct StatusReport {
     /// The number of this message, from 0.
     pub(super) number: u64,
     /// Each with the version of the table that was in force.
-    pub(super) news: Vec<(u64, News)>,
+    pub(super) news: Vec<(u64, HostEvent)>,
     /// The version of the table that `counted` is about.
     pub(super) version: u64,
     pub(super) counted: Counted,
@@ -257,13 +258,13 @@ pub(super) struct Pong {
     pub(super) started: Nanos,
     /// How many orders have come.
     pub(super) orders: u64,
-    /// How many times [`Said`] was sent.
+    /// How many times [`StatusReport`] was sent.
     pub(super) said: u64,
 }
 
 /// What has happened on a host. Times count from the start of the rules' clock.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum News {
+pub(super) enum HostEvent {
     Edge(Edge),
     Turned(Turned),
     Silenced(Silenced),
@@ -274,7 +275,7 @@ pub(super) enum News {
         active: Vec<u16>,
     },
     Warning(String),
-    /// All rules have ended after [`Ordered::Observe`].
+    /// All rules have ended after [`ControllerCommand::Observe`].
     Observes,
     /// So many were left out, because they came too fast.
     Dropped(u64),

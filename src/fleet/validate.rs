@@ -3,7 +3,7 @@
 //! Indexes have to exist, sizes and times have the parser's limits, and names and paths cannot be
 //! taken for options or lead elsewhere. Each error names the value that is not valid.
 
-use super::messages::{Asked, News, Ordered, Step};
+use super::messages::{ControllerCommand, HostEvent, RequestBody, Step};
 use crate::engine::Turned;
 use crate::packet::{NODES_MAX, NodeId};
 use crate::rules::host_faults::{HostFault, Needs};
@@ -35,64 +35,73 @@ const TIME_MAX: Duration = Duration::from_secs(20 * 366 * 86_400);
 pub(super) type Valid = Result<(), String>;
 
 /// A request to an agent. Indexes of nodes are checked where their number is known.
-pub(super) fn request(asked: &Asked) -> Valid {
+pub(super) fn request(asked: &RequestBody) -> Valid {
     match asked {
-        Asked::Find { nodes: all, .. } => nodes(all),
-        Asked::Join { timeout, .. } => must(*timeout >= PATIENCE_MIN, "the timeout"),
-        Asked::Start(at) => must(Duration::from(*at) <= TIME_MAX, "the time of the start"),
-        Asked::Attach(attach) => {
+        RequestBody::Find { nodes: all, .. } => nodes(all),
+        RequestBody::Join { timeout, .. } => must(*timeout >= PATIENCE_MIN, "the timeout"),
+        RequestBody::Start(at) => must(Duration::from(*at) <= TIME_MAX, "the time of the start"),
+        RequestBody::Attach(attach) => {
             let title = attach.capture.as_ref().map_or(0, |capture| capture.title.len());
             must(u16::try_from(title).is_ok(), "the title of the capture")
         }
-        Asked::Inject { fault, .. } => {
+        RequestBody::Inject { fault, .. } => {
             let needs = fault.fault.get().properties().needs;
             must(needs == Needs::Nothing, "a disk fault of a node that raftq did not start")?;
             host_fault(&fault.fault)
         }
-        Asked::Prepare { places, node, .. } => {
+        RequestBody::Prepare { places, node, .. } => {
             must(places.len() <= NODES_MAX && *node < places.len(), "the node")?;
             places.iter().try_for_each(|place| {
                 must(is_text(&place.name) && place.netns.is_none(), "the place of a node")?;
                 directory(&place.data)
             })
         }
-        Asked::Experiment(Step::Inject(fault)) => host_fault(&fault.fault),
-        Asked::Experiment(Step::Call { limit, .. }) => must(*limit <= TIME_MAX, "the timeout"),
+        RequestBody::Experiment(Step::Inject(fault)) => host_fault(&fault.fault),
+        RequestBody::Experiment(Step::Call { limit, .. }) => {
+            must(*limit <= TIME_MAX, "the timeout")
+        }
         _ => Ok(()),
     }
 }
 
 /// An order in a run with so many nodes.
-pub(super) fn order(order: &Ordered, count: usize) -> Valid {
+pub(super) fn order(order: &ControllerCommand, count: usize) -> Valid {
     match order {
-        Ordered::Adopt(next) => {
+        ControllerCommand::Adopt(next) => {
             must(next.nodes.len() == count, "the number of nodes")?;
             table(next)
         }
-        Ordered::Silence { nodes, .. } => node_set(*nodes, count),
-        Ordered::EndSilence { node: id, .. } | Ordered::Called(_, id) => node(*id, count),
-        Ordered::Hear { turned, .. } => turn(turned, count),
-        Ordered::StartAfter(time) => {
+        ControllerCommand::Silence { nodes, .. } => node_set(*nodes, count),
+        ControllerCommand::EndSilence { node: id, .. } | ControllerCommand::Called(_, id) => {
+            node(*id, count)
+        }
+        ControllerCommand::Hear { turned, .. } => turn(turned, count),
+        ControllerCommand::StartAfter(time) => {
             must(Duration::from(*time) <= TIME_MAX, "the time of the start")
         }
-        Ordered::QueueAll(_) | Ordered::Observe | Ordered::End => Ok(()),
+        ControllerCommand::QueueAll(_) | ControllerCommand::Observe | ControllerCommand::End => {
+            Ok(())
+        }
     }
 }
 
 /// An agent's news about this table.
-pub(super) fn news(news: &News, table: &Table) -> Valid {
+pub(super) fn news(news: &HostEvent, table: &Table) -> Valid {
     let count = table.nodes.len();
     let rule = |rule: &u16| must(usize::from(*rule) < table.rules.len(), "the rule");
     match news {
-        News::Edge(edge) => rule(&edge.rule),
-        News::Adopted { active, .. } => active.iter().try_for_each(rule),
-        News::Turned(turned) => turn(turned, count),
-        News::Silenced(silenced) => {
+        HostEvent::Edge(edge) => rule(&edge.rule),
+        HostEvent::Adopted { active, .. } => active.iter().try_for_each(rule),
+        HostEvent::Turned(turned) => turn(turned, count),
+        HostEvent::Silenced(silenced) => {
             must(silenced.by.is_none_or(|link| usize::from(link.0) < table.links()), "the link")?;
             node_set(silenced.nodes, count)
         }
-        News::SilenceOver(_, id, _) => node(*id, count),
-        News::Warning(_) | News::Dropped(_) | News::Observes | News::Ended(_) => Ok(()),
+        HostEvent::SilenceOver(_, id, _) => node(*id, count),
+        HostEvent::Warning(_)
+        | HostEvent::Dropped(_)
+        | HostEvent::Observes
+        | HostEvent::Ended(_) => Ok(()),
     }
 }
 
@@ -259,7 +268,7 @@ mod tests {
         let refused = |change: fn(&mut Table)| {
             let mut changed = right.clone();
             change(&mut changed);
-            order(&Ordered::Adopt(Box::new(changed)), 2).expect_err("it is not valid")
+            order(&ControllerCommand::Adopt(Box::new(changed)), 2).expect_err("it is not valid")
         };
         assert_eq!(refused(|t| t.nodes.truncate(1)), "the number of nodes");
         assert_eq!(refused(|t| t.nodes[1].endpoints.clear()), "the address of node 2");
@@ -276,9 +285,10 @@ mod tests {
                 vec![Action::Hold(Hold { until: Until::Rule(1), reversed: false })];
         });
         assert_eq!(said, "an action of rule 1");
-        let silence = Ordered::Silence { fault: 0, nodes: 4, drops_held: false, except: None };
+        let silence =
+            ControllerCommand::Silence { fault: 0, nodes: 4, drops_held: false, except: None };
         assert_eq!(order(&silence, 2), Err("a node".into()));
-        let said = news(&News::Adopted { at: Nanos(0), active: vec![1] }, &right);
+        let said = news(&HostEvent::Adopted { at: Nanos(0), active: vec![1] }, &right);
         assert_eq!(said, Err("the rule".into()));
     }
 

@@ -59,7 +59,7 @@ impl Shrink {
             );
             return Err(trials.failure.take().unwrap_or(Stop { code: UNDECIDED, why }));
         }
-        // Less than before, which was partly luck, but enough that luck seldom carries a step.
+        // Require 2/3 of the first rate, to allow for noise.
         let needed = (before.0 * 2).div_ceil(3);
         status.say(&format!(
             "{} of {}; a smaller scenario needs {needed}. Ctrl-C keeps the smallest so far",
@@ -88,7 +88,7 @@ impl Shrink {
                 (best, after) = (next, rate);
             }
         }
-        // The runs that chose it would flatter it.
+        // Measure again, to avoid selection bias.
         after =
             Some(trials.measure(&best, None, status)?).filter(|_| !interrupted()).unwrap_or(after);
         let [was, is] = [before, after].map(|(times, of)| Rate::new(times, of).text());

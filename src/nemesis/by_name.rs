@@ -17,7 +17,7 @@ use raftq_api::To;
 
 /// The result of switching a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ordered {
+pub enum SwitchResult {
     /// The switch is in force.
     Now,
     /// The fault of this index is being done, and its nodes are silenced first.
@@ -75,7 +75,7 @@ impl Disturb<'_> {
         fault: usize,
         to: To,
         lasts: Option<Nanos>,
-    ) -> Result<Ordered, Unable> {
+    ) -> Result<SwitchResult, Unable> {
         let what = Scheduled::Fault(fault);
         self.is_settled(fault)?;
         match to {
@@ -94,7 +94,7 @@ impl Disturb<'_> {
             }
         }
         self.under_way[fault].by_name = false;
-        Ok(Ordered::Now)
+        Ok(SwitchResult::Now)
     }
 
     /// Undoes a fault that a packet triggered, if it was done.
@@ -111,7 +111,12 @@ impl Disturb<'_> {
         Err((why, "ask again"))
     }
 
-    fn switch_on(&mut self, t: Nanos, i: usize, lasts: Option<Nanos>) -> Result<Ordered, Unable> {
+    fn switch_on(
+        &mut self,
+        t: Nanos,
+        i: usize,
+        lasts: Option<Nanos>,
+    ) -> Result<SwitchResult, Unable> {
         let (what, fault) = (Scheduled::Fault(i), self.faults[i].clone());
         let name = &fault.name;
         if self.schedule.is_active(what) {
@@ -142,7 +147,7 @@ impl Disturb<'_> {
         self.under_way[i].by_name = true;
         self.inject(t, i, &nodes);
         let silences = fault.action.silences();
-        Ok(if silences { Ordered::OnceSilent(i) } else { Ordered::Now })
+        Ok(if silences { SwitchResult::OnceSilent(i) } else { SwitchResult::Now })
     }
 
     fn end_now(&mut self, t: Nanos, i: usize) -> Result<(), Unable> {

@@ -41,7 +41,7 @@ use raftq_harness::number::to_u16;
 use std::sync::Arc;
 
 pub use crate::results::event::{Happened, ON_WIRE};
-pub use by_name::{Ordered, State};
+pub use by_name::{State, SwitchResult};
 
 /// How often a rule or fault that waits for a leader is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);

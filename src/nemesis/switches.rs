@@ -7,7 +7,7 @@
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::table::binding::{Bound, links};
-use crate::rules::table::{Meant, Rule, Window};
+use crate::rules::table::{ResolvedSides, Rule, Window};
 use crate::time::Nanos;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -124,7 +124,7 @@ pub fn bind(rule: &Rule, nodes: usize, leader: Option<NodeId>) -> Result<Option<
     let Some(sides) = rule.sides.as_ref().filter(|sides| !sides.follows()) else {
         return Ok(None);
     };
-    let meant = Meant { leader, current: leader, ..Meant::default() };
+    let meant = ResolvedSides { leader, current: leader, ..ResolvedSides::default() };
     let links = links(sides, &meant, nodes);
     if links.is_empty() {
         let why = match leader {

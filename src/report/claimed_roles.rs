@@ -50,7 +50,7 @@ const GROUPS_MAX: usize = 16;
 
 /// Follows the roles of all nodes in each group.
 #[derive(Debug)]
-pub(super) struct Said {
+pub(super) struct ClaimedRoles {
     nodes: usize,
     groups: Vec<OfGroup>,
     index: FxHashMap<Group, usize>,
@@ -63,7 +63,7 @@ struct OfGroup {
     roles: Vec<Vec<(Micros, Role)>>,
 }
 
-impl Said {
+impl ClaimedRoles {
     /// Starts without groups, for this many nodes.
     pub(super) fn new(nodes: usize) -> Self {
         Self { nodes, groups: Vec::new(), index: FxHashMap::default(), beyond: false }
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_node_is_what_it_says_until_it_says_something_else() {
-        let mut said = Said::new(2);
+        let mut said = ClaimedRoles::new(2);
         said.receive(0, 1, &message(Kind::Heartbeat, 2));
         said.receive(1, 2, &message(Kind::HeartbeatAnswer, 2));
         // Node 0 is cut off. Node 1 wins an election, and node 0 remains a leader until it learns
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn another_process_has_said_nothing_so_far() {
-        let mut said = Said::new(1);
+        let mut said = ClaimedRoles::new(1);
         said.silent(0, 0);
         said.receive(0, 1, &message(Kind::Append, 2));
         said.silent(0, 2);
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn of_several_groups_the_first_counts_that_is_not_the_systems_own() {
-        let mut said = Said::new(1);
+        let mut said = ClaimedRoles::new(1);
         let of = |name: &str, kind| Message { group: Group::named(name.as_bytes()), ..kind };
         said.receive(0, 1, &of("_meta_", message(Kind::Append, 9)));
         said.receive(0, 2, &of("S-R3F-a", message(Kind::AppendAnswer, 2)));

@@ -3,7 +3,7 @@
 
 /// The kept items of a stream.
 #[derive(Debug)]
-pub(super) struct Thin<T> {
+pub(super) struct Downsampled<T> {
     max: usize,
     kept: Vec<Kept<T>>,
     /// For items that matter, and for others: how many came, and n, where every n-th is kept.
@@ -18,7 +18,7 @@ struct Kept<T> {
     item: T,
 }
 
-impl<T> Thin<T> {
+impl<T> Downsampled<T> {
     /// Keeps at most `max` items at any time, and at least one.
     pub(super) fn new(max: usize) -> Self {
         Self { max: max.max(1), kept: Vec::new(), seen: [0, 0], strides: [1, 1] }
@@ -74,14 +74,14 @@ mod tests {
 
     #[test]
     fn below_the_limit_everything_is_kept() {
-        let mut thin = Thin::new(10);
+        let mut thin = Downsampled::new(10);
         (0..10).for_each(|i| thin.push(i % 3 == 0, i));
         assert_eq!(thin.finish(), ((0..10).collect(), 0));
     }
 
     #[test]
     fn beyond_it_what_matters_is_kept_first_and_the_others_evenly() {
-        let mut thin = Thin::new(100);
+        let mut thin = Downsampled::new(100);
         (0..10_000).for_each(|i| thin.push((500..560).contains(&i), i));
         let (kept, left_out) = thin.finish();
         assert!(kept.len() <= 100 && kept.len() as u64 + left_out == 10_000, "{kept:?}");
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn weights_make_up_for_what_is_left_out() {
-        let mut thin = Thin::new(100);
+        let mut thin = Downsampled::new(100);
         (0..10_000_u32).for_each(|i| thin.push((500..560).contains(&i), i));
         let (kept, left_out) = thin.weighed();
         assert!(left_out > 9_000);
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn where_too_much_matters_that_is_thinned_as_well() {
-        let mut thin = Thin::new(100);
+        let mut thin = Downsampled::new(100);
         (0..10_000).for_each(|i| thin.push(i % 2 == 1, i));
         let (kept, left_out) = thin.finish();
         assert!(kept.len() <= 100 && left_out >= 9_900);

@@ -1,7 +1,7 @@
 //! Reads clients' histories: the calls for the page, and a summary of each history.
 
 use super::clocks::{of_run, signed};
-use super::downsample::Thin;
+use super::downsample::Downsampled;
 use super::events::Near;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
 use hdrhistogram::Histogram;
@@ -34,7 +34,7 @@ pub(super) type Wanted = (usize, u64, u64);
 /// All calls of a run.
 #[derive(Debug)]
 pub(super) struct Histories {
-    thin: Thin<Row>,
+    thin: Downsampled<Row>,
     lanes: Lanes,
     functions: Names,
     keys: Names,
@@ -81,7 +81,7 @@ impl Histories {
     pub(super) fn new(nodes: &[String]) -> Self {
         let place = |(i, name): (usize, &String)| (name.clone(), signed(i));
         Self {
-            thin: Thin::new(CALLS_MAX),
+            thin: Downsampled::new(CALLS_MAX),
             lanes: Lanes::default(),
             functions: Names::default(),
             keys: Names::default(),
@@ -436,7 +436,7 @@ mod tests {
         std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let read = |max| {
             let mut all = Histories::new(&["n1".into()]);
-            all.thin = Thin::new(max);
+            all.thin = Downsampled::new(max);
             all.read(directory.path(), "history.jsonl", &Near::default(), &|_| false);
             assert_eq!(all.errors, Vec::<String>::new());
             all.finish(&|_| false)

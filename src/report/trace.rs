@@ -5,7 +5,7 @@
 //! packets of a link, a message gets a fate only if all of them have the same one.
 
 use super::clocks::{Clocks, signed};
-use super::downsample::Thin;
+use super::downsample::Downsampled;
 use super::events::Near;
 use super::story::{Messages, Micros, Packets};
 use super::wire::Message;
@@ -129,7 +129,7 @@ impl Trace {
     ) -> io::Result<Self> {
         let mut file = BufReader::with_capacity(1 << 18, input::open(&directory.join(TRACE))?);
         let mut reading = Reading {
-            thin: Thin::new(PACKETS_MAX),
+            thin: Downsampled::new(PACKETS_MAX),
             waiting: FxHashMap::default(),
             fates: messages.iter().map(|message| (key(message), None)).collect(),
             near,
@@ -173,7 +173,7 @@ fn key(message: &Message) -> Key {
 
 struct Reading<'a> {
     missing: u64,
-    thin: Thin<Packet>,
+    thin: Downsampled<Packet>,
     /// Packets that raftq holds, by queue and packet id.
     waiting: FxHashMap<(u16, u32), Packet>,
     fates: FxHashMap<Key, Option<Became>>,

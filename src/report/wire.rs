@@ -1,9 +1,9 @@
 //! Reads `wire.jsonl`: the messages for the page, and the roles, elections and violated invariants
 //! that they show.
 
-use super::claimed_roles::{Role, Said};
+use super::claimed_roles::{ClaimedRoles, Role};
 use super::clocks::{Clocks, signed};
-use super::downsample::Thin;
+use super::downsample::Downsampled;
 use super::events::Near;
 use super::story::Micros;
 use crate::datapath::monitor;
@@ -95,8 +95,8 @@ impl Wire {
             lead: Nanos(header.lead_ns),
             near,
             observer: header.observer()?,
-            thin: Thin::new(MESSAGES_MAX),
-            said: Said::new(header.nodes.len()),
+            thin: Downsampled::new(MESSAGES_MAX),
+            said: ClaimedRoles::new(header.nodes.len()),
             waits: vec![false; header.nodes.len()],
             alive: vec![Vec::new(); header.nodes.len()],
             span: None,
@@ -135,8 +135,8 @@ struct Reading<'a> {
     lead: Nanos,
     near: &'a Near,
     observer: Observer,
-    thin: Thin<Message>,
-    said: Said,
+    thin: Downsampled<Message>,
+    said: ClaimedRoles,
     /// Nodes that were started, and have sent no message since.
     waits: Vec<bool>,
     alive: Vec<Vec<Micros>>,

@@ -85,8 +85,13 @@ impl Sampler {
         };
         let nodes = watched.nodes.len();
         let recorder = Arc::clone(recorder);
-        let looking =
-            Looking { watched, index, recorder, reported: vec![None; nodes], changes: Vec::new() };
+        let looking = SamplerThread {
+            watched,
+            index,
+            recorder,
+            reported: vec![None; nodes],
+            changes: Vec::new(),
+        };
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
         let thread = std::thread::Builder::new().name("raftq-sampler".into());
@@ -109,7 +114,7 @@ impl Drop for Sampler {
     }
 }
 
-struct Looking {
+struct SamplerThread {
     watched: Watched,
     index: Option<Index>,
     recorder: Arc<Recorder>,
@@ -118,7 +123,7 @@ struct Looking {
     changes: Vec<Reported>,
 }
 
-impl Looking {
+impl SamplerThread {
     fn run(mut self, stop: &AtomicBool) -> Vec<Reported> {
         loop {
             let is_last = stop.load(Ordering::Relaxed);

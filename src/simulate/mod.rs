@@ -15,7 +15,7 @@ pub mod outcome_text;
 pub mod output;
 mod roles;
 
-use crate::datapath::stored_packets::Parcels;
+use crate::datapath::stored_packets::StoredPackets;
 use crate::engine::held::COPIES;
 use crate::engine::{
     Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SocketOwner, Token,
@@ -73,7 +73,7 @@ pub struct Simulation {
     listener: Option<Listener>,
     schedule: Schedule,
     roles: roles::Binder,
-    parcels: Parcels,
+    parcels: StoredPackets,
     /// The number of each copy's original packet, by the place of the copy's bytes.
     copies: HashMap<u16, u64>,
     /// The MTU by which GSO packets are split into segments. 0 if each counts as one segment.
@@ -122,7 +122,7 @@ impl Simulation {
             listener,
             schedule,
             roles,
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             copies: HashMap::new(),
             mtu,
             now: ZERO,

@@ -3,7 +3,7 @@
 use raftq::attach::attached::Detached;
 use raftq::attach::gaps::Growth;
 use raftq::attach::outcome::Circumstances;
-use raftq::datapath::remote_reports::Elsewhere;
+use raftq::datapath::remote_reports::RemoteReports;
 use raftq::datapath::verdict_loop::LoopResults;
 use raftq::engine::{Engine, Limits, Prepared};
 use raftq::kernel::packets::inject::Injected;
@@ -52,7 +52,7 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
             engine,
             faults: Faults::default(),
             injected: Injected::default(),
-            elsewhere: Elsewhere::default(),
+            elsewhere: RemoteReports::default(),
         },
         losses: Losses::default(),
         device_gone: false,

@@ -2,7 +2,7 @@
 
 use raftq::packet::{LinkId, NodeId};
 use raftq::rules::table::binding::Draws;
-use raftq::rules::table::{Action, Bounds, Dropped, Event, Meant, OpenSides};
+use raftq::rules::table::{Action, Bounds, Dropped, Event, OpenSides, ResolvedSides};
 use raftq::rules::{self, Inputs, SetArg, Source, Table, matrix};
 use raftq::time::Nanos;
 use raftq::wire::{Kind, protocols};
@@ -104,7 +104,7 @@ fn first_entry_is_one_rule_that_follows_an_event() {
     assert_eq!((on.event, on.after, on.times), (Event::FirstEntry, Nanos::ZERO, Some(1)));
     assert_eq!((on.lasts, on.fires), (Some(Nanos::from_secs(5)), false));
     let sides = rule.sides.as_ref().expect("sides");
-    let meant = Meant { leader: Some(NodeId(2)), ..Meant::default() };
+    let meant = ResolvedSides { leader: Some(NodeId(2)), ..ResolvedSides::default() };
     let masks = sides.masks(&meant, 0b111);
     assert_eq!((masks.from, masks.to, masks.both), (0b100, 0b011, true));
     assert_eq!(rule.links.len(), 6, "for any leader");

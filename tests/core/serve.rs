@@ -4,7 +4,7 @@
 use raftq::control::api::Command;
 use raftq::control::api::serve::{PLACES, Server};
 use raftq::kernel::control_socket::http::Response;
-use raftq::kernel::control_socket::listener::{Door, Listen};
+use raftq::kernel::control_socket::listener::{ControlListener, Listen};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -18,8 +18,8 @@ fn address(text: &str) -> Listen {
 }
 
 fn start() -> (Server, SocketAddr) {
-    let door = Door::loopback(address("127.0.0.1:0")).expect("a free port");
-    let Door::Loopback(_, listen) = &door else { panic!("it is a loopback") };
+    let door = ControlListener::loopback(address("127.0.0.1:0")).expect("a free port");
+    let ControlListener::Loopback(_, listen) = &door else { panic!("it is a loopback") };
     let at = listen.at;
     (Server::start(vec![door]).expect("a thread"), at)
 }
@@ -173,11 +173,11 @@ fn a_refused_body_is_answered_although_it_is_still_being_sent() {
 #[test]
 fn no_address_but_the_loopback_is_listened_at() {
     for address in ["0.0.0.0:0", "192.0.2.1:80", "[::]:0"] {
-        let error = Door::loopback(self::address(address)).expect_err(address);
+        let error = ControlListener::loopback(self::address(address)).expect_err(address);
         assert!(error.message.contains("not a loopback address"), "{error}");
         assert!(error.hint.contains("127.0.0.1:"), "{error}");
     }
     let (_server, at) = start();
-    let taken = Door::loopback(at.into()).expect_err("another program listens there");
+    let taken = ControlListener::loopback(at.into()).expect_err("another program listens there");
     assert!(taken.hint.contains("another port"), "{taken}");
 }

@@ -2,7 +2,7 @@
 //! handled.
 
 use crate::engine::words::TableLines;
-use raftq::datapath::stored_packets::Parcels;
+use raftq::datapath::stored_packets::StoredPackets;
 use raftq::engine::held::COPIES;
 use raftq::engine::{
     Changes, Content, Engine, Extras, Keep, Limits, Prepared, Question, Release, SocketOwner,
@@ -40,7 +40,7 @@ pub struct Ways {
 /// An engine with the surrounding parts of the loop.
 pub struct Bench {
     pub engine: Engine,
-    pub parcels: Parcels,
+    pub parcels: StoredPackets,
     pub questions: Vec<Question>,
     pub next: u32,
     pub ways: Ways,
@@ -52,7 +52,7 @@ impl Bench {
         engine.start(Nanos::ZERO);
         Self {
             engine,
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             questions: Vec::with_capacity(100_000),
             next: 0,
             ways: Ways::default(),

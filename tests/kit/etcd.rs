@@ -5,7 +5,7 @@ use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::netns::{Namespace, enter};
 use raftq_harness::owner::Scratch;
-use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_harness::system::{Failure, Request, Response, Session};
 use std::fmt::Write as _;
 use std::fs;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ pub struct Etcd {
 }
 
 /// A call on a thread of its own.
-pub struct Pending(JoinHandle<Result<Answer, Failure>>);
+pub struct Pending(JoinHandle<Result<Response, Failure>>);
 
 /// A node's name; n1 is the first node.
 pub fn name(i: usize) -> String {
@@ -162,7 +162,7 @@ impl Etcd {
         let request = Request::Read { key: key.into() };
         let answer = self.cluster.clients().inside(|| session.call(&request, limit));
         match answer.expect("the clients' namespace")? {
-            Answer::Value(value) => Ok(value),
+            Response::Value(value) => Ok(value),
             other => panic!("a read returned {other:?}"),
         }
     }

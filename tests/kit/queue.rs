@@ -9,7 +9,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use raftq::engine::mangle::HEADERS_MAX;
 use raftq::kernel::poll::{self, Poller};
 use raftq::kernel::queue::losses::{LossReader, Losses};
-use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
 use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::packet::PacketView;
@@ -40,7 +40,7 @@ impl Tested for NfQueue {
     }
 }
 
-impl Tested for NfqTwin {
+impl Tested for NfqCrateQueue {
     fn bind(options: QueueOptions) -> io::Result<Self> {
         Self::open(options)
     }

@@ -1,4 +1,4 @@
-# expect: error 5:53: `timeout_now` of hashicorp has no term: the rule can never match
+# expect: error 5:53: `timeout_now` has no term in this protocol: the rule can never match
 # expect: error 7:54: terms begin with 1: the rule can never match
 cluster: { protocol: hashicorp, nodes: { n1: 10.77.0.1:8300, n2: 10.77.0.2:8300 } }
 rules:

@@ -13,7 +13,7 @@ use raftq::rules::Inputs;
 use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};
 use raftq_harness::history::{Header, VERSION};
-use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_harness::system::{Failure, Request, Response, Session};
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -121,24 +121,24 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
 struct Map(Arc<Mutex<HashMap<String, String>>>);
 
 impl Session for Map {
-    fn call(&mut self, request: &Request, _: Duration) -> Result<Answer, Failure> {
+    fn call(&mut self, request: &Request, _: Duration) -> Result<Response, Failure> {
         pause(ANSWER);
         let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match request {
-            Request::Read { key } => Answer::Value(map.get(key).cloned()),
+            Request::Read { key } => Response::Value(map.get(key).cloned()),
             Request::Write { key, value } => {
                 map.insert(key.clone(), value.clone());
-                Answer::Done
+                Response::Done
             }
             Request::Create { key, value } if !map.contains_key(key) => {
                 map.insert(key.clone(), value.clone());
-                Answer::Done
+                Response::Done
             }
             Request::Cas { key, from, to } if map.get(key) == Some(from) => {
                 map.insert(key.clone(), to.clone());
-                Answer::Done
+                Response::Done
             }
-            Request::Create { .. } | Request::Cas { .. } | Request::Extra(..) => Answer::Refused,
+            Request::Create { .. } | Request::Cas { .. } | Request::Extra(..) => Response::Refused,
             Request::Remove { .. } | Request::List { .. } => {
                 return Err(Failure::NotDone("this map has no such call".into()));
             }

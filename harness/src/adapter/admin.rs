@@ -6,7 +6,7 @@ use super::file::AskedNode;
 use super::session::NodeSession;
 use super::{Adapter, NodePlace, about, wrong};
 use crate::Result;
-use crate::system::{Answer, Failure};
+use crate::system::{Failure, Response};
 use minijinja::{Value, context};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Adapter {
         nodes: &[NodePlace],
         subject: Subject<'_>,
         limit: Duration,
-    ) -> Result<std::result::Result<Answer, Failure>> {
+    ) -> Result<std::result::Result<Response, Failure>> {
         let call = self.inner.file.admin.get(&what);
         let call = call.ok_or_else(|| wrong(not_offered(self.name(), what)))?;
         let mut session =

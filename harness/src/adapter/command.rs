@@ -5,7 +5,7 @@
 //! Its input is a file in memory, and its output is read while it runs, so that neither side can
 //! block the other.
 
-use super::answer::{Answered, Silent};
+use super::response::{Answered, Silent};
 use crate::clock::Deadline;
 use crate::process::{PWD, start_bound};
 use nix::poll::{PollFd, PollFlags, poll};

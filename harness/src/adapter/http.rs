@@ -4,7 +4,7 @@
 //! Each call is made once: no retry, no redirect, no proxy. A response with any status counts as an
 //! answer.
 
-use super::answer::{Answered, Silent};
+use super::response::{Answered, Silent};
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::time::Duration;
 use ureq::config::Config;

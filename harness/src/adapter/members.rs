@@ -1,9 +1,9 @@
 //! Finds the members of a running cluster through any one of them: the URL of one node is enough
 //! for a cluster that raftq did not start.
 
-use super::answer::{Answered, Silent, excerpt, text_of};
 use super::file::{Expression, MembersFields};
 use super::http::{Connection, HttpCall};
+use super::response::{Answered, Silent, excerpt, text_of};
 use super::url::Endpoint;
 use super::{Adapter, NodePlace, bracketed, wrong};
 use crate::error::Context as _;

@@ -32,7 +32,6 @@
 //! ```
 
 mod admin;
-mod answer;
 mod check;
 mod command;
 mod driver;
@@ -43,6 +42,7 @@ mod http;
 mod log;
 mod members;
 mod program;
+mod response;
 mod secret;
 mod session;
 mod template;

@@ -1,7 +1,7 @@
 //! Finds which program a cluster runs: the same adapter can find a different release on another
 //! host.
 
-use super::answer::Answered;
+use super::response::Answered;
 use super::{Adapter, Joining, NodePlace, command};
 use crate::Result;
 use crate::text::shown;

@@ -1,15 +1,15 @@
 //! Client calls and queries of a node's state, by HTTP, a command or a driver.
 
-use super::answer::{Answered, Silent, Unusable, Worth, misfit, text_of};
 use super::command;
 use super::driver::{self, Driver, Start};
 use super::file::{Ask, DriverFields, Expression, Meaning, Template};
 use super::http::{Connection, HttpCall};
+use super::response::{Answered, Silent, Unusable, Worth, misfit, text_of};
 use super::{Adapter, Inner, NodePlace, Watch, about, all, bracketed, find, url};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context;
-use crate::system::{Answer, Extra, Failure, NodeStatus, Promise, Request, Session};
+use crate::system::{Extra, Failure, NodeStatus, Promise, Request, Response, Session};
 use minijinja::{Value, context};
 use serde_json::{Map, json};
 use std::collections::HashMap;
@@ -97,7 +97,7 @@ impl NodeSession {
         answers: &[Meaning],
         arguments: &Arguments<'_>,
         limit: Duration,
-    ) -> std::result::Result<Answer, Failure> {
+    ) -> std::result::Result<Response, Failure> {
         let worth = self.ask(ask, arguments, limit).and_then(|answered| {
             let worth = answered.worth(answers, &self.fields(arguments), &self.adapter.templates);
             worth.map(|worth| worth.answer).map_err(|unusable| answered.failure(unusable))
@@ -149,9 +149,9 @@ impl NodeSession {
         };
         let shows = |text: &str| adapter.secrets.is_in(text);
         let shows_secret = match &worth.answer {
-            Answer::Value(Some(value)) => shows(value),
-            Answer::Listing(pairs) => pairs.iter().any(|(key, value)| shows(key) || shows(value)),
-            Answer::Data(data) => shows(&data.to_string()),
+            Response::Value(Some(value)) => shows(value),
+            Response::Listing(pairs) => pairs.iter().any(|(key, value)| shows(key) || shows(value)),
+            Response::Data(data) => shows(&data.to_string()),
             _ => false,
         };
         if shows_secret {
@@ -329,7 +329,11 @@ impl Drop for NodeSession {
 }
 
 impl Session for NodeSession {
-    fn call(&mut self, request: &Request, limit: Duration) -> std::result::Result<Answer, Failure> {
+    fn call(
+        &mut self,
+        request: &Request,
+        limit: Duration,
+    ) -> std::result::Result<Response, Failure> {
         let worth = self.request(request, limit).map_err(|failure| self.hidden(failure));
         self.promise = worth.as_ref().ok().and_then(|worth| worth.promise);
         worth.map(|worth| worth.answer)
@@ -352,7 +356,7 @@ fn events(
     let mut all = Vec::new();
     for line in lines {
         match line.map(|worth| worth.answer) {
-            Ok(Answer::Data(serde_json::Value::Array(more))) => all.extend(more),
+            Ok(Response::Data(serde_json::Value::Array(more))) => all.extend(more),
             Ok(_) => return Err(Failure::Unknown("`data` of a watch has to be a list".into())),
             Err(failure) if all.is_empty() => return Err(failure),
             Err(_) => break,
@@ -361,7 +365,7 @@ fn events(
             break;
         }
     }
-    Ok(Worth { answer: Answer::Data(all.into()), promise: None })
+    Ok(Worth { answer: Response::Data(all.into()), promise: None })
 }
 
 fn arguments(request: &Request) -> Vec<(&str, serde_json::Value)> {
@@ -399,7 +403,7 @@ impl StatusWatch {
         let adapter = Arc::clone(&self.session.adapter);
         let prepare = adapter.file.prepare.as_ref().expect("there is something to do");
         match self.session.asked(&prepare.ask, &prepare.answers, &[], limit) {
-            Ok(Answer::Done) => {
+            Ok(Response::Done) => {
                 self.prepared = true;
                 // The driver is not needed any more, unless `status` uses it too.
                 self.session.driver = None;

@@ -1,7 +1,7 @@
 //! Counts responses that match no entry of an adapter's `answers`, or from which the matching entry
 //! gives no usable result. Their result is unknown, and often the adapter is wrong.
 
-use super::answer::Answered;
+use super::response::Answered;
 use super::secret::Secrets;
 use crate::text::shown;
 use schemars::JsonSchema;

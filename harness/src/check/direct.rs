@@ -49,7 +49,7 @@ pub(crate) fn stale_reads(objects: &[Object<'_>]) -> Option<Check> {
 
 /// Something that a read can return, and that a client must have requested.
 #[derive(Clone, PartialEq, Eq, Hash)]
-enum Thing {
+enum ReadItem {
     Value(u32),
     Content(u32, u32),
     /// A file or directory, whatever its contents.
@@ -57,12 +57,14 @@ enum Thing {
 }
 
 fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
-    let mut begun: HashMap<Thing, &Operation<'_>> = HashMap::new();
+    let mut begun: HashMap<ReadItem, &Operation<'_>> = HashMap::new();
     for operation in &object.operations {
-        let things: &[Thing] = match operation.action {
-            Action::Write(Some(value)) | Action::Cas(_, Some(value)) => &[Thing::Value(value)],
-            Action::Make(path) => &[Thing::Path(path)],
-            Action::WriteFile(path, content) => &[Thing::Content(path, content), Thing::Path(path)],
+        let things: &[ReadItem] = match operation.action {
+            Action::Write(Some(value)) | Action::Cas(_, Some(value)) => &[ReadItem::Value(value)],
+            Action::Make(path) => &[ReadItem::Path(path)],
+            Action::WriteFile(path, content) => {
+                &[ReadItem::Content(path, content), ReadItem::Path(path)]
+            }
             _ => &[],
         };
         for thing in things {
@@ -72,7 +74,7 @@ fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
     // For each directory, the paths behind each name that listings can show.
     let mut shown: HashMap<Option<u32>, BTreeMap<u32, Vec<u32>>> = HashMap::new();
     object.operations.iter().find_map(|read| {
-        let by_then = |thing: &Thing| match begun.get(thing) {
+        let by_then = |thing: &ReadItem| match begun.get(thing) {
             None => Some(("a read returned a value that was never written", vec![read])),
             Some(write) if read.end? < write.begin => {
                 Some(("a read returned a value that was written only later", vec![*write, read]))
@@ -80,15 +82,15 @@ fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
             Some(_) => None,
         };
         let (what, shown) = match &read.action {
-            Action::Read(Some(value)) => by_then(&Thing::Value(*value))?,
-            Action::ReadFile(path, Some(content)) => by_then(&Thing::Content(*path, *content))?,
+            Action::Read(Some(value)) => by_then(&ReadItem::Value(*value))?,
+            Action::ReadFile(path, Some(content)) => by_then(&ReadItem::Content(*path, *content))?,
             Action::List(listing @ Listing { directory, names: Some(names), .. }) => {
                 let shown = shown.entry(*directory).or_insert_with(|| listing.by_name());
-                let absent = directory.and_then(|path| by_then(&Thing::Path(path)));
+                let absent = directory.and_then(|path| by_then(&ReadItem::Path(path)));
                 // A name is correct if any path behind it was created by then.
                 let mut wrong = names.iter().filter_map(|name| {
                     let paths = shown.get(name).into_iter().flatten();
-                    let mut found = paths.map(|path| by_then(&Thing::Path(*path)));
+                    let mut found = paths.map(|path| by_then(&ReadItem::Path(*path)));
                     let none = ("a listing has a name that was never created", vec![read]);
                     found.try_fold(none, |_, wrong| wrong)
                 });

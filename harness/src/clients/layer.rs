@@ -1,12 +1,12 @@
 //! Sessions that change or observe the calls of other sessions.
 
 use super::plan::Sessions;
-use crate::system::{Answer, Failure, Promise, Request, Session};
+use crate::system::{Failure, Promise, Request, Response, Session};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-type Answered = Result<Answer, Failure>;
+type Answered = Result<Response, Failure>;
 
 /// Passes each request to `layer`, with its node and a function that makes the call.
 pub fn layered(
@@ -61,9 +61,13 @@ pub fn padded(sessions: &Sessions, size: usize) -> Sessions {
         }
         let mut answer = call(&request)?;
         match &mut answer {
-            Answer::Value(Some(value)) => padding.remove(value),
-            Answer::Listing(pairs) => pairs.iter_mut().for_each(|(_, value)| padding.remove(value)),
-            Answer::Data(data) => values(data, &|value| padding.remove(value)),
+            Response::Value(Some(value)) => padding.remove(value),
+            Response::Listing(pairs) => {
+                for (_, value) in pairs {
+                    padding.remove(value);
+                }
+            }
+            Response::Data(data) => values(data, &|value| padding.remove(value)),
             _ => {}
         }
         Ok(answer)

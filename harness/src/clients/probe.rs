@@ -18,7 +18,7 @@ use crate::clock::now;
 use crate::error::Context;
 use crate::netns::enter;
 use crate::number::{to_u32, to_usize};
-use crate::system::{Answer, Request, Session};
+use crate::system::{Request, Response, Session};
 use crate::{Error, Result};
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use hdrhistogram::Histogram;
@@ -365,7 +365,7 @@ impl Worker {
         let request = Request::Write { key, value: job.value.to_string() };
         let sent = now();
         let answer = self.session.as_mut().map(|session| session.call(&request, ANSWER_MAX));
-        let ok = matches!(answer, Some(Ok(Answer::Done)));
+        let ok = matches!(answer, Some(Ok(Response::Done)));
         let sample = Sample { sent: t(sent), known: t(now()), node, ok };
         self.owed.fetch_sub(1, Ordering::Relaxed);
         if !ok {

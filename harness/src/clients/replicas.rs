@@ -7,7 +7,7 @@ use super::plan::Sessions;
 use crate::clock::{Deadline, interrupted, now, pause, since};
 use crate::history::Kind;
 use crate::history::shape::text;
-use crate::system::{Answer, Extra, Request};
+use crate::system::{Extra, Request, Response};
 use crate::workloads::{Call, Workload};
 use serde_json::Value;
 use std::collections::HashSet;
@@ -78,7 +78,7 @@ impl Comparison {
         loop {
             let (began, is_late) = (now(), deadline.passed() || interrupted());
             is_written = is_written
-                || self.nodes.iter().any(|&node| self.call(node, &write) == Some(Answer::Done));
+                || self.nodes.iter().any(|&node| self.call(node, &write) == Some(Response::Done));
             let has_last =
                 |node: &&usize| self.value(**node, &Request::Read { key: LAST.into() }).is_some();
             caught_up.extend(self.nodes.iter().filter(has_last));
@@ -106,13 +106,13 @@ impl Comparison {
         }
     }
 
-    fn call(&self, node: usize, request: &Request) -> Option<Answer> {
+    fn call(&self, node: usize, request: &Request) -> Option<Response> {
         (self.sessions)(node).ok()?.call(request, CALL).ok()
     }
 
     fn value(&self, node: usize, request: &Request) -> Option<String> {
         match self.call(node, request)? {
-            Answer::Value(value) => value,
+            Response::Value(value) => value,
             _ => None,
         }
     }

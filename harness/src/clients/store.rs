@@ -1,7 +1,7 @@
 //! A system under test inside the test process: a map whose sessions may lose requests, lose
 //! answers, or return wrong answers.
 
-use crate::system::{Answer, Failure, Request, Session};
+use crate::system::{Failure, Request, Response, Session};
 use fastrand::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -68,7 +68,7 @@ impl Store {
         self.map.lock().unwrap_or_else(PoisonError::into_inner).lies
     }
 
-    fn apply(&self, request: &Request) -> (Answer, bool) {
+    fn apply(&self, request: &Request) -> (Response, bool) {
         let mut map = self.map.lock().unwrap_or_else(PoisonError::into_inner);
         map.calls += 1;
         let acts = |every: u64| map.calls.is_multiple_of(every);
@@ -94,7 +94,7 @@ impl Store {
         let overwrites =
             overwrites && matches!(request, Request::Cas { .. } | Request::Create { .. });
         if !holds && !overwrites {
-            return (Answer::Refused, false);
+            return (Response::Refused, false);
         }
         map.lies += u64::from(!holds || forgets || denies);
         if !forgets {
@@ -116,17 +116,17 @@ impl Store {
                 Request::Read { .. } | Request::List { .. } | Request::Extra(..) => {}
             }
         }
-        (Answer::Done, denies)
+        (Response::Done, denies)
     }
 }
 
 /// The answer to a read or a listing of `map`; `None` for other requests.
-fn look(map: &BTreeMap<String, String>, request: &Request) -> Option<Answer> {
+fn look(map: &BTreeMap<String, String>, request: &Request) -> Option<Response> {
     match request {
-        Request::Read { key } => Some(Answer::Value(map.get(key).cloned())),
+        Request::Read { key } => Some(Response::Value(map.get(key).cloned())),
         Request::List { prefix } => {
             let pairs = map.iter().filter(|(key, _)| key.starts_with(prefix));
-            Some(Answer::Listing(pairs.map(|(k, v)| (k.clone(), v.clone())).collect()))
+            Some(Response::Listing(pairs.map(|(k, v)| (k.clone(), v.clone())).collect()))
         }
         _ => None,
     }
@@ -138,7 +138,7 @@ struct Connection {
 }
 
 impl Session for Connection {
-    fn call(&mut self, request: &Request, _: Duration) -> Result<Answer, Failure> {
+    fn call(&mut self, request: &Request, _: Duration) -> Result<Response, Failure> {
         let lossy = self.store.lossy;
         let mut lost = || self.rng.u32(0..100) < lossy;
         if lost() {

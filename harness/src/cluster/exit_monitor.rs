@@ -21,12 +21,12 @@ const EVERY_MS: u16 = 250;
 
 /// The thread that waits for processes to end. Dropping this ends it.
 #[derive(Debug)]
-pub(super) struct Watchman {
+pub(super) struct ExitMonitor {
     stop: EventFd,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Watchman {
+impl ExitMonitor {
     /// With `asks`, nodes have no pidfd, and are asked regularly.
     pub(super) fn start(
         deaths: &Arc<Deaths>,
@@ -43,7 +43,7 @@ impl Watchman {
     }
 }
 
-impl Drop for Watchman {
+impl Drop for ExitMonitor {
     fn drop(&mut self) {
         let woken = self.stop.write(1);
         if let Some(thread) = self.thread.take().filter(|_| woken.is_ok()) {

@@ -6,7 +6,7 @@ use crate::error::Context;
 use crate::helper::Helper;
 use crate::netns::Namespace;
 use crate::process::Launch;
-use crate::process_tree::Family;
+use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
 use raftq_common::process::Stat;
 use raftq_core::rules::host_faults::{Activation, Request};
@@ -60,7 +60,7 @@ pub struct Here {
     adapter: Adapter,
     places: Vec<NodePlace>,
     node: usize,
-    family: Option<Family>,
+    family: Option<ProcessTree>,
     /// How it has exited by itself.
     exit: Option<String>,
     /// Started for its disk, or for the first fault of its host.
@@ -158,9 +158,9 @@ impl Machine for Here {
         };
         self.exit = None;
         let Some(helper) = &mut self.helper else {
-            return Family::spawn(launch).map(|family| self.family = Some(family));
+            return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
         };
-        let family = Family::spawn(helper.gate(launch, self.is_formatted))?;
+        let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted))?;
         family.await_stop()?;
         helper.ask(&Request::Adopt(family.pids()))?;
         self.family.insert(family).resume()
@@ -190,11 +190,11 @@ impl Machine for Here {
     }
 
     fn pause(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), Family::pause)
+        self.family.as_ref().map_or(Ok(()), ProcessTree::pause)
     }
 
     fn resume(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), Family::resume)
+        self.family.as_ref().map_or(Ok(()), ProcessTree::resume)
     }
 
     fn wipe(&mut self) -> Result<()> {
@@ -222,7 +222,7 @@ impl Machine for Here {
     }
 
     fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(&Request::Adopt(self.family.as_ref().map(Family::pids).unwrap_or_default()))?;
+        self.ask(&Request::Adopt(self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()))?;
         self.ask(&Request::Inject(fault.clone()))
     }
 
@@ -231,6 +231,6 @@ impl Machine for Here {
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {
-        self.family.as_ref().map(Family::pidfd)
+        self.family.as_ref().map(ProcessTree::pidfd)
     }
 }

@@ -8,7 +8,7 @@ use super::{Cluster, STEP};
 use crate::adapter::{Admin, Joining, Subject};
 use crate::clock::{Deadline, pause, wait_for};
 use crate::error::Context as _;
-use crate::system::{Answer, Failure};
+use crate::system::{Failure, Response};
 use crate::{Error, Result};
 use std::time::Duration;
 
@@ -126,7 +126,7 @@ impl Cluster {
                 let answer = self.net.clients().inside(call)?;
                 let said = |why: &str| format!("{} answered: {why}", self.name(asked));
                 last = match answer.context(|| format!("`{what}` of {name}"))? {
-                    Ok(Answer::Refused) => {
+                    Ok(Response::Refused) => {
                         let why =
                             format!("`{what}` of {name} was rejected by {}", self.name(asked));
                         return Err(Error::new(why));

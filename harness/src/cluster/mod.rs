@@ -31,7 +31,7 @@ use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
 use crate::{Error, Result};
-use exit_monitor::Watchman;
+use exit_monitor::ExitMonitor;
 use exits::Deaths;
 use node::Node;
 use place::Net;
@@ -73,7 +73,7 @@ pub type MachineOf<'a> = &'a dyn Fn(&[NodePlace], usize) -> Result<Box<dyn Machi
 pub struct Cluster {
     // The order of dropping: threads, then processes, then the network that they run in.
     roles: Roles,
-    _watchman: Watchman,
+    _watchman: ExitMonitor,
     nodes: Arc<Vec<Mutex<Node>>>,
     deaths: Arc<Deaths>,
     given_up: AtomicBool,
@@ -138,7 +138,7 @@ impl Cluster {
         };
         let all = places.iter().enumerate().zip(machines);
         let nodes = Arc::new(all.map(node).collect::<Vec<_>>());
-        let watchman = Watchman::start(&deaths, &nodes, is_elsewhere)?;
+        let watchman = ExitMonitor::start(&deaths, &nodes, is_elsewhere)?;
         let roles = Roles::start(adapter, &places, &net.clients().path())?;
         let adapter = adapter.clone();
         let given_up = AtomicBool::new(false);

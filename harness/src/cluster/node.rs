@@ -213,7 +213,7 @@ impl Node {
         let done = self.note_fault(rule, "ends", done);
         let has_died = matches!(self.state(), NodeState::Died(_));
         if self.excuses.end(rule, now()) && has_died {
-            // From here on it has to get along with what the fault has left.
+            // Later exits are not excused.
             self.start(joining)?;
         }
         done

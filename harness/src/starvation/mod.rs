@@ -19,7 +19,7 @@
 mod samples;
 mod sources;
 
-pub use samples::{Course, Starved};
+pub use samples::{LoadHistory, Starved};
 
 use crate::Result;
 use crate::clock::{now, pause};
@@ -43,7 +43,7 @@ const STACK: usize = 128 << 10;
 /// Measures the host until it is dropped.
 #[derive(Debug)]
 pub struct Watch {
-    course: Arc<Mutex<Course>>,
+    course: Arc<Mutex<LoadHistory>>,
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -51,7 +51,7 @@ pub struct Watch {
 impl Watch {
     /// Starts measuring.
     pub fn start() -> Result<Self> {
-        let course = Arc::new(Mutex::new(Course::starting_at(now())));
+        let course = Arc::new(Mutex::new(LoadHistory::starting_at(now())));
         let mut watch = Self { course, stop: Arc::default(), threads: Vec::new() };
         for i in 0..WATCHERS {
             let (course, stop) = (Arc::clone(&watch.course), Arc::clone(&watch.stop));
@@ -64,7 +64,7 @@ impl Watch {
 
     /// The measurements so far.
     #[must_use]
-    pub fn course(&self) -> Course {
+    pub fn course(&self) -> LoadHistory {
         lock(&self.course).clone()
     }
 
@@ -84,11 +84,11 @@ impl Drop for Watch {
     }
 }
 
-fn lock(course: &Mutex<Course>) -> std::sync::MutexGuard<'_, Course> {
+fn lock(course: &Mutex<LoadHistory>) -> std::sync::MutexGuard<'_, LoadHistory> {
     course.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn sleep_and_compare(i: usize, course: &Mutex<Course>, stop: &AtomicBool) {
+fn sleep_and_compare(i: usize, course: &Mutex<LoadHistory>, stop: &AtomicBool) {
     // One of the threads also reads the kernel's figures.
     let mut sources = (i == 0).then(Sources::open);
     let mut read_at = Duration::ZERO;

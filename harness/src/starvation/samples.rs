@@ -39,7 +39,7 @@ struct Slot {
 
 /// How short of CPU time the host was, since the start of the measurement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Course {
+pub struct LoadHistory {
     /// When the measurement started, on the monotonic clock.
     start: Duration,
     /// The start of the run's clock. Times in nanoseconds count from it.
@@ -66,7 +66,7 @@ pub struct Starved {
     pub stolen_ns: u64,
 }
 
-impl Course {
+impl LoadHistory {
     /// Creates an empty measurement.
     #[must_use]
     pub fn starting_at(start: Duration) -> Self {

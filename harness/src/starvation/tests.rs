@@ -12,8 +12,8 @@ const MS: u64 = 1_000_000;
 
 /// Both threads sleep 5 ms at a time, for `length` ms in total. `late` returns how late they wake
 /// up at a given time.
-fn sleeps(length: u64, late: impl Fn(u64) -> u64) -> Course {
-    let mut course = Course::starting_at(ms(1_000)).counted_from(ms(1_000));
+fn sleeps(length: u64, late: impl Fn(u64) -> u64) -> LoadHistory {
+    let mut course = LoadHistory::starting_at(ms(1_000)).counted_from(ms(1_000));
     for watcher in 0..WATCHERS {
         let mut at = 0;
         while at < length {

@@ -8,7 +8,7 @@
 use super::generator::Call;
 use crate::clock::Deadline;
 use crate::history::Kind;
-use crate::system::{Answer, Failure, Promise, Request, Session};
+use crate::system::{Failure, Promise, Request, Response, Session};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -61,8 +61,8 @@ pub(super) fn change(
     limit: Duration,
 ) -> Outcome {
     match session.call(request, limit) {
-        Ok(Answer::Done) => Outcome::ok(call.value.clone()),
-        Ok(Answer::Refused) => Outcome::refused(call.value.clone()),
+        Ok(Response::Done) => Outcome::ok(call.value.clone()),
+        Ok(Response::Refused) => Outcome::refused(call.value.clone()),
         Ok(other) => Outcome::unknown(&call.value, format!("an answer to another call: {other:?}")),
         Err(failure) => Outcome::failed(&call.value, failure),
     }
@@ -76,7 +76,7 @@ pub(super) fn read(
     value: impl FnOnce(Option<String>) -> Value,
 ) -> Outcome {
     match session.call(&Request::Read { key }, limit) {
-        Ok(Answer::Value(found)) => Outcome::ok(value(found)),
+        Ok(Response::Value(found)) => Outcome::ok(value(found)),
         Ok(other) => Outcome::not_done(&Value::Null, format!("no value: {other:?}")),
         // A read has no effect, so even an unknown result counts as "not done".
         Err(Failure::NotDone(why) | Failure::Unknown(why)) => Outcome::not_done(&Value::Null, why),
@@ -91,7 +91,7 @@ pub(super) fn list(
     value: impl FnOnce(Vec<(String, String)>) -> Value,
 ) -> Outcome {
     match session.call(&Request::List { prefix }, limit) {
-        Ok(Answer::Listing(pairs)) => Outcome::ok(value(pairs)),
+        Ok(Response::Listing(pairs)) => Outcome::ok(value(pairs)),
         Ok(other) => Outcome::not_done(&Value::Null, format!("no listing: {other:?}")),
         Err(Failure::NotDone(why) | Failure::Unknown(why)) => Outcome::not_done(&Value::Null, why),
     }
@@ -114,7 +114,7 @@ pub(super) fn update<T: Default + serde::Serialize + serde::de::DeserializeOwned
     let not_done = |why: String| Outcome::not_done(&call.value, why);
     while !deadline.passed() {
         let before = match session.call(&Request::Read { key: key() }, deadline.left()) {
-            Ok(Answer::Value(before)) => before,
+            Ok(Response::Value(before)) => before,
             Ok(other) => return not_done(format!("no value: {other:?}")),
             Err(Failure::NotDone(why) | Failure::Unknown(why)) => return not_done(why),
         };
@@ -130,8 +130,8 @@ pub(super) fn update<T: Default + serde::Serialize + serde::de::DeserializeOwned
             None => Request::Create { key: key(), value: to },
         };
         match session.call(&request, deadline.left().max(Duration::from_millis(1))) {
-            Ok(Answer::Refused) => {}
-            Ok(Answer::Done) => return Outcome::ok(call.value.clone()),
+            Ok(Response::Refused) => {}
+            Ok(Response::Done) => return Outcome::ok(call.value.clone()),
             Ok(other) => return Outcome::unknown(&call.value, format!("no answer: {other:?}")),
             Err(failure) => return Outcome::failed(&call.value, failure),
         }
@@ -145,7 +145,7 @@ pub(super) fn exchange(
     request: &Request,
     call: &Call,
     limit: Duration,
-    result: impl FnOnce(Answer) -> Result<Outcome, &'static str>,
+    result: impl FnOnce(Response) -> Result<Outcome, &'static str>,
 ) -> Outcome {
     let outcome = match session.call(request, limit) {
         Ok(answer) => result(answer).unwrap_or_else(|why| Outcome::unknown(&call.value, why)),

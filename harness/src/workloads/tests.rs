@@ -5,7 +5,7 @@ use super::*;
 use crate::clients::store::{Bug, Store};
 use crate::history::shape::text;
 use crate::history::{Function, Kind};
-use crate::system::{Answer, Failure, Request, Session};
+use crate::system::{Failure, Request, Response, Session};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) const FILES: &dyn Workload = &files::Files;
 
 const LIMIT: Duration = Duration::from_secs(1);
 
-type Answered = Result<Answer, Failure>;
+type Answered = Result<Response, Failure>;
 
 /// A session that returns the given answers and records the requests.
 struct Script {
@@ -53,16 +53,16 @@ fn not_done() -> Answered {
 
 #[expect(clippy::unnecessary_wraps, reason = "one answer among others")]
 fn value(text: &str) -> Answered {
-    Ok(Answer::Value(Some(text.to_owned())))
+    Ok(Response::Value(Some(text.to_owned())))
 }
 
 fn cas(from: &str, to: &str) -> Request {
     Request::Cas { key: "k".into(), from: from.into(), to: to.into() }
 }
 
-const ABSENT: Answered = Ok(Answer::Value(None));
-const DONE: Answered = Ok(Answer::Done);
-const REFUSED: Answered = Ok(Answer::Refused);
+const ABSENT: Answered = Ok(Response::Value(None));
+const DONE: Answered = Ok(Response::Done);
+const REFUSED: Answered = Ok(Response::Refused);
 
 #[test]
 fn what_changes_something_is_unknown_unless_the_system_decided_it() {
@@ -85,7 +85,7 @@ fn what_changes_something_is_unknown_unless_the_system_decided_it() {
             (unknown(), Kind::Info, true),
             // An answer of the wrong kind leaves the result of this call unknown.
             (ABSENT, Kind::Info, true),
-            (Ok(Answer::Listing(Vec::new())), Kind::Info, true),
+            (Ok(Response::Listing(Vec::new())), Kind::Info, true),
         ] {
             let (outcome, _) = called(workload, f, argument.clone(), std::slice::from_ref(&answer));
             let what = format!("{workload:?} {f:?} {argument}: {answer:?}");

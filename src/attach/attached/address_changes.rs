@@ -15,7 +15,7 @@
 use super::Attached;
 use crate::attach::node_locations::{Absence, Change, Homes};
 use crate::datapath::mailbox::{Order, Report};
-use crate::kernel::firewall::bypass_check::Standing;
+use crate::kernel::firewall::bypass_check::BypassCheck;
 use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables::{self, Installed};
 use crate::kernel::net::links;
@@ -285,7 +285,7 @@ impl Attached {
             }
         }
         self.standing.retain(|standing| standing.ns_id() != old.ns.id());
-        self.standing.extend(prepared.iter().map(|p| Standing::new(&spec, &p.installed).0));
+        self.standing.extend(prepared.iter().map(|p| BypassCheck::new(&spec, &p.installed).0));
         self.record.intend(&mut prepared, &others);
         self.record.save()?;
         iptables::install_all_under(lock.as_fd(), &prepared)?;

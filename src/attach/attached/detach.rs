@@ -5,7 +5,7 @@ use crate::datapath::capture::{Captured, TraceWriter, Traced, Written};
 use crate::datapath::copies::Copies;
 use crate::datapath::mailbox::{Order, Report};
 use crate::datapath::monitor;
-use crate::datapath::remote_reports::Elsewhere;
+use crate::datapath::remote_reports::RemoteReports;
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::{Engine, Limits, Prepared};
 use crate::kernel::firewall::iptables::{self, Removal};
@@ -13,7 +13,7 @@ use crate::kernel::net::links;
 use crate::kernel::packets::inject::Injected;
 use crate::kernel::poll;
 use crate::kernel::process::heartbeat::Phase;
-use crate::kernel::process::heartbeat::priority::Hurry;
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
 use crate::kernel::queue::Faults;
 use crate::kernel::queue::losses::{LossReader, Losses};
 use crate::time::Nanos;
@@ -76,7 +76,7 @@ impl Attached {
             ),
             faults: Faults::default(),
             injected: Injected::default(),
-            elsewhere: Elsewhere::default(),
+            elsewhere: RemoteReports::default(),
         });
         // Other hosts send their last warnings while they detach.
         for report in self.early.drain(..) {
@@ -110,7 +110,7 @@ impl Attached {
         let Some(thread) = self.thread.take() else {
             return Undone::default();
         };
-        let hurry = Hurry::begin();
+        let hurry = RaisedPriority::begin();
         let mut released = None;
         if !thread.is_finished() && self.order(Order::Drain).is_ok() {
             match self.await_report(|report| matches!(report, Report::Drained(_))) {

@@ -15,13 +15,13 @@ use crate::datapath::capture::{Names, TraceWriter};
 use crate::datapath::copies::{Arrived, Copies};
 use crate::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
 use crate::datapath::monitor::counts::Tally;
-use crate::datapath::monitor::{Births, Watcher};
+use crate::datapath::monitor::{RestartNotifier, Watcher};
 use crate::datapath::remote_reports::Live;
 use crate::datapath::socket_lookup;
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::Prepared;
 use crate::engine::counters::Counters;
-use crate::kernel::firewall::bypass_check::{Gap, Standing};
+use crate::kernel::firewall::bypass_check::{BypassCheck, Gap};
 use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables;
 use crate::kernel::firewall::restore::Flavour;
@@ -82,7 +82,7 @@ pub struct Attached {
     pub(crate) record: Record,
     pub(crate) guardian: Option<Guardian>,
     /// Detects what other programs do to raftq's rules.
-    pub(crate) standing: Vec<Standing>,
+    pub(crate) standing: Vec<BypassCheck>,
     /// Whether raftq's rules are in the firewall, or may be.
     pub(crate) in_place: bool,
     /// Whether all rules were put in. A rule that is missing after that was removed by another
@@ -285,7 +285,7 @@ impl Attached {
         if !self.complete || self.is_broken() {
             return Vec::new();
         }
-        let look = |standing: &mut Standing| {
+        let look = |standing: &mut BypassCheck| {
             let place = standing.place().to_owned();
             standing.look().into_iter().map(move |gap| (place.clone(), gap))
         };
@@ -375,7 +375,7 @@ impl Attached {
         for (site, &queue) in self.plan.sites.iter().zip(&self.record.queues) {
             let spec = Spec { site, nodes: &self.table.nodes, chain: &chain, queue };
             let ready = iptables::prepare(&spec, self.flavour)?;
-            self.standing.extend(ready.iter().map(|p| Standing::new(&spec, &p.installed).0));
+            self.standing.extend(ready.iter().map(|p| BypassCheck::new(&spec, &p.installed).0));
             prepared.extend(ready);
         }
         self.record.intend(&mut prepared, &others);
@@ -401,7 +401,7 @@ impl Attached {
 
     /// Where to report restarts of the cluster's processes, if the wire is watched.
     #[must_use]
-    pub fn births(&self) -> Option<Births> {
+    pub fn births(&self) -> Option<RestartNotifier> {
         self.watcher.as_ref().map(Watcher::births)
     }
 

@@ -12,14 +12,14 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 /// A cluster that is asked.
-pub(super) struct Asked {
+pub(super) struct QueriedCluster {
     pub(super) found: Arc<Found>,
     /// Its `cluster` section, unless that of a file is used.
     cluster: Option<Source>,
 }
 
 /// The cluster of `--adapter`, if that is given. An error is an exit code.
-pub(super) fn find(args: &AttachArgs) -> Result<Option<Asked>, ExitCode> {
+pub(super) fn find(args: &AttachArgs) -> Result<Option<QueriedCluster>, ExitCode> {
     let Some(name) = &args.target.adapter else { return Ok(None) };
     let urls = &args.target.attach;
     let is_explicit = args.target.cluster.is_some();
@@ -57,7 +57,7 @@ pub(super) fn find(args: &AttachArgs) -> Result<Option<Asked>, ExitCode> {
     }
     let is_complete = |table: &Table| is_explicit || table.protocol == found.protocol();
     let cluster = (!own.as_ref().is_some_and(is_complete)).then(|| found.cluster());
-    Ok(Some(Asked { found: Arc::new(found), cluster }))
+    Ok(Some(QueriedCluster { found: Arc::new(found), cluster }))
 }
 
 /// The cluster whose members the node at one of these URLs names.
@@ -78,7 +78,7 @@ fn ask(adapter: &str, urls: &[String], table: Option<&Table>) -> Result<Found, E
 }
 
 /// The rule files, and the cluster that was found.
-pub(super) fn read(args: &AttachArgs, asked: Option<&Asked>) -> Result<Inputs, Report> {
+pub(super) fn read(args: &AttachArgs, asked: Option<&QueriedCluster>) -> Result<Inputs, Report> {
     let cluster = args.target.cluster.as_deref();
     let inputs = match &args.rules {
         Some(rules) => Inputs::read(rules, cluster, &args.target.sets)?,

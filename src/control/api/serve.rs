@@ -8,7 +8,7 @@
 use crate::control::api::{self, Command, Routed};
 use crate::datapath::mailbox::{Inbox, Post, post};
 use crate::kernel::control_socket::http::{self, Parsed, Response};
-use crate::kernel::control_socket::listener::{Door, Stream, Visitor};
+use crate::kernel::control_socket::listener::{ControlListener, Stream, Visitor};
 use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::kernel::recovery::record;
 use crate::time::Nanos;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-/// Largest number of clients per door (listening socket) at a time.
+/// Largest number of clients per listener at a time.
 pub const PLACES: usize = 16;
 
 /// Time limit for receiving a request, again for answering it, and again for sending the answer.
@@ -46,7 +46,7 @@ pub struct Call {
     pub until: Nanos,
 }
 
-/// The main thread's handle of the server. Dropping it closes the doors, and clients that still
+/// The main thread's handle of the server. Dropping it closes the listeners, and clients that still
 /// wait get an error.
 #[derive(Debug)]
 pub struct Server {
@@ -54,22 +54,22 @@ pub struct Server {
     pub calls: Inbox<Call>,
     answers: Post<(u64, Response)>,
     end: Arc<AtomicBool>,
-    bell: crate::datapath::mailbox::Bell,
+    bell: crate::datapath::mailbox::Waker,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Server {
     /// Starts the server thread.
-    pub fn start(doors: Vec<Door>) -> Result<Self, Error> {
+    pub fn start(listeners: Vec<ControlListener>) -> Result<Self, Error> {
         let failed = |e: io::Error| Error::new(format!("cannot start the API thread ({e})"));
-        let places = PLACES * doors.len().max(1);
+        let places = PLACES * listeners.len().max(1);
         let (calls_out, calls) = post(places).map_err(failed)?;
         // Some answers are for clients that have stopped waiting.
         let (answers, answers_in) = post(4 * places).map_err(failed)?;
         let (end, bell) = (Arc::new(AtomicBool::new(false)), answers_in.bell.clone());
-        let mut house = House {
-            doors,
-            guests: Vec::new(),
+        let mut server = ServerState {
+            listeners,
+            clients: Vec::new(),
             calls: calls_out,
             answers: answers_in,
             end: Arc::clone(&end),
@@ -80,7 +80,7 @@ impl Server {
         let thread = thread
             .spawn(move || {
                 limit_thread(capabilities::NONE, Some(&record::directory()));
-                house.keep();
+                server.keep();
             })
             .map_err(failed)?;
         Ok(Self { calls, answers, end, bell, thread: Some(thread) })
@@ -104,15 +104,15 @@ impl Drop for Server {
 }
 
 /// A connected client.
-struct Guest {
+struct ApiClient {
     stream: Stream,
     who: Visitor,
-    door: usize,
-    doing: Doing,
+    listener: usize,
+    state: ConnectionState,
     until: Nanos,
 }
 
-enum Doing {
+enum ConnectionState {
     /// Its request is being read.
     Speaking(Vec<u8>),
     /// Its request was handed to the main thread.
@@ -124,9 +124,9 @@ enum Doing {
     Gone,
 }
 
-struct House {
-    doors: Vec<Door>,
-    guests: Vec<Guest>,
+struct ServerState {
+    listeners: Vec<ControlListener>,
+    clients: Vec<ApiClient>,
     calls: Post<Call>,
     answers: Inbox<(u64, Response)>,
     end: Arc<AtomicBool>,
@@ -135,24 +135,24 @@ struct House {
     deaf_until: Nanos,
 }
 
-impl House {
+impl ServerState {
     fn keep(&mut self) {
         while !self.end.load(Ordering::Acquire) {
             self.wait();
             self.pass_on();
             let now = clock::now_ns();
-            for i in 0..self.guests.len() {
+            for i in 0..self.clients.len() {
                 self.attend(i, now);
             }
-            self.guests.retain(|guest| !matches!(guest.doing, Doing::Gone));
+            self.clients.retain(|client| !matches!(client.state, ConnectionState::Gone));
             self.let_in(now);
         }
         // Sends the answers that the main thread has given, and an error to all other clients.
         self.pass_on();
-        for guest in &mut self.guests {
-            if matches!(guest.doing, Doing::Waiting(_) | Doing::Speaking(_)) {
+        for client in &mut self.clients {
+            if matches!(client.state, ConnectionState::Waiting(_) | ConnectionState::Speaking(_)) {
                 let hint = "the cluster runs undisturbed; start another raftq to disturb it";
-                guest.announce(&Response::error(503, "raftq is detaching", hint));
+                client.announce(&Response::error(503, "raftq is detaching", hint));
             }
         }
     }
@@ -161,9 +161,10 @@ impl House {
     fn pass_on(&mut self) {
         self.answers.open();
         while let Some((id, answer)) = self.answers.take() {
-            let waits = |guest: &&mut Guest| matches!(guest.doing, Doing::Waiting(n) if n == id);
-            if let Some(guest) = self.guests.iter_mut().find(waits) {
-                guest.announce(&answer);
+            let waits =
+                |c: &&mut ApiClient| matches!(c.state, ConnectionState::Waiting(n) if n == id);
+            if let Some(client) = self.clients.iter_mut().find(waits) {
+                client.announce(&answer);
             }
         }
     }
@@ -171,22 +172,22 @@ impl House {
     /// Waits until there is something to do.
     fn wait(&mut self) {
         let now = clock::now_ns();
-        let doors = if now < self.deaf_until { 0 } else { self.doors.len() };
+        let listeners = if now < self.deaf_until { 0 } else { self.listeners.len() };
         let bell = PollFd::new(self.answers.bell.as_fd(), PollFlags::POLLIN);
-        let open = self.doors.iter().take(doors);
-        let open = open.map(|door| PollFd::new(door.as_fd(), PollFlags::POLLIN));
-        let guests = self.guests.iter().map(|guest| {
-            let flags = match guest.doing {
-                Doing::Speaking(_) | Doing::Leaving => PollFlags::POLLIN,
-                Doing::Reported(..) => PollFlags::POLLOUT,
+        let open = self.listeners.iter().take(listeners);
+        let open = open.map(|listener| PollFd::new(listener.as_fd(), PollFlags::POLLIN));
+        let clients = self.clients.iter().map(|client| {
+            let flags = match client.state {
+                ConnectionState::Speaking(_) | ConnectionState::Leaving => PollFlags::POLLIN,
+                ConnectionState::Reported(..) => PollFlags::POLLOUT,
                 // poll() reports POLLHUP without being asked for it.
-                Doing::Waiting(_) | Doing::Gone => PollFlags::empty(),
+                ConnectionState::Waiting(_) | ConnectionState::Gone => PollFlags::empty(),
             };
-            PollFd::new(guest.stream.as_fd(), flags)
+            PollFd::new(client.stream.as_fd(), flags)
         });
-        let mut all: Vec<PollFd<'_>> = [bell].into_iter().chain(open).chain(guests).collect();
-        let deaf = (doors == 0).then_some(self.deaf_until);
-        let next = self.guests.iter().map(|guest| guest.until).chain(deaf).min();
+        let mut all: Vec<PollFd<'_>> = [bell].into_iter().chain(open).chain(clients).collect();
+        let deaf = (listeners == 0).then_some(self.deaf_until);
+        let next = self.clients.iter().map(|client| client.until).chain(deaf).min();
         let next = next.map(|until| until.saturating_sub(now));
         let time = next.map_or(PollTimeout::NONE, |left| {
             PollTimeout::try_from(left.0.div_ceil(1_000_000)).unwrap_or(PollTimeout::MAX)
@@ -197,20 +198,20 @@ impl House {
         // loopback address, a client that is gone looks like one that only ended its request.
         let hung_up =
             |fd: &PollFd<'_>| fd.revents().is_some_and(|r| r.contains(PollFlags::POLLHUP));
-        let gone: Vec<bool> = all.iter().skip(1 + doors).map(hung_up).collect();
+        let gone: Vec<bool> = all.iter().skip(1 + listeners).map(hung_up).collect();
         drop(all);
-        for (guest, gone) in self.guests.iter_mut().zip(gone) {
-            if gone && matches!(guest.doing, Doing::Waiting(_)) {
-                guest.doing = Doing::Gone;
+        for (client, gone) in self.clients.iter_mut().zip(gone) {
+            if gone && matches!(client.state, ConnectionState::Waiting(_)) {
+                client.state = ConnectionState::Gone;
             }
         }
     }
 
     fn let_in(&mut self, now: Nanos) {
-        for i in 0..self.doors.len() {
+        for i in 0..self.listeners.len() {
             // Accepts at most as many clients as there are places. Others wait for the next round.
             for _ in 0..PLACES {
-                let (stream, who) = match self.doors[i].let_in() {
+                let (stream, who) = match self.listeners[i].let_in() {
                     Ok(Some(came)) => came,
                     Ok(None) => break,
                     Err(e) => {
@@ -221,62 +222,68 @@ impl House {
                     }
                 };
                 self.make_room(i);
-                let doing = Doing::Speaking(Vec::new());
-                let mut guest = Guest { stream, who, door: i, doing, until: now + TIMEOUT };
-                let full = self.guests.iter().filter(|other| other.door == i).count() >= PLACES;
+                let state = ConnectionState::Speaking(Vec::new());
+                let mut client =
+                    ApiClient { stream, who, listener: i, state, until: now + TIMEOUT };
+                let full =
+                    self.clients.iter().filter(|other| other.listener == i).count() >= PLACES;
                 if !who.is_welcome() {
                     let why =
                         format!("permission denied: this raftq belongs to another user ({who})");
-                    guest.announce(&Response::error(
+                    client.announce(&Response::error(
                         403,
                         &why,
                         "run this as that user, or as root: sudo",
                     ));
                 } else if full {
                     let why = format!("{PLACES} requests are already in progress");
-                    guest.announce(&Response::error(503, &why, "try again in a moment"));
+                    client.announce(&Response::error(503, &why, "try again in a moment"));
                 }
-                self.guests.push(guest);
-                let last = self.guests.len() - 1;
+                self.clients.push(client);
+                let last = self.clients.len() - 1;
                 self.attend(last, now);
             }
         }
-        self.guests.retain(|guest| !matches!(guest.doing, Doing::Gone));
+        self.clients.retain(|client| !matches!(client.state, ConnectionState::Gone));
     }
 
-    /// If all places of a door are taken, removes the oldest client that is neither waiting for an
-    /// answer nor being sent one.
-    fn make_room(&mut self, door: usize) {
-        let here = |guest: &&Guest| guest.door == door;
-        if self.guests.iter().filter(here).count() < PLACES {
+    /// If all places of a listener are taken, removes the oldest client that is neither waiting for
+    /// an answer nor being sent one.
+    fn make_room(&mut self, listener: usize) {
+        let here = |client: &&ApiClient| client.listener == listener;
+        if self.clients.iter().filter(here).count() < PLACES {
             return;
         }
-        let idle = |guest: &Guest| {
-            guest.door == door && !matches!(guest.doing, Doing::Waiting(_) | Doing::Reported(..))
+        let idle = |client: &ApiClient| {
+            client.listener == listener
+                && !matches!(
+                    client.state,
+                    ConnectionState::Waiting(_) | ConnectionState::Reported(..)
+                )
         };
-        let oldest = (0..self.guests.len()).filter(|&i| idle(&self.guests[i]));
-        if let Some(i) = oldest.min_by_key(|&i| self.guests[i].until) {
-            self.guests.remove(i);
+        let oldest = (0..self.clients.len()).filter(|&i| idle(&self.clients[i]));
+        if let Some(i) = oldest.min_by_key(|&i| self.clients[i].until) {
+            self.clients.remove(i);
         }
     }
 
     fn attend(&mut self, i: usize, now: Nanos) {
-        let guest = &mut self.guests[i];
-        if let Doing::Speaking(_) = &guest.doing
-            && let Some(request) = guest.listen()
+        let client = &mut self.clients[i];
+        if let ConnectionState::Speaking(_) = &client.state
+            && let Some(request) = client.listen()
         {
-            let routed = api::route(&request, &guest.who, self.doors[guest.door].token());
+            let routed = api::route(&request, &client.who, self.listeners[client.listener].token());
             self.next_id += 1;
             match routed {
-                Routed::Response(answer) => guest.announce(&answer),
+                Routed::Response(answer) => client.announce(&answer),
                 Routed::Command(command) => {
-                    let (id, by) = (self.next_id, guest.who);
-                    guest.until = now + TIMEOUT;
-                    guest.doing = Doing::Waiting(id);
-                    let call = Call { id, by, command, until: guest.until };
+                    let (id, by) = (self.next_id, client.who);
+                    client.until = now + TIMEOUT;
+                    client.state = ConnectionState::Waiting(id);
+                    let call = Call { id, by, command, until: client.until };
                     if self.calls.send(call).is_err() {
                         let hint = "try again in a moment";
-                        guest.announce(&Response::error(
+                        client.announce(&Response::error(
                             503,
                             "too many requests are in progress",
                             hint,
@@ -285,33 +292,33 @@ impl House {
                 }
             }
         }
-        match guest.doing {
-            Doing::Reported(..) => guest.say(),
-            Doing::Leaving => guest.read_rest(),
+        match client.state {
+            ConnectionState::Reported(..) => client.say(),
+            ConnectionState::Leaving => client.read_rest(),
             _ => {}
         }
-        if now >= guest.until {
-            guest.lose_patience();
+        if now >= client.until {
+            client.lose_patience();
         }
     }
 }
 
-impl Guest {
+impl ApiClient {
     /// Reads what has arrived. Returns the request once it is complete.
     fn listen(&mut self) -> Option<http::Request> {
-        let Doing::Speaking(said) = &mut self.doing else { return None };
+        let ConnectionState::Speaking(said) = &mut self.state else { return None };
         let mut part = [0; 16 << 10];
         loop {
             match self.stream.read(&mut part) {
                 Ok(0) => {
-                    self.doing = Doing::Gone;
+                    self.state = ConnectionState::Gone;
                     return None;
                 }
                 Ok(n) => said.extend(&part[..n]),
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => return None,
                 Err(_) => {
-                    self.doing = Doing::Gone;
+                    self.state = ConnectionState::Gone;
                     return None;
                 }
             }
@@ -333,25 +340,25 @@ impl Guest {
 
     fn announce(&mut self, answer: &Response) {
         self.until = clock::now_ns() + TIMEOUT;
-        self.doing = Doing::Reported(answer.bytes(), 0);
+        self.state = ConnectionState::Reported(answer.bytes(), 0);
         self.say();
     }
 
     fn say(&mut self) {
-        let Doing::Reported(words, at) = &mut self.doing else { return };
+        let ConnectionState::Reported(words, at) = &mut self.state else { return };
         while *at < words.len() {
             match self.stream.write(&words[*at..]) {
                 Ok(n) => *at += n,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => return,
                 Err(_) => {
-                    self.doing = Doing::Gone;
+                    self.state = ConnectionState::Gone;
                     return;
                 }
             }
         }
         self.stream.end();
-        self.doing = Doing::Leaving;
+        self.state = ConnectionState::Leaving;
         self.until = clock::now_ns() + REST;
         self.read_rest();
     }
@@ -368,21 +375,23 @@ impl Guest {
                 Ok(_) | Err(_) => break,
             }
         }
-        self.doing = Doing::Gone;
+        self.state = ConnectionState::Gone;
     }
 
     /// Ends a client's current step after its time limit.
     fn lose_patience(&mut self) {
-        match self.doing {
-            Doing::Speaking(_) => {
+        match self.state {
+            ConnectionState::Speaking(_) => {
                 let why = "the request did not arrive completely within 5 s";
                 self.announce(&Response::error(408, why, "send it at once"));
             }
-            Doing::Waiting(_) => {
+            ConnectionState::Waiting(_) => {
                 let why = "raftq did not process it within 5 s; it may still take effect";
                 self.announce(&Response::error(504, why, "GET /v1/rules shows what is active"));
             }
-            Doing::Reported(..) | Doing::Leaving | Doing::Gone => self.doing = Doing::Gone,
+            ConnectionState::Reported(..) | ConnectionState::Leaving | ConnectionState::Gone => {
+                self.state = ConnectionState::Gone;
+            }
         }
     }
 }

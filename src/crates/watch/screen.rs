@@ -9,7 +9,7 @@ use super::draw::{Scene, draw};
 use super::feed::{Fed, Feed};
 use super::pair::Looks;
 use super::theme::Theme;
-use super::view::{Deed, Source, Tone, View};
+use super::view::{KeyAction, Severity, Source, View};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use raftq_kernel::process::signals::{SignalRequest, Signals};
@@ -112,8 +112,8 @@ impl Show<'_> {
                 {
                     changed = true;
                     match self.press(key) {
-                        Deed::Leave => return Ok(()),
-                        Deed::Suspend => stops = true,
+                        KeyAction::Leave => return Ok(()),
+                        KeyAction::Suspend => stops = true,
                         _ => {}
                     }
                 }
@@ -147,13 +147,13 @@ impl Show<'_> {
     }
 
     /// Handles a key, except for closing or suspending the view.
-    fn press(&mut self, key: KeyEvent) -> Deed {
+    fn press(&mut self, key: KeyEvent) -> KeyAction {
         self.view.said = None;
         let now = self.looks.pair().map(|pair| pair.now);
         let deed = self.view.key(key, now);
         match &deed {
-            Deed::Switch(name, to) => self.feed.switch(name.clone(), *to),
-            Deed::Look => self.feed.look(self.view.rules_from),
+            KeyAction::Switch(name, to) => self.feed.switch(name.clone(), *to),
+            KeyAction::Look => self.feed.look(self.view.rules_from),
             _ => {}
         }
         deed
@@ -174,10 +174,10 @@ impl Show<'_> {
                 Fed::Late(why) => self.view.source = Source::Late(why),
                 Fed::Over(why) => self.view.source = Source::Over(why),
                 Fed::Switched(Ok(done)) => {
-                    self.view.said = Some((Tone::Done, done));
+                    self.view.said = Some((Severity::Done, done));
                     self.feed.look(self.view.rules_from);
                 }
-                Fed::Switched(Err(why)) => self.view.said = Some((Tone::Refused, why)),
+                Fed::Switched(Err(why)) => self.view.said = Some((Severity::Refused, why)),
             }
         }
         changed

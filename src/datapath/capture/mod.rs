@@ -173,7 +173,7 @@ struct Read {
 
 /// What the loop did with a packet.
 #[derive(Clone, Copy, Debug)]
-pub struct Went<'a> {
+pub struct PacketOutcome<'a> {
     /// Its fate.
     pub fate: Fate,
     /// The bytes that replace it, if any do.
@@ -208,7 +208,7 @@ struct Shared {
     finished: AtomicBool,
 }
 
-fn is_disturbed(decision: &Decision, went: &Went<'_>) -> bool {
+fn is_disturbed(decision: &Decision, went: &PacketOutcome<'_>) -> bool {
     went.fate != Fate::Accepted || decision.extras != Extras::default()
 }
 
@@ -228,7 +228,7 @@ impl Tracer {
         packet: &Packet<'_>,
         view: &PacketView,
         decision: &Decision,
-        went: Went<'_>,
+        went: PacketOutcome<'_>,
     ) {
         if self.lines || self.captures(is_disturbed(decision, &went)) {
             self.note_in_full(at, token, packet, view, decision, went);
@@ -248,7 +248,7 @@ impl Tracer {
         packet: &Packet<'_>,
         view: &PacketView,
         decision: &Decision,
-        went: Went<'_>,
+        went: PacketOutcome<'_>,
     ) {
         let fate = went.fate;
         let due = match decision.verdict {
@@ -310,7 +310,7 @@ impl Tracer {
             rule: None,
             extras: Extras::default(),
         };
-        let went = Went { fate: Fate::Accepted, instead: None };
+        let went = PacketOutcome { fate: Fate::Accepted, instead: None };
         self.note(at, token, packet, &view, &decision, went);
     }
 

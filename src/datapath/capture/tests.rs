@@ -351,7 +351,7 @@ fn rings_that_are_full_count_what_they_do_not_take() {
         let verdict = if fate == Fate::Accepted { Verdict::Accept } else { Verdict::Drop };
         let decision = Decision { verdict, facts: None, rule: None, extras: Extras::default() };
         for _ in 0..times {
-            let went = Went { fate, instead: None };
+            let went = PacketOutcome { fate, instead: None };
             tracer.note(Nanos(1), token, &packet, &view, &decision, went);
         }
     };

@@ -66,9 +66,9 @@ pub struct Restarted {
 
 /// Reports to a watcher that a process is started again, before the new one exists.
 #[derive(Clone, Debug)]
-pub struct Births(Sender<Event>);
+pub struct RestartNotifier(Sender<Event>);
 
-impl Births {
+impl RestartNotifier {
     /// Reports a restart. Does nothing if the watcher has ended.
     pub fn report(&self, Restarted { at, node, wiped }: Restarted) {
         let wiped = wiped.then_some(Event::Wiped { at, node });
@@ -328,8 +328,8 @@ impl Watcher {
 
     /// For the code that starts processes.
     #[must_use]
-    pub fn births(&self) -> Births {
-        Births(self.births.clone())
+    pub fn births(&self) -> RestartNotifier {
+        RestartNotifier(self.births.clone())
     }
 
     /// The time from which the times of messages count.

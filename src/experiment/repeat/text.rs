@@ -1,6 +1,6 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
-use crate::kernel::terminal::color::{Tone, paint};
+use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::repeat_stored::{One, Repeat};
 use crate::results::verdicts::RunVerdict;
@@ -28,7 +28,11 @@ pub fn line(so_far: &Repeat, color: bool) -> String {
 }
 
 fn painted(one: &One, result: &str, color: bool) -> String {
-    paint(result, one.verdict.map_or(Tone::Bad, |verdict| Tone::of_verdict(verdict.word())), color)
+    paint(
+        result,
+        one.verdict.map_or(TextStyle::Bad, |verdict| TextStyle::of_verdict(verdict.word())),
+        color,
+    )
 }
 
 fn duration(seconds: f64) -> String {
@@ -71,7 +75,7 @@ pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
         ENVIRONMENT => "the host did not do its part; the reason is above",
         _ => "the input is invalid; the reason is above",
     };
-    let word = paint(verdict.word(), Tone::of_verdict(verdict.word()), color);
+    let word = paint(verdict.word(), TextStyle::of_verdict(verdict.word()), color);
     let _ = writeln!(text, "\n{word}: {next}");
     let _ = writeln!(text, "  directory {directory}");
     let _ = writeln!(text, "  compare   raftq report {directory}");

@@ -28,7 +28,7 @@ use raftq_harness::adapter::Program;
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
 use raftq_harness::cluster::{Death, Excuse};
-use raftq_harness::starvation::Course;
+use raftq_harness::starvation::LoadHistory;
 use raftq_harness::workloads::Workload;
 
 pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VERSION, schema};
@@ -66,7 +66,7 @@ pub struct Findings {
     /// Whether all members came back, if that was checked.
     pub rejoined: Option<Rejoined>,
     /// How starved the host was, and when.
-    pub host: Course,
+    pub host: LoadHistory,
     /// Nodes that exited by themselves.
     pub died: Vec<Death>,
     /// Each change of the role or term that a node reported, if all are known.

@@ -4,7 +4,7 @@ use super::experiment::Experiment;
 use super::limits::Allowed;
 use super::uplink::{Inboxes, Uplink};
 use super::{answer, busy, invalid, left, part, remote_session};
-use crate::fleet::messages::{Asked, Attach, error};
+use crate::fleet::messages::{Attach, RequestBody, error};
 use crate::fleet::{lock, validate};
 use crate::nemesis::foreign_processes::Signalled;
 use crate::nemesis::host::Host;
@@ -60,8 +60,12 @@ impl Joined {
     }
 
     /// Carries out a request without waiting: all but those about the clock get a thread.
-    pub(super) fn handle(self: Arc<Self>, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
-        if matches!(asked, Asked::Time | Asked::Start(_)) {
+    pub(super) fn handle(
+        self: Arc<Self>,
+        asked: RequestBody,
+        reply: Option<Reply>,
+    ) -> Result<(), Error> {
+        if matches!(asked, RequestBody::Time | RequestBody::Start(_)) {
             return self.carry_out(asked, reply);
         }
         // Each thread has a reference.
@@ -77,26 +81,26 @@ impl Joined {
         thread.map(drop).map_err(|e| error(format!("cannot start a thread ({e})")))
     }
 
-    fn carry_out(&self, asked: Asked, reply: Option<Reply>) -> Result<(), Error> {
+    fn carry_out(&self, asked: RequestBody, reply: Option<Reply>) -> Result<(), Error> {
         match asked {
-            Asked::Find { .. } | Asked::Join { .. } | Asked::Leave => {
+            RequestBody::Find { .. } | RequestBody::Join { .. } | RequestBody::Leave => {
                 unreachable!("the main thread handles these")
             }
-            Asked::Time => answer(reply, &Ok(clock::now_ns())),
-            Asked::Start(at) => {
+            RequestBody::Time => answer(reply, &Ok(clock::now_ns())),
+            RequestBody::Start(at) => {
                 self.uplink.start(at);
                 answer(reply, &Ok(clock::now_ns()));
             }
-            Asked::Repeat(number) => self.uplink.repeat(number),
-            Asked::Attach(attach) => self.attach(&attach, reply)?,
-            Asked::Act { action, node, undo } => {
+            RequestBody::Repeat(number) => self.uplink.repeat(number),
+            RequestBody::Attach(attach) => self.attach(&attach, reply)?,
+            RequestBody::Act { action, node, undo } => {
                 self.uplink.has_here(node)?;
                 let host = &self.processes;
                 let done = if undo { host.undo(action, node) } else { host.act(action, node) };
                 answer(reply, &done.map_err(error));
             }
-            Asked::Capture(from) => answer(reply, &part(&self.directory().join(PCAP), from)),
-            Asked::Prepare { adapter, places, node } => {
+            RequestBody::Capture(from) => answer(reply, &part(&self.directory().join(PCAP), from)),
+            RequestBody::Prepare { adapter, places, node } => {
                 let is_own = places[node].data.starts_with(self.directory());
                 validate::must(is_own, "the directory of the node").map_err(invalid)?;
                 let adapter = adapter.load().map_err(error)?;
@@ -104,11 +108,13 @@ impl Joined {
                     .get_or_init(|| Experiment::new(adapter, places, node, self.directory()));
                 answer(reply, &Ok(()));
             }
-            Asked::Inject { fault, node, undo } => {
+            RequestBody::Inject { fault, node, undo } => {
                 self.uplink.has_here(node)?;
                 answer(reply, &self.processes.inject(&fault, node, undo).map_err(error));
             }
-            Asked::Experiment(step) => self.experiment.get().ok_or_else(left)?.step(step, reply)?,
+            RequestBody::Experiment(step) => {
+                self.experiment.get().ok_or_else(left)?.step(step, reply)?;
+            }
         }
         Ok(())
     }

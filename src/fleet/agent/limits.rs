@@ -1,6 +1,6 @@
 //! The limits that the owner of a host sets for all controllers: ports, kinds of faults, programs.
 
-use crate::fleet::messages::{Asked, Ordered};
+use crate::fleet::messages::{ControllerCommand, RequestBody};
 use crate::rules::Table;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Action, Node, ProcessAction};
@@ -72,11 +72,11 @@ impl Allowed {
         ports.chain(kinds).chain(timeout).chain(attach_only).collect()
     }
 
-    pub(super) fn request(&self, asked: &Asked) -> Result<(), Error> {
+    pub(super) fn request(&self, asked: &RequestBody) -> Result<(), Error> {
         match asked {
-            Asked::Find { nodes, .. } => self.nodes(nodes),
-            Asked::Join { timeout, .. } => self.timeout(*timeout),
-            Asked::Attach(attach) if attach.capture.is_some() => {
+            RequestBody::Find { nodes, .. } => self.nodes(nodes),
+            RequestBody::Join { timeout, .. } => self.timeout(*timeout),
+            RequestBody::Attach(attach) if attach.capture.is_some() => {
                 self.kind(Kind::Capture).map_err(|refusal| {
                     Error::with_hint(
                         refusal.message,
@@ -84,29 +84,31 @@ impl Allowed {
                     )
                 })
             }
-            Asked::Act { action, .. } => self.action(*action),
-            Asked::Inject { fault, .. } => self.action(ProcessAction::Host(fault.fault.action())),
-            Asked::Prepare { .. } | Asked::Experiment(_) => self.program(),
-            Asked::Attach(_)
-            | Asked::Leave
-            | Asked::Time
-            | Asked::Start(_)
-            | Asked::Repeat(_)
-            | Asked::Capture(_) => Ok(()),
+            RequestBody::Act { action, .. } => self.action(*action),
+            RequestBody::Inject { fault, .. } => {
+                self.action(ProcessAction::Host(fault.fault.action()))
+            }
+            RequestBody::Prepare { .. } | RequestBody::Experiment(_) => self.program(),
+            RequestBody::Attach(_)
+            | RequestBody::Leave
+            | RequestBody::Time
+            | RequestBody::Start(_)
+            | RequestBody::Repeat(_)
+            | RequestBody::Capture(_) => Ok(()),
         }
     }
 
-    pub(super) fn order(&self, order: &Ordered) -> Result<(), Error> {
+    pub(super) fn order(&self, order: &ControllerCommand) -> Result<(), Error> {
         match order {
-            Ordered::Adopt(table) => self.table(table),
-            Ordered::Silence { .. } => self.silence(),
-            Ordered::EndSilence { .. }
-            | Ordered::Hear { .. }
-            | Ordered::QueueAll(_)
-            | Ordered::Called(..)
-            | Ordered::StartAfter(_)
-            | Ordered::Observe
-            | Ordered::End => Ok(()),
+            ControllerCommand::Adopt(table) => self.table(table),
+            ControllerCommand::Silence { .. } => self.silence(),
+            ControllerCommand::EndSilence { .. }
+            | ControllerCommand::Hear { .. }
+            | ControllerCommand::QueueAll(_)
+            | ControllerCommand::Called(..)
+            | ControllerCommand::StartAfter(_)
+            | ControllerCommand::Observe
+            | ControllerCommand::End => Ok(()),
         }
     }
 

@@ -22,7 +22,7 @@ mod uplink;
 
 pub use limits::Allowed;
 
-use super::messages::{Asked, Found, HELLO, Part, Present, Request, encode, error};
+use super::messages::{Found, HELLO, Part, Present, Request, RequestBody, encode, error};
 use super::{NO_LOGIN, host_name, lock, no_key, signed, validate};
 use crate::control::status;
 use crate::datapath::mailbox::{self, Post};
@@ -284,9 +284,9 @@ fn route(
     current: &Current,
 ) -> Result<(), Error> {
     let task = match asked {
-        Asked::Find { nodes, .. } => Task::Find(nodes),
-        Asked::Join { timeout, .. } => Task::Join(run, timeout),
-        Asked::Leave => Task::Leave(run),
+        RequestBody::Find { nodes, .. } => Task::Find(nodes),
+        RequestBody::Join { timeout, .. } => Task::Join(run, timeout),
+        RequestBody::Leave => Task::Leave(run),
         asked => return joined(current, &run).ok_or_else(left)?.handle(asked, reply),
     };
     tasks.send((task, reply)).map_err(|_| busy())

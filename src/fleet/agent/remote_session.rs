@@ -16,7 +16,8 @@ use crate::datapath::monitor::{self, SendPart};
 use crate::engine::Silenced;
 use crate::fleet::counters::Counted;
 use crate::fleet::messages::{
-    Attach, AttachedThere, Capture, EndedThere, News, Said, TABLE, Versioned, decode, error,
+    Attach, AttachedThere, Capture, EndedThere, HostEvent, StatusReport, TABLE, Versioned, decode,
+    error,
 };
 use crate::fleet::signed::digest;
 use crate::fleet::wire::pack;
@@ -42,7 +43,7 @@ const COUNT: Nanos = Nanos::from_millis(250);
 /// The most starts and ends of rules, and warnings, that are sent in a second.
 const EVENTS_MAX: u64 = 2_000;
 
-struct Led<'a> {
+struct AgentSession<'a> {
     uplink: &'a Uplink,
     local: &'a [NodeId],
     commands: Inbox<Command>,
@@ -55,7 +56,7 @@ struct State {
     reply: Option<Reply>,
     /// The version of the table in force.
     version: u64,
-    news: Vec<(u64, News)>,
+    news: Vec<(u64, HostEvent)>,
     /// A second of the clock, and the events in it.
     second: (u64, u64),
     dropped: u64,
@@ -78,7 +79,7 @@ pub(super) fn run(
     let table = first_table(uplink, attach)?;
     uplink.begin(&table, &attach.local)?;
     let state = RefCell::new(State { reply, ..State::default() });
-    let led = Led { uplink, local: &attach.local, commands, state };
+    let led = AgentSession { uplink, local: &attach.local, commands, state };
     let nothing = || Err(RuleReport::default());
     let send = sends_messages(uplink);
     let pcap = attach.capture.as_ref().map(|Capture { all, max, title }| Pcap {
@@ -114,7 +115,7 @@ pub(super) fn run(
     };
     control::run(table, &run).map(drop).inspect_err(|error| {
         let errors = vec![error.to_string()];
-        led.note(News::Ended(Box::new(EndedThere { errors, ..EndedThere::default() })));
+        led.note(HostEvent::Ended(Box::new(EndedThere { errors, ..EndedThere::default() })));
         led.send(None);
     })
 }
@@ -140,10 +141,10 @@ fn sends_messages(uplink: &Uplink) -> SendPart {
     })
 }
 
-impl Led<'_> {
-    fn note(&self, news: News) {
+impl AgentSession<'_> {
+    fn note(&self, news: HostEvent) {
         let state = &mut *self.state.borrow_mut();
-        if matches!(news, News::Edge(_) | News::Warning(_)) {
+        if matches!(news, HostEvent::Edge(_) | HostEvent::Warning(_)) {
             let second = clock::now_ns().0 / 1_000_000_000;
             state.second = (second, if second == state.second.0 { state.second.1 + 1 } else { 1 });
             if state.second.1 > EVENTS_MAX {
@@ -159,18 +160,18 @@ impl Led<'_> {
         let state = &mut *self.state.borrow_mut();
         let State { version, losses, .. } = *state;
         let dropped = Some(std::mem::take(&mut state.dropped)).filter(|n| *n > 0);
-        let dropped = dropped.map(|n| (version, News::Dropped(n)));
+        let dropped = dropped.map(|n| (version, HostEvent::Dropped(n)));
         let news = dropped.into_iter().chain(state.news.drain(..)).collect();
         let watched = attached.filter(|_| self.uplink.wants_trips());
         let trips = watched.map(|to| state.trips.look(&to.table.nodes, &to.plan).trips);
         let mut trips = trips.unwrap_or_default();
         trips.retain(|trip| self.local.contains(&trip.from));
         let counted = state.counted.clone();
-        self.uplink.send(|number| Said { number, news, version, counted, losses, trips });
+        self.uplink.send(|number| StatusReport { number, news, version, counted, losses, trips });
     }
 }
 
-impl Controller for Led<'_> {
+impl Controller for AgentSession<'_> {
     fn bell(&self) -> BorrowedFd<'_> {
         self.commands.bell.as_fd()
     }
@@ -200,14 +201,14 @@ impl Controller for Led<'_> {
             | Report::Warned(_)
             | Report::Unseen(_)
             | Report::Noted(..) => return,
-            Report::Drained(_) => News::Observes,
-            Report::Edge(edge) => News::Edge(*edge),
-            Report::Turned(turned) => News::Turned(*turned),
-            Report::Silenced(silenced) => News::Silenced(*silenced),
-            Report::SilenceOver(fault, node, at) => News::SilenceOver(*fault, *node, *at),
+            Report::Drained(_) => HostEvent::Observes,
+            Report::Edge(edge) => HostEvent::Edge(*edge),
+            Report::Turned(turned) => HostEvent::Turned(*turned),
+            Report::Silenced(silenced) => HostEvent::Silenced(*silenced),
+            Report::SilenceOver(fault, node, at) => HostEvent::SilenceOver(*fault, *node, *at),
             Report::Adopted(at, active, _) => {
                 self.state.borrow_mut().version += 1;
-                News::Adopted { at: at.saturating_sub(by.start), active: active.clone() }
+                HostEvent::Adopted { at: at.saturating_sub(by.start), active: active.clone() }
             }
         });
     }
@@ -231,7 +232,7 @@ impl Controller for Led<'_> {
     }
 
     fn warn(&self, what: &str) {
-        self.note(News::Warning(what.to_owned()));
+        self.note(HostEvent::Warning(what.to_owned()));
     }
 
     fn ended(&self, run: &Circumstances, detached: &Detached) {
@@ -258,7 +259,7 @@ impl Controller for Led<'_> {
                 .collect(),
             lateness: ended.engine.lateness().recorded(),
         };
-        self.note(News::Ended(Box::new(there)));
+        self.note(HostEvent::Ended(Box::new(there)));
         self.state.borrow_mut().counted = Counted::of(&run.counters, run.arrived.as_deref());
         self.state.borrow_mut().losses = detached.losses;
         self.send(None);

@@ -5,7 +5,7 @@
 //! is accepted once, and only if the message was not much longer on its way than the fastest one.
 //! This compares durations on the two monotonic clocks, so the clocks need not agree.
 
-use crate::fleet::messages::Asked;
+use crate::fleet::messages::RequestBody;
 use crate::fleet::signed::new_id;
 use crate::time::Nanos;
 use std::collections::{BTreeSet, VecDeque};
@@ -73,16 +73,17 @@ impl Replays {
     pub(super) fn request(
         &mut self,
         run: &str,
-        asked: &Asked,
+        asked: &RequestBody,
         sent: Nanos,
         now: Nanos,
     ) -> Result<(), Refusal> {
-        let (Asked::Find { challenge, .. } | Asked::Join { challenge, .. }) = asked else {
+        let (RequestBody::Find { challenge, .. } | RequestBody::Join { challenge, .. }) = asked
+        else {
             return self.in_run(run, sent, now);
         };
         let mut valid = self.challenges.iter_mut().filter(|one| now < one.issued + VALID_FOR);
         valid.find(|one| one.text == *challenge).ok_or(UNCHALLENGED)?.seen.add(sent)?;
-        if let Asked::Join { timeout, .. } = *asked {
+        if let RequestBody::Join { timeout, .. } = *asked {
             self.challenges.clear();
             let (id, seen) = (run.to_owned(), Seen::default());
             self.run = Some(Run { id, timeout, since: sent, fastest: (sent, now), seen });
@@ -127,8 +128,8 @@ mod tests {
         Nanos::from_secs(seconds)
     }
 
-    fn join(challenge: &str) -> Asked {
-        Asked::Join { challenge: challenge.into(), timeout: s(3) }
+    fn join(challenge: &str) -> RequestBody {
+        RequestBody::Join { challenge: challenge.into(), timeout: s(3) }
     }
 
     /// The controller's clock is 9,000 s ahead.
@@ -144,7 +145,7 @@ mod tests {
         let mut replays = Replays::default();
         let challenge = replays.challenge(s(0)).expect("a challenge");
         assert_eq!(replays.challenge(s(1)).expect("a challenge"), challenge);
-        let find = Asked::Find { challenge: challenge.clone(), nodes: Vec::new() };
+        let find = RequestBody::Find { challenge: challenge.clone(), nodes: Vec::new() };
         assert_eq!(replays.request("a", &find, s(5), s(1)), Ok(()));
         assert_eq!(replays.request("a", &find, s(5), s(1)), Err(REPEATED));
         assert_eq!(replays.request("a", &join("guessed"), s(6), s(2)), Err(UNCHALLENGED));

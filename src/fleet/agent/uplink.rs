@@ -4,7 +4,9 @@ use super::limits::Allowed;
 use super::{invalid, say};
 use crate::control::remote::Command;
 use crate::datapath::mailbox::{self, Inbox, Order, Post};
-use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, error};
+use crate::fleet::messages::{
+    ControllerCommand, Pong, StatusReport, ToAll, ToController, encode, error,
+};
 use crate::fleet::retransmit::Sent;
 use crate::fleet::{lock, validate};
 use crate::kernel::process::signals::SignalRequest;
@@ -121,7 +123,7 @@ impl Uplink {
     }
 
     /// Returns false if it is too early for the order, or there is no room. Then it comes again.
-    fn pass_on(&self, order: Ordered) -> bool {
+    fn pass_on(&self, order: ControllerCommand) -> bool {
         let Some((count, _)) = self.nodes.get() else { return false };
         let checked = validate::order(&order, *count).map_err(invalid);
         if let Err(why) = checked.and_then(|()| self.allowed.order(&order)) {
@@ -133,30 +135,33 @@ impl Uplink {
             return true;
         }
         let order = match order {
-            Ordered::Silence { except: Some(by), .. } | Ordered::Hear { by, .. }
+            ControllerCommand::Silence { except: Some(by), .. }
+            | ControllerCommand::Hear { by, .. }
                 if by == self.agent =>
             {
                 return true;
             }
-            Ordered::EndSilence { only: Some(only), .. } if only != self.agent => return true,
-            Ordered::End => {
+            ControllerCommand::EndSilence { only: Some(only), .. } if only != self.agent => {
+                return true;
+            }
+            ControllerCommand::End => {
                 self.end();
                 return true;
             }
-            Ordered::Adopt(table) => {
+            ControllerCommand::Adopt(table) => {
                 return self.commands.send(Command::Adopt(table.into())).is_ok();
             }
-            Ordered::StartAfter(lead) => {
+            ControllerCommand::StartAfter(lead) => {
                 return self.commands.send(Command::StartAfter(lead)).is_ok();
             }
-            Ordered::Observe => Order::Observe,
-            Ordered::Silence { fault, nodes, drops_held, .. } => {
+            ControllerCommand::Observe => Order::Observe,
+            ControllerCommand::Silence { fault, nodes, drops_held, .. } => {
                 Order::Silence(fault, nodes, drops_held)
             }
-            Ordered::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
-            Ordered::Called(event, node) => Order::Called(event, node),
-            Ordered::QueueAll(until) => Order::QueueAll(until),
-            Ordered::Hear { turned, .. } => Order::Hear(turned),
+            ControllerCommand::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
+            ControllerCommand::Called(event, node) => Order::Called(event, node),
+            ControllerCommand::QueueAll(until) => Order::QueueAll(until),
+            ControllerCommand::Hear { turned, .. } => Order::Hear(turned),
         };
         self.commands.send(Command::Order(order)).is_ok()
     }
@@ -174,9 +179,9 @@ impl Uplink {
     }
 
     /// Sends news. `said` gets their number. Only one thread calls this.
-    pub(super) fn send(&self, said: impl FnOnce(u64) -> Said) {
+    pub(super) fn send(&self, said: impl FnOnce(u64) -> StatusReport) {
         let number = lock(&self.state).sent.count();
-        let message = encode(&(&self.agent, ToController::Said(Box::new(said(number)))));
+        let message = encode(&(&self.agent, ToController::StatusReport(Box::new(said(number)))));
         self.bus.send(&format!("control.{}", self.run), message.clone());
         lock(&self.state).sent.keep(&message);
     }

@@ -12,7 +12,7 @@ use crate::datapath::{mailbox, monitor};
 use crate::engine::Prepared;
 use crate::fleet::clock_offset::Exchange;
 use crate::fleet::messages::{
-    Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, error,
+    Attach, AttachedThere, Capture, RequestBody, TABLE, Versioned, encode, error,
 };
 use crate::fleet::self_check::check;
 use crate::fleet::signed::digest;
@@ -158,7 +158,7 @@ fn attach_all(
         flavour: options.flavour,
         capture: options.pcap.map(capture),
     };
-    let asked = hosts.iter().map(|host| (&host.link, Asked::Attach(Box::new(attach(host)))));
+    let asked = hosts.iter().map(|host| (&host.link, RequestBody::Attach(Box::new(attach(host)))));
     let all: Vec<AttachedThere> = ask_each(asked, ACT)?.into_iter().map(|(one, _)| one).collect();
     for (host, there) in hosts.iter_mut().zip(&all) {
         log::info!("{}: {}", host.link.host, there.reason);
@@ -172,7 +172,7 @@ fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Error> {
     let mut slowest = Nanos::ZERO;
     for _ in 0..READINGS {
         let asked = clock::now_ns();
-        let answers = ask_each(hosts.iter().map(|host| (&host.link, Asked::Time)), ANSWER)?;
+        let answers = ask_each(hosts.iter().map(|host| (&host.link, RequestBody::Time)), ANSWER)?;
         for (host, (there, came)) in hosts.iter_mut().zip(answers) {
             host.offsets.add(&Exchange { here: (asked, came), there });
             slowest = slowest.max(came.saturating_sub(asked));
@@ -185,12 +185,12 @@ fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Error> {
         host.starts.insert(Nanos::ZERO, offset.there(start));
         host.heard = start;
     }
-    let asked = hosts.iter().map(|host| (&host.link, Asked::Start(host.started())));
+    let asked = hosts.iter().map(|host| (&host.link, RequestBody::Start(host.started())));
     let answers = hosts.iter().zip(ask_each::<Nanos>(asked, ANSWER)?);
     let warnings =
         answers.filter(|(host, (came, _))| *came > host.started()).map(|(host, (came, _))| {
             let late = came.saturating_sub(host.started()).as_secs_f64() * 1e3;
-            format!("{}: rules acted only from {late:.1} ms on, because it is slow", host.link.host)
+            format!("{}: started its rules {late:.1} ms late", host.link.host)
         });
     poll::pause(start.saturating_sub(clock::now_ns()));
     Ok((start, warnings.collect()))

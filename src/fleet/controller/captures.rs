@@ -6,7 +6,7 @@
 use super::host::Host;
 use super::link::{ACT, Link};
 use super::progress_bar::Copying;
-use crate::fleet::messages::{Asked, Part};
+use crate::fleet::messages::{Part, RequestBody};
 use crate::results::capture::Captured;
 use crate::time::Nanos;
 use pcap_file::pcapng::blocks::ENHANCED_PACKET_BLOCK;
@@ -126,7 +126,7 @@ struct RemoteFile<'a> {
 impl Read for RemoteFile<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.part.position() == self.part.get_ref().len() as u64 {
-            let part = self.link.ask::<Part>(Asked::Capture(self.fetched), ACT);
+            let part = self.link.ask::<Part>(RequestBody::Capture(self.fetched), ACT);
             let bytes = part.and_then(|part| part.bytes()).map_err(io::Error::other)?;
             self.fetched += bytes.len() as u64;
             self.part = Cursor::new(bytes);

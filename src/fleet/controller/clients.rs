@@ -6,9 +6,9 @@
 //! clock would have to be widened (`clock_offset.rs`).
 
 use super::link::Link;
-use crate::fleet::messages::{Asked, Called, Step};
+use crate::fleet::messages::{Called, RequestBody, Step};
 use raftq_harness::clients::Sessions;
-use raftq_harness::system::{Answer, Failure, Promise, Request, Session};
+use raftq_harness::system::{Failure, Promise, Request, Response, Session};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -34,14 +34,14 @@ struct RemoteSession {
 }
 
 impl Session for RemoteSession {
-    fn call(&mut self, request: &Request, limit: Duration) -> Result<Answer, Failure> {
+    fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure> {
         self.promise = None;
         if self.link.is_lost() {
             return Err(Failure::NotDone(format!("{} was lost", self.link.host)));
         }
         let call =
             Step::Call { session: self.number, node: self.node, request: request.clone(), limit };
-        let called = self.link.ask::<Called>(Asked::Experiment(call), limit + WAY);
+        let called = self.link.ask::<Called>(RequestBody::Experiment(call), limit + WAY);
         let (result, promise) = called.map_err(|e| Failure::Unknown(e.message))?;
         self.promise = promise;
         result
@@ -54,6 +54,6 @@ impl Session for RemoteSession {
 
 impl Drop for RemoteSession {
     fn drop(&mut self) {
-        self.link.send(Asked::Experiment(Step::Close(self.number)));
+        self.link.send(RequestBody::Experiment(Step::Close(self.number)));
     }
 }

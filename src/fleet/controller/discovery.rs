@@ -4,7 +4,7 @@ use super::Fleet;
 use super::link::ask_all;
 use super::placement::{self, Placed};
 use crate::control::status;
-use crate::fleet::messages::{Asked, GREETING, HELLO, Present, decode, error};
+use crate::fleet::messages::{GREETING, HELLO, Present, RequestBody, decode, error};
 use crate::fleet::signed::is_id;
 use crate::fleet::validate::is_text;
 use crate::kernel::net::topology::Nearness;
@@ -58,7 +58,7 @@ impl Fleet {
             let mut new = self.greet(1)?;
             new.retain(|one| present.iter().all(|known| known.agent != one.agent));
             let links: Vec<_> = new.iter().map(|one| self.link(one)).collect();
-            let find = |one: &Present| Asked::Find {
+            let find = |one: &Present| RequestBody::Find {
                 challenge: one.challenge.clone(),
                 nodes: table.nodes.clone(),
             };

@@ -1,6 +1,6 @@
 //! Requests of the controller to single agents.
 
-use crate::fleet::messages::{Asked, Part, Request, decode, encode, error};
+use crate::fleet::messages::{Part, Request, RequestBody, decode, encode, error};
 use crate::fleet::signed::Signer;
 use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -42,7 +42,7 @@ impl Link {
     /// Sends a request, and waits for its answer. Errors name the host.
     pub(super) fn ask<T: DeserializeOwned>(
         &self,
-        asked: Asked,
+        asked: RequestBody,
         limit: Duration,
     ) -> Result<T, Error> {
         if self.is_lost() {
@@ -53,12 +53,12 @@ impl Link {
     }
 
     /// Sends a request that needs no answer.
-    pub(super) fn send(&self, asked: Asked) {
+    pub(super) fn send(&self, asked: RequestBody) {
         let (to, request) = self.request(asked);
         self.bus.send(&to, request);
     }
 
-    fn request(&self, asked: Asked) -> (String, Vec<u8>) {
+    fn request(&self, asked: RequestBody) -> (String, Vec<u8>) {
         let to = format!("agent.{}", self.agent);
         let sealed = self.signer.seal(&to, &encode(&Request { run: self.run.clone(), asked }));
         (to, sealed)
@@ -71,7 +71,7 @@ impl Link {
 
 /// Asks several agents at once. Returns each answer with the time when it came, or the first error.
 pub(super) fn ask_each<'a, T: DeserializeOwned>(
-    all: impl Iterator<Item = (&'a Link, Asked)>,
+    all: impl Iterator<Item = (&'a Link, RequestBody)>,
     limit: Duration,
 ) -> Result<Vec<(T, Nanos)>, Error> {
     let (links, asked): (Vec<_>, Vec<_>) = all.unzip();
@@ -81,7 +81,7 @@ pub(super) fn ask_each<'a, T: DeserializeOwned>(
 
 /// The same with all errors, which do not name their hosts.
 pub(super) fn ask_all<'a, T: DeserializeOwned>(
-    all: impl Iterator<Item = (&'a Link, Asked)>,
+    all: impl Iterator<Item = (&'a Link, RequestBody)>,
     limit: Duration,
 ) -> Vec<(Result<T, Error>, Nanos)> {
     let (links, requests): (Vec<_>, Vec<_>) =

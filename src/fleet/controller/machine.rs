@@ -3,7 +3,7 @@
 use super::link::{ACT, ANSWER, Link};
 use super::progress_bar::Copying;
 use crate::fleet::lock;
-use crate::fleet::messages::{Asked, Part, Step};
+use crate::fleet::messages::{Part, RequestBody, Step};
 use crate::rules::host_faults::Activation;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
@@ -62,7 +62,10 @@ impl Remote {
     }
 
     fn ask<T: DeserializeOwned>(&self, step: Step) -> Result<T> {
-        self.shared.link.ask(Asked::Experiment(step), ACT).map_err(|e| Error::new(e.to_string()))
+        self.shared
+            .link
+            .ask(RequestBody::Experiment(step), ACT)
+            .map_err(|e| Error::new(e.to_string()))
     }
 
     /// The node's lines until then come before raftq's line about this step.
@@ -93,7 +96,7 @@ impl Shared {
         let file = log.file.as_mut()?;
         // Beyond the limit, the request only shows whether the node still runs.
         let from = if log.copied < LOG_MAX { log.copied } else { u64::MAX >> 2 };
-        let asked = Asked::Experiment(Step::Log(from));
+        let asked = RequestBody::Experiment(Step::Log(from));
         let (part, ended): (Part, Option<String>) = self.link.ask(asked, ANSWER).ok()?;
         let mut bytes = part.bytes().ok()?;
         log.copied += bytes.len() as u64;
@@ -169,7 +172,7 @@ impl Drop for Remote {
     fn drop(&mut self) {
         let Shared { link, log, .. } = &*self.shared;
         // If this fails, the agent ends the node when it leaves the run.
-        let _ = link.ask::<Option<String>>(Asked::Experiment(Step::Kill), ANSWER);
+        let _ = link.ask::<Option<String>>(RequestBody::Experiment(Step::Kill), ANSWER);
         let mut log = lock(log);
         let mut copying = Copying::new(format!("the log from {}", link.host));
         while let Some(size) = self.shared.copy(&mut log)

@@ -9,7 +9,7 @@ use raftq_harness::number::to_u16;
 
 /// What one host has reported about a rule.
 #[derive(Clone, Copy, Debug, Default)]
-struct There {
+struct HostRuleState {
     active: bool,
     /// Whether it has ended there since it was last reported active.
     has_ended: bool,
@@ -25,7 +25,7 @@ struct There {
 #[derive(Clone, Debug)]
 struct Merged {
     /// One for each host; `None` if the rule concerns none of its nodes, or the host is lost.
-    there: Vec<Option<There>>,
+    there: Vec<Option<HostRuleState>>,
     /// Whether it counts as active.
     active: bool,
     /// Whether its beginning was reported. That of a rule which was active when its table came into
@@ -59,7 +59,7 @@ impl Rules {
             let is_local = hosts.iter().any(concerns);
             let there = hosts.iter().zip(active).map(|(local, active)| {
                 let active = active.as_ref()?.iter().any(|rule| usize::from(*rule) == i);
-                let there = There { active, ..There::default() };
+                let there = HostRuleState { active, ..HostRuleState::default() };
                 (concerns(local) || !is_local).then_some(there)
             });
             let mut merged = Merged {
@@ -125,7 +125,7 @@ impl Rules {
 }
 
 impl Merged {
-    fn all(&self, is_so: impl Fn(&There) -> bool) -> bool {
+    fn all(&self, is_so: impl Fn(&HostRuleState) -> bool) -> bool {
         self.there.iter().flatten().next().is_some() && self.there.iter().flatten().all(is_so)
     }
 
@@ -148,7 +148,7 @@ impl Merged {
     }
 
     fn on_all(&self, edge: Edge, active: bool) -> OnAll {
-        let time = |there: &There| if active { there.began } else { there.at };
+        let time = |there: &HostRuleState| if active { there.began } else { there.at };
         let times = self.there.iter().flatten().filter_map(time);
         let (first, last) =
             times.fold((Nanos::MAX, Nanos::ZERO), |(a, b), at| (a.min(at), b.max(at)));

@@ -29,7 +29,7 @@ mod placement;
 mod process_faults;
 mod progress_bar;
 
-use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, error};
+use super::messages::{CONTROLLER, Present, RequestBody, ToAll, decode, encode, error};
 use super::signed::{Signer, new_id};
 use super::validate;
 use crate::attach::outcome::uncaptured;
@@ -151,7 +151,7 @@ impl Fleet {
         let machine = |places: &[NodePlace], node: usize| {
             let link = self.joined.borrow()[node].clone();
             let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
-            link.ask::<()>(Asked::Prepare { adapter, places, node }, ACT)?;
+            link.ask::<()>(RequestBody::Prepare { adapter, places, node }, ACT)?;
             Ok(Box::new(machine::Remote::new(link)?) as Box<dyn Machine>)
         };
         Cluster::prepare_on(homes.collect(), &machine, adapter, options)
@@ -168,7 +168,7 @@ impl Fleet {
         let joined = self.joined.borrow();
         for link in joined.iter() {
             while !link.is_lost()
-                && let Err(error) = link.ask::<Nanos>(Asked::Time, ANSWER)
+                && let Err(error) = link.ask::<Nanos>(RequestBody::Time, ANSWER)
             {
                 if clock::now_ns() > limit {
                     let _ = link.lost.set(format!("a host was lost: {error}"));
@@ -197,7 +197,8 @@ impl Fleet {
         let mut joined = self.joined.borrow_mut();
         *joined = agents.iter().map(|agent| self.link(agent)).collect();
         let timeout = self.settings.timeout;
-        let join = |agent: &&Present| Asked::Join { challenge: agent.challenge.clone(), timeout };
+        let join =
+            |agent: &&Present| RequestBody::Join { challenge: agent.challenge.clone(), timeout };
         let asked = joined.iter().zip(agents.iter().map(join));
         Ok(ask_each(asked, ACT)?.into_iter().map(|(directory, _)| directory).collect())
     }
@@ -219,7 +220,7 @@ impl Drop for Fleet {
     /// gone.
     fn drop(&mut self) {
         let reached = self.joined.get_mut().iter().filter(|link| !link.is_lost());
-        if let Err(e) = ask_each::<()>(reached.map(|link| (link, Asked::Leave)), ANSWER) {
+        if let Err(e) = ask_each::<()>(reached.map(|link| (link, RequestBody::Leave)), ANSWER) {
             log::info!("{e}");
         }
         if let Err(e) = self.bucket.remove(CONTROLLER, self.claim) {

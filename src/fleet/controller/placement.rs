@@ -14,7 +14,7 @@ pub(super) struct Placed {
     pub(super) local: Vec<NodeId>,
 }
 
-/// The first hosts with their addresses, one for each of so many nodes.
+/// Picks a host, with its address, for each node.
 pub(super) fn for_nodes(
     present: Vec<Present>,
     needed: usize,

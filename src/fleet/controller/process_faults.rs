@@ -1,7 +1,7 @@
 //! Faults of processes, done by the agent of each node's host.
 
 use super::link::{ACT, Link};
-use crate::fleet::messages::Asked;
+use crate::fleet::messages::RequestBody;
 use crate::nemesis::discovered::Found;
 use crate::nemesis::host::{Done, Host};
 use crate::rules::host_faults::Activation;
@@ -17,7 +17,7 @@ pub(super) struct Acting {
 }
 
 impl Acting {
-    fn ask(&self, node: usize, asked: Asked) -> Done {
+    fn ask(&self, node: usize, asked: RequestBody) -> Done {
         let agents = self.agents.get().ok_or("raftq is not attached")?;
         agents[node].ask(asked, ACT).map_err(|e| e.to_string())
     }
@@ -33,14 +33,14 @@ impl Host for Acting {
     }
 
     fn act(&self, action: ProcessAction, node: usize) -> Done {
-        self.ask(node, Asked::Act { action, node, undo: false })
+        self.ask(node, RequestBody::Act { action, node, undo: false })
     }
 
     fn undo(&self, action: ProcessAction, node: usize) -> Done {
-        self.ask(node, Asked::Act { action, node, undo: true })
+        self.ask(node, RequestBody::Act { action, node, undo: true })
     }
 
     fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
-        self.ask(node, Asked::Inject { fault: fault.clone(), node, undo })
+        self.ask(node, RequestBody::Inject { fault: fault.clone(), node, undo })
     }
 }

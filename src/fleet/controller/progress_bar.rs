@@ -1,7 +1,7 @@
 //! A progress bar for files that are copied from other hosts.
 
 use crate::control::status::Status;
-use crate::kernel::terminal::color::{Line, Tone, bar};
+use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use raftq_common::clock;
 
 /// Width of the bar, columns.
@@ -28,9 +28,9 @@ impl Copying {
         let share = if size > 0 { copied as f64 / size as f64 } else { 1.0 };
         let mb = |bytes: u64| bytes as f64 / 1e6;
         let line = Line::new()
-            .piece(format!("copying {}", self.what), Tone::Strong, 9)
-            .piece(bar(share, BAR), Tone::Quiet, 2)
-            .piece(format!("{:.1} of {:.1} MB", mb(copied), mb(size)), Tone::Plain, 5);
+            .piece(format!("copying {}", self.what), TextStyle::Strong, 9)
+            .piece(bar(share, BAR), TextStyle::Quiet, 2)
+            .piece(format!("{:.1} of {:.1} MB", mb(copied), mb(size)), TextStyle::Plain, 5);
         self.status.put_line(&line);
     }
 }

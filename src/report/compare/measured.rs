@@ -33,7 +33,7 @@ pub struct Measured {
     /// Its measures by key, without those that could not be measured.
     pub measures: BTreeMap<&'static str, Reading>,
     /// What its rules did.
-    pub rules: Vec<Did>,
+    pub rules: Vec<RuleEffect>,
     /// What is missing for the comparison, in words.
     #[serde(rename = "lacks", skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
@@ -60,7 +60,7 @@ pub struct RunKind {
 
 /// What one rule did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Did {
+pub struct RuleEffect {
     /// Its name.
     pub rule: String,
     /// How often it became active, or acted on a node.
@@ -234,12 +234,12 @@ fn of_calls(
 }
 
 /// What rules did to packets, followed by what rules did to processes.
-fn rules(summary: &Summary) -> Vec<Did> {
-    let mut all: Vec<Did> = summary
+fn rules(summary: &Summary) -> Vec<RuleEffect> {
+    let mut all: Vec<RuleEffect> = summary
         .network
         .rules
         .iter()
-        .map(|rule| Did {
+        .map(|rule| RuleEffect {
             rule: rule.name.clone(),
             activations: rule.activations,
             matched: Some(rule.matched),
@@ -254,7 +254,7 @@ fn rules(summary: &Summary) -> Vec<Did> {
         match all[of_packets..].iter_mut().find(|did| did.rule == one.rule) {
             Some(did) => did.activations += 1,
             None => {
-                all.push(Did {
+                all.push(RuleEffect {
                     rule: one.rule.clone(),
                     activations: 1,
                     matched: None,

@@ -28,7 +28,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-pub use measured::{Did, Measured, RunKind};
+pub use measured::{Measured, RuleEffect, RunKind};
 
 /// The version of the document that `--json` prints.
 pub const VERSION: u32 = 1;
@@ -335,7 +335,7 @@ fn rules(groups: &[Group]) -> Vec<RuleRow> {
                 let all = group.runs.iter().flat_map(|run| &run.rules);
                 all.filter(|did| did.rule == row.rule)
             };
-            let middle = |of: &dyn Fn(&Did) -> Option<u64>| {
+            let middle = |of: &dyn Fn(&RuleEffect) -> Option<u64>| {
                 let values: Vec<f64> = did().filter_map(of).map(|n| n as f64).collect();
                 crate::results::statistics::median(&values)
             };

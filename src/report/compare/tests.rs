@@ -19,7 +19,12 @@ pub(crate) fn run(directory: &str, measures: &[(&'static str, f64)]) -> Measured
         verdict: RunVerdict::Holds,
         checks: [("durable".to_owned(), CheckVerdict::Holds)].into(),
         measures: measures.iter().map(|(key, value)| (*key, Reading(*value))).collect(),
-        rules: vec![Did { rule: "cut".into(), activations: 1, matched: Some(60), acted: Some(54) }],
+        rules: vec![RuleEffect {
+            rule: "cut".into(),
+            activations: 1,
+            matched: Some(60),
+            acted: Some(54),
+        }],
         missing: Vec::new(),
         texts: [Some("a: scenario".into()), None],
         raftq: None,

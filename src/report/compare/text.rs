@@ -4,7 +4,7 @@
 use super::judge::{Judged, Mark};
 use super::measure::{self, Unit};
 use super::{Comparison, Group, Measured, Spread, Verdicts};
-use crate::kernel::terminal::color::{Tone, paint};
+use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::summary::{right, table};
 use comfy_table::Cell;
 use raftq_harness::text::on_terminal;
@@ -36,16 +36,16 @@ pub(super) fn text(comparison: &Comparison, width: u16, color: bool) -> String {
     text = on_terminal(&text, false).into_owned();
     for note in &comparison.notes {
         let note = on_terminal(note, false);
-        let _ = writeln!(text, "\n{} {note}", paint("note:", Tone::Doubt, color));
+        let _ = writeln!(text, "\n{} {note}", paint("note:", TextStyle::Doubt, color));
     }
     if comparison.conclusions.is_empty() {
         let _ = writeln!(text, "\n{}", wrapped(super::NOTHING_ELSE, width));
     }
     for conclusion in &comparison.conclusions {
         let tone = match (conclusion.worse.is_empty(), conclusion.better.is_empty()) {
-            (false, _) => Tone::Bad,
-            (true, false) => Tone::Good,
-            (true, true) => Tone::Strong,
+            (false, _) => TextStyle::Bad,
+            (true, false) => TextStyle::Good,
+            (true, true) => TextStyle::Strong,
         };
         let _ = writeln!(text, "\n{}", paint(&wrapped(&conclusion.said, width), tone, color));
     }

@@ -25,7 +25,7 @@
 
 use super::packet::{Build, flags};
 use super::words::{TableLines, number, show, time};
-use raftq::datapath::stored_packets::Parcels;
+use raftq::datapath::stored_packets::StoredPackets;
 use raftq::engine::flows::FlowKey;
 use raftq::engine::held::COPIES;
 use raftq::engine::{
@@ -68,7 +68,7 @@ struct Player {
     now: Nanos,
     packets: u32,
     questions: BTreeMap<u32, Question>,
-    parcels: Parcels,
+    parcels: StoredPackets,
     said: Vec<String>,
 }
 
@@ -83,7 +83,7 @@ impl Player {
             now: Nanos::ZERO,
             packets: 0,
             questions: BTreeMap::new(),
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             said: Vec::new(),
         }
     }
@@ -447,7 +447,7 @@ fn nonzero(counts: &[(&str, u64)]) -> String {
     shown
 }
 
-fn say_release(said: &mut Vec<String>, parcels: &mut Parcels, release: &Release) {
+fn say_release(said: &mut Vec<String>, parcels: &mut StoredPackets, release: &Release) {
     let copy = release.token.queue == COPIES;
     let what = match (release.drop, release.trimmed) {
         (true, _) => "dropped",

@@ -12,7 +12,7 @@ mod segments;
 use raftq_testkit::queue;
 
 use raftq::kernel::queue::QueueOptions;
-use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
 use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq_testkit::queue::{QUEUE, Tested};
 
@@ -34,7 +34,7 @@ impl Open for queue::Lab {
 macro_rules! both {
     ($($suite:ident::$test:ident),* $(,)?) => {
         mod ours { $(#[test] fn $test() { super::$suite::$test::<super::NfQueue>(); })* }
-        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqTwin>(); })* }
+        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqCrateQueue>(); })* }
     };
 }
 

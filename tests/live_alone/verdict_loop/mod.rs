@@ -20,7 +20,7 @@ use raftq::kernel::packets::inject::Injectors;
 use raftq::kernel::poll::Poller;
 use raftq::kernel::process::heartbeat::Heartbeat;
 use raftq::kernel::queue::QueueOptions;
-use raftq::kernel::queue::nfq_crate::NfqTwin;
+use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
 use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
@@ -212,7 +212,7 @@ fn peers(lab: &Lab) -> (UdpSocket, UdpSocket) {
 macro_rules! both {
     ($($suite:ident::$test:ident),* $(,)?) => {
         mod ours { $(#[test] fn $test() { super::$suite::$test::<super::NfQueue>(); })* }
-        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqTwin>(); })* }
+        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqCrateQueue>(); })* }
     };
 }
 

@@ -5,7 +5,7 @@ use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
-use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_harness::system::{Failure, Request, Response, Session};
 use raftq_testkit::experiment::{LIMIT, STEP, run_text};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn start(name: &str, directory: &Scratch) -> (Adapter, Cluster) {
 }
 
 /// Repeats a call until it is answered: the leader may change at any time.
-fn call(session: &mut dyn Session, request: &Request) -> Answer {
+fn call(session: &mut dyn Session, request: &Request) -> Response {
     let done = wait_for("an answer", LIMIT, STEP, || match session.call(request, ANSWER) {
         Ok(answer) => Some(answer),
         Err(Failure::NotDone(_)) => None,
@@ -65,21 +65,21 @@ fn servers_answer_every_operation_as_their_adapters_say() {
         let leader = cluster.wait_for_leader(LIMIT).expect("a leader");
         let key = || "a/\"1\" ü".to_owned();
         let cas = |from: &str| Request::Cas { key: key(), from: from.into(), to: "c".into() };
-        let found = |value: &str| Answer::Listing(vec![(key(), value.to_owned())]);
+        let found = |value: &str| Response::Listing(vec![(key(), value.to_owned())]);
         let expected = [
-            (Request::Read { key: key() }, Answer::Value(None)),
-            (Request::Remove { key: key() }, Answer::Refused),
-            (cas(""), Answer::Refused),
-            (Request::Create { key: key(), value: String::new() }, Answer::Done),
-            (Request::Read { key: key() }, Answer::Value(Some(String::new()))),
-            (Request::Create { key: key(), value: "b".into() }, Answer::Refused),
-            (Request::Write { key: key(), value: "b".into() }, Answer::Done),
-            (cas("a"), Answer::Refused),
-            (cas("b"), Answer::Done),
+            (Request::Read { key: key() }, Response::Value(None)),
+            (Request::Remove { key: key() }, Response::Refused),
+            (cas(""), Response::Refused),
+            (Request::Create { key: key(), value: String::new() }, Response::Done),
+            (Request::Read { key: key() }, Response::Value(Some(String::new()))),
+            (Request::Create { key: key(), value: "b".into() }, Response::Refused),
+            (Request::Write { key: key(), value: "b".into() }, Response::Done),
+            (cas("a"), Response::Refused),
+            (cas("b"), Response::Done),
             (Request::List { prefix: "a/".into() }, found("c")),
-            (Request::List { prefix: "b".into() }, Answer::Listing(Vec::new())),
-            (Request::Remove { key: key() }, Answer::Done),
-            (Request::Read { key: key() }, Answer::Value(None)),
+            (Request::List { prefix: "b".into() }, Response::Listing(Vec::new())),
+            (Request::Remove { key: key() }, Response::Done),
+            (Request::Read { key: key() }, Response::Value(None)),
         ];
         let clients = cluster.clients();
         let answered = clients.inside(|| {

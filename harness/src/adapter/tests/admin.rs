@@ -23,7 +23,7 @@ fn places(port: u16) -> Vec<NodePlace> {
     (1..=3).map(place).collect()
 }
 
-fn remove(port: u16, member: Option<&str>) -> std::result::Result<Answer, Failure> {
+fn remove(port: u16, member: Option<&str>) -> std::result::Result<Response, Failure> {
     let adapter = read(&(own(WRITE) + ADMIN), &[]).expect("an adapter");
     let subject = Subject { asked: 0, target: 1, member };
     let limit = Duration::from_secs(5);
@@ -33,7 +33,7 @@ fn remove(port: u16, member: Option<&str>) -> std::result::Result<Answer, Failur
 #[test]
 fn a_change_of_members_passes_its_target_and_reads_the_answer_as_the_file_says() {
     for (status, expected) in
-        [("200 OK", Some(Answer::Done)), ("409 No", Some(Answer::Refused)), ("503 Later", None)]
+        [("200 OK", Some(Response::Done)), ("409 No", Some(Response::Refused)), ("503 Later", None)]
     {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let port = listener.local_addr().expect("bound").port();

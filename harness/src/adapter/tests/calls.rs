@@ -3,7 +3,11 @@
 use super::*;
 use crate::owner::{Scratch, runs};
 
-fn call(adapter: &str, request: &Request, limit: Duration) -> std::result::Result<Answer, Failure> {
+fn call(
+    adapter: &str,
+    request: &Request,
+    limit: Duration,
+) -> std::result::Result<Response, Failure> {
     session(&read(adapter, &[]).expect("an adapter"), 1).call(request, limit)
 }
 
@@ -19,14 +23,14 @@ fn command(script: &str) -> String {
     )
 }
 
-fn run(script: &str) -> std::result::Result<Answer, Failure> {
+fn run(script: &str) -> std::result::Result<Response, Failure> {
     call(&own(&command(script)), &write(), LIMIT)
 }
 
 #[test]
 fn a_command_is_judged_by_its_exit_and_what_it_printed() {
-    assert_eq!(run(r#"[ "$(cat)-$1" = "in k-v" ] && echo "{\"ok\": true}""#), Ok(Answer::Done));
-    assert_eq!(run("exit 1"), Ok(Answer::Refused));
+    assert_eq!(run(r#"[ "$(cat)-$1" = "in k-v" ] && echo "{\"ok\": true}""#), Ok(Response::Done));
+    assert_eq!(run("exit 1"), Ok(Response::Refused));
     assert!(is_not_done(&run("echo never >&2; exit 4")));
     for script in ["echo {}", "exit 7", "kill -9 $$", "yes | head -c 17000000"] {
         let found = run(script);
@@ -95,15 +99,15 @@ fn a_driver_says_what_its_answers_are_worth() {
     let adapter = read(&adapter, &[]).expect("an adapter");
     let mut session = session(&adapter, 1);
     let mut ask = |request: Request| session.call(&request, LIMIT);
-    assert_eq!(ask(read_key()), Ok(Answer::Value(Some("it".into()))));
-    assert_eq!(ask(Request::Read { key: "x".into() }), Ok(Answer::Value(None)));
+    assert_eq!(ask(read_key()), Ok(Response::Value(Some("it".into()))));
+    assert_eq!(ask(Request::Read { key: "x".into() }), Ok(Response::Value(None)));
     let pairs = vec![("a".into(), "1".into()), ("b".into(), "2".into())];
-    assert_eq!(ask(Request::List { prefix: String::new() }), Ok(Answer::Listing(pairs)));
+    assert_eq!(ask(Request::List { prefix: String::new() }), Ok(Response::Listing(pairs)));
     let cas = Request::Cas { key: "k".into(), from: "1".into(), to: "2".into() };
     assert_eq!(ask(cas), Err(Failure::NotDone("a reason".into())));
     let mut write = |value: &str| ask(Request::Write { key: "k".into(), value: value.into() });
-    assert_eq!(write("done"), Ok(Answer::Done));
-    assert_eq!(write("refused"), Ok(Answer::Refused));
+    assert_eq!(write("done"), Ok(Response::Done));
+    assert_eq!(write("refused"), Ok(Response::Refused));
     for value in ["unknown", "nonsense"] {
         assert!(is_unknown(&write(value)), "{value}");
     }
@@ -125,7 +129,7 @@ fn a_late_answer_is_not_taken_for_the_next_calls() {
     // Retried until the driver is ready within the time limit, however slow the machine is.
     while is_not_done(&session.call(&read_key(), Duration::from_millis(300))) {}
     let second = session.call(&read_key(), LIMIT);
-    assert_eq!(second, Ok(Answer::Value(Some("2".into()))));
+    assert_eq!(second, Ok(Response::Value(Some("2".into()))));
 }
 
 #[test]
@@ -155,7 +159,7 @@ fn a_driver_that_misbehaves_leaves_its_call_unknown_and_the_next_one_gets_anothe
         let mut session = session(&adapter, 1);
         let first = session.call(&write(), LIMIT);
         assert!(is_unknown(&first), "{wrong}: {first:?}");
-        assert_eq!(session.call(&write(), LIMIT), Ok(Answer::Done), "{wrong}");
+        assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done), "{wrong}");
     }
 }
 
@@ -179,7 +183,7 @@ fn a_driver_is_handed_on_to_the_next_session_and_ends_with_the_adapter() {
     let file = driver(&scratch, "    say({'id': line['id'], 'value': str(os.getpid())})");
     let adapter = read(&file, &[]).expect("an adapter");
     let pid = |session: &mut Box<dyn Session>| match session.call(&read_key(), LIMIT) {
-        Ok(Answer::Value(Some(pid))) => pid.parse::<u32>().expect("a number"),
+        Ok(Response::Value(Some(pid))) => pid.parse::<u32>().expect("a number"),
         other => panic!("no pid: {other:?}"),
     };
     let mut one = session(&adapter, 1);
@@ -204,7 +208,7 @@ fn a_driver_that_starts_slower_than_calls_last_is_ready_in_the_end() {
     let ready = crate::clock::wait_for("an answer", LIMIT, Duration::from_millis(1), || {
         // A failed session is dropped, as clients do.
         let answer = session(&adapter, 1).call(&write(), Duration::from_millis(100));
-        (answer == Ok(Answer::Done)).then_some(())
+        (answer == Ok(Response::Done)).then_some(())
     });
     assert!(ready.is_ok(), "every session started again");
 }
@@ -241,8 +245,8 @@ fn a_driver_that_takes_long_to_start_keeps_only_its_own_node_waiting() {
         let waited = !waits.is_finished();
         // Opening the pipe lets the driver continue.
         let _reader = std::fs::File::open(&pipe).expect("the pipe");
-        assert_eq!(waits.join().expect("no panic"), Ok(Answer::Done));
-        assert_eq!(others, Ok(vec![Ok(Answer::Done); 4]));
+        assert_eq!(waits.join().expect("no panic"), Ok(Response::Done));
+        assert_eq!(others, Ok(vec![Ok(Response::Done); 4]));
         assert!(waited, "its start did not wait for the pipe");
     });
 }

@@ -42,7 +42,7 @@ fn no_connection(listener: &TcpListener) -> bool {
 
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
-fn once(answer: &'static [u8], limit: Duration) -> std::result::Result<Answer, Failure> {
+fn once(answer: &'static [u8], limit: Duration) -> std::result::Result<Response, Failure> {
     let (port, server, listener) = serve(1, move |_, stream| {
         let came = request(stream);
         // The write fails if the client gives up early, which is not a failure of the server.
@@ -58,10 +58,10 @@ fn once(answer: &'static [u8], limit: Duration) -> std::result::Result<Answer, F
 
 #[test]
 fn an_answer_means_what_the_adapter_says_and_anything_else_is_unknown() {
-    assert_eq!(once(OK, LIMIT), Ok(Answer::Done));
+    assert_eq!(once(OK, LIMIT), Ok(Response::Done));
     assert_eq!(
         once(b"HTTP/1.1 409 Conflict\r\nContent-Length: 0\r\n\r\n", LIMIT),
-        Ok(Answer::Refused)
+        Ok(Response::Refused)
     );
     assert!(is_not_done(&once(b"HTTP/1.1 421 No\r\nContent-Length: 0\r\n\r\n", LIMIT)));
     for answer in [
@@ -129,7 +129,7 @@ fn a_request_on_a_kept_connection_that_dies_is_not_sent_again() {
     });
     let adapter = read(&own(WRITE), &[]).expect("an adapter");
     let mut session = session(&adapter, port);
-    assert_eq!(session.call(&write(), LIMIT), Ok(Answer::Done));
+    assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done));
     let second = session.call(&write(), LIMIT);
     assert!(is_unknown(&second), "{second:?}");
     assert_eq!(server.join().expect("a server"), 2, "the connection was kept");
@@ -149,7 +149,7 @@ fn a_connection_that_was_closed_between_calls_costs_no_second_request() {
     let adapter = read(&own(WRITE), &[]).expect("an adapter");
     let mut session = session(&adapter, port);
     for _ in 0..2 {
-        assert_eq!(session.call(&write(), LIMIT), Ok(Answer::Done));
+        assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done));
         is_closed.recv().expect("a server");
     }
     assert_eq!(

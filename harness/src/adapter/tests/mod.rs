@@ -9,7 +9,7 @@ mod shapes;
 mod variants;
 
 use super::*;
-use crate::system::{Answer, Request};
+use crate::system::{Request, Response};
 use std::io::Read;
 use std::net::Ipv4Addr;
 
@@ -65,10 +65,10 @@ fn write() -> Request {
     Request::Write { key: "k".into(), value: "v".into() }
 }
 
-fn is_unknown(answer: &std::result::Result<Answer, Failure>) -> bool {
+fn is_unknown(answer: &std::result::Result<Response, Failure>) -> bool {
     matches!(answer, Err(Failure::Unknown(_)))
 }
 
-fn is_not_done(answer: &std::result::Result<Answer, Failure>) -> bool {
+fn is_not_done(answer: &std::result::Result<Response, Failure>) -> bool {
     matches!(answer, Err(Failure::NotDone(_)))
 }

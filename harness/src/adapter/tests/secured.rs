@@ -107,7 +107,7 @@ fn a_call_over_tls_has_the_headers_of_the_file_and_its_own() {
     let (port, server) = serve(directory.path(), true, vec![String::new()]);
     let own = "ca: ca.pem, cert: client.pem, key: client.key";
     let adapter = adapter(directory.path(), own).expect("an adapter");
-    assert_eq!(session(&adapter, port).call(&write(), LIMIT), Ok(Answer::Done));
+    assert_eq!(session(&adapter, port).call(&write(), LIMIT), Ok(Response::Done));
     let asked = server.join().expect("a server").concat().to_lowercase();
     for header in [&format!("authorization: bearer {TOKEN}"), "x-key: k", "content-length: 1"] {
         assert!(asked.contains(&format!("{header}\r\n")), "{header}: {asked}");
@@ -128,7 +128,7 @@ fn a_certificate_is_refused_before_anything_is_sent_unless_the_file_says_otherwi
     let why = "the certificate of the node was rejected";
     assert!(matches!(&answer, Err(Failure::NotDone(said)) if said.contains(why)), "{answer:?}");
     assert_eq!(asked, "");
-    assert_eq!(call("insecure: true").0, Ok(Answer::Done));
+    assert_eq!(call("insecure: true").0, Ok(Response::Done));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 
-type Outcome = std::result::Result<Answer, Failure>;
+type Outcome = std::result::Result<Response, Failure>;
 
 /// Lists a set by a command that prints `output`. Also returns what is reported about it.
 fn list(entry: &str, output: &str, prefix: &str) -> (Outcome, String) {
@@ -50,11 +50,11 @@ fn a_listing_that_is_stated_to_be_empty_is_empty() {
         ("listing: entries(body.kvs)", "{}"),
         ("listing: none", ""),
     ] {
-        let empty = (Ok(Answer::Listing(Vec::new())), String::new());
+        let empty = (Ok(Response::Listing(Vec::new())), String::new());
         assert_eq!(list(entry, output, "set/s/"), empty, "{entry} of {output}");
     }
     let names = list("listing: body", r#"[{"key": "a"}]"#, "tree/").0;
-    assert_eq!(names, Ok(Answer::Listing(vec![("a".into(), String::new())])));
+    assert_eq!(names, Ok(Response::Listing(vec![("a".into(), String::new())])));
 }
 
 /// Since 3.6, the gateway of etcd writes the text of an error only into `message`.
@@ -63,13 +63,13 @@ fn errors_of_etcd_mean_the_same_in_all_releases() {
     let etcd = Adapter::load("etcd").expect("the adapter");
     let Inner { file, templates, .. } = &*etcd.inner;
     let means = |body: String| {
-        let answered = answer::Answered::Http { status: 400, text: body };
+        let answered = response::Answered::Http { status: 400, text: body };
         let answers = &file.admin[&Admin::Promote].answers;
         answered.worth(answers, &minijinja::context! {}, templates).ok().map(|it| it.answer)
     };
     let why = "etcdserver: can only promote a learner member";
     for key in ["error", "message"] {
-        assert_eq!(means(format!(r#"{{"code": 9, "{key}": "{why}"}}"#)), Some(Answer::Done));
+        assert_eq!(means(format!(r#"{{"code": 9, "{key}": "{why}"}}"#)), Some(Response::Done));
         let behind = format!(r#"{{"code": 9, "{key}": "{why} which is in sync with leader"}}"#);
         assert_eq!(means(behind), None);
     }

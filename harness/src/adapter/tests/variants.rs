@@ -21,7 +21,7 @@ fn sent(variant: &str) -> String {
     let text = own(READ) + &format!("variants: {{ v: {{ operations: {{ read: {variant} }} }} }}\n");
     let adapter = read(&text, &["v"]).expect("an adapter");
     let answer = session(&adapter, port).call(&Request::Read { key: "k".into() }, LIMIT);
-    assert_eq!(answer, Ok(Answer::Value(Some("v".into()))));
+    assert_eq!(answer, Ok(Response::Value(Some("v".into()))));
     server.join().expect("a server")
 }
 

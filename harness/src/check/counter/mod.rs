@@ -24,7 +24,7 @@ use super::operation::Operation;
 use super::state::Action;
 use crate::number::to_u32;
 use std::collections::BTreeMap;
-use sweep::{Care, Mode, Outcome};
+use sweep::{Mode, Outcome, Strategy};
 
 /// The numbers of earlier reads in the easier histories.
 const WINDOWS: [usize; 3] = [2, 16, 128];
@@ -40,7 +40,7 @@ pub(super) fn decide(
     meter: &mut Meter<'_>,
 ) -> Result<Option<bool>, Spent> {
     let Some(counter) = Counter::new(operations, initial) else { return Ok(None) };
-    for care in Care::ALL {
+    for care in Strategy::ALL {
         let Outcome::Stuck { at, .. } = sweep::search(&counter, Mode::Find, care, meter)? else {
             return Ok(Some(true));
         };
@@ -71,7 +71,7 @@ fn is_refuted(
         };
         let easier: Vec<_> = operations.iter().copied().filter(is_kept).collect();
         let Some(easier) = Counter::new(&easier, initial) else { break };
-        let outcome = sweep::search(&easier, Mode::Refute, Care::ALL[0], meter)?;
+        let outcome = sweep::search(&easier, Mode::Refute, Strategy::ALL[0], meter)?;
         if let Outcome::Stuck { is_complete, .. } = outcome {
             return Ok(is_complete);
         }

@@ -28,7 +28,7 @@ const CHOICES_MAX: usize = 4096;
 
 /// How carefully a search chooses. This changes which orders it finds, and how fast.
 #[derive(Clone, Copy)]
-pub(super) struct Care {
+pub(super) struct Strategy {
     /// The penalty for using unknown additions, in events for each concurrent operation.
     penalty: usize,
     /// How many events a placed read counts for.
@@ -37,7 +37,7 @@ pub(super) struct Care {
     choices: usize,
 }
 
-impl Care {
+impl Strategy {
     /// Found by trial with simulated clients. The first is faster if many results are unknown; the
     /// second wastes fewer unknown additions if amounts have both signs.
     pub(super) const ALL: [Self; 2] =
@@ -89,7 +89,7 @@ impl Configuration {
 struct Sweep<'c> {
     counter: &'c Counter,
     mode: Mode,
-    care: Care,
+    care: Strategy,
     /// The cost of using unknown additions, in events.
     penalty: usize,
     /// By rank, and then by age.
@@ -105,13 +105,13 @@ struct Sweep<'c> {
 pub(super) fn search(
     counter: &Counter,
     mode: Mode,
-    care: Care,
+    care: Strategy,
     meter: &mut Meter<'_>,
 ) -> Result<Outcome, Spent> {
     let mut sweep = Sweep {
         counter,
         mode,
-        care: if mode == Mode::Find { care } else { Care { choices: CHOICES_MAX, ..care } },
+        care: if mode == Mode::Find { care } else { Strategy { choices: CHOICES_MAX, ..care } },
         penalty: care.penalty * counter.concurrency,
         todo: BTreeMap::new(),
         made: 0,

@@ -8,7 +8,7 @@ use super::*;
 use crate::check::{Budget, Judgement, Verdict};
 use crate::clock::{now, since, wait_for};
 use crate::history::{Event, Function, Header, Kind, VERSION};
-use crate::system::{Answer, Failure, Request, Session};
+use crate::system::{Failure, Request, Response, Session};
 use crate::workloads::Workload;
 use crate::workloads::judge;
 use crate::workloads::tests::{APPEND, COUNTER, FILES, REGISTER, SET};
@@ -96,15 +96,15 @@ fn sessions(store: &Store) -> Sessions {
 }
 
 /// A system that returns the same result for every call.
-struct Always(fn() -> std::result::Result<Answer, Failure>);
+struct Always(fn() -> std::result::Result<Response, Failure>);
 
 impl Session for Always {
-    fn call(&mut self, _: &Request, _: Duration) -> std::result::Result<Answer, Failure> {
+    fn call(&mut self, _: &Request, _: Duration) -> std::result::Result<Response, Failure> {
         (self.0)()
     }
 }
 
-fn always(what: fn() -> std::result::Result<Answer, Failure>) -> Sessions {
+fn always(what: fn() -> std::result::Result<Response, Failure>) -> Sessions {
     Arc::new(move |_| Ok(Box::new(Always(what))))
 }
 

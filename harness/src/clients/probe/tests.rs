@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-type Answered = std::result::Result<Answer, Failure>;
+type Answered = std::result::Result<Response, Failure>;
 
 /// How a system answers a write that has the given time limit.
 type Manner = fn(Duration) -> Answered;
@@ -58,7 +58,7 @@ fn sent_on_time(seen: &Availability) {
 fn answers_that_are_late_hold_up_no_later_write() {
     let late = |limit: Duration| {
         pause(limit.saturating_sub(Duration::from_millis(20)));
-        Ok(Answer::Done)
+        Ok(Response::Done)
     };
     let seen = after(20, probe(late));
     sent_on_time(&seen);
@@ -101,7 +101,7 @@ impl Session for Queue {
     fn call(&mut self, _: &Request, _: Duration) -> Answered {
         let _turn = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pause(Duration::from_millis(100));
-        Ok(Answer::Done)
+        Ok(Response::Done)
     }
 }
 
@@ -130,7 +130,7 @@ fn a_slow_system_is_measured_before_the_faults_and_not_flooded() {
 
 #[test]
 fn at_rest_one_connection_a_node_is_enough() {
-    let (probe, calls, opened) = probe(|_| Ok(Answer::Done));
+    let (probe, calls, opened) = probe(|_| Ok(Response::Done));
     let seen = after(20, (probe, calls, Arc::clone(&opened)));
     sent_on_time(&seen);
     // If a worker is slightly late to wait for its next write, another one is started and stays.
@@ -141,7 +141,7 @@ fn at_rest_one_connection_a_node_is_enough() {
 fn a_write_sent_before_a_moment_does_not_count_as_success_behind_it() {
     let late = |_| {
         pause(Duration::from_millis(200));
-        Ok(Answer::Done)
+        Ok(Response::Done)
     };
     let epoch = now();
     let sessions: Sessions =

@@ -12,7 +12,7 @@ use crate::history::Function::{self, Append, Read, Write};
 use crate::history::shape::{self, Format, Step, TXN, text};
 use crate::history::{self, Calls, Kind};
 use crate::number::to_u32;
-use crate::system::{Answer, Extra, Request, Session};
+use crate::system::{Extra, Request, Response, Session};
 use raftq_common::check::CheckName;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -76,8 +76,8 @@ impl Workload for Txn {
         };
         let request = Request::Extra(Extra::Txn, asked);
         requests::exchange(session, &request, call, limit, |answer| match answer {
-            Answer::Refused => Ok(Outcome::not_done(&call.value, "refused")),
-            Answer::Data(Value::Array(all)) if all.len() == steps.len() => {
+            Response::Refused => Ok(Outcome::not_done(&call.value, "refused")),
+            Response::Data(Value::Array(all)) if all.len() == steps.len() => {
                 steps.iter().zip(all).map(answered).collect::<Result<_, _>>().map(Outcome::ok)
             }
             _ => Err(NEEDS),

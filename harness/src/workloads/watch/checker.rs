@@ -122,7 +122,11 @@ impl<'c> Log<'c> {
         match self.changes.get(&at) {
             Some((known, _)) if *known == change && call.f == WATCH => return Ok(()),
             Some((known, by)) => {
-                let what = format!("two changes have it ({}, and {})", said(known), said(&change));
+                let what = format!(
+                    "two changes have this revision ({}, and {})",
+                    said(known),
+                    said(&change)
+                );
                 return wrong(at, &what, &[by, call]);
             }
             None => {}
@@ -154,7 +158,7 @@ impl<'c> Log<'c> {
             if let Some((lower, late)) = latest.filter(|(_, late)| call.end < Some(late.begin)) {
                 return wrong(
                     lower,
-                    &format!("a change got it after {at} had been given"),
+                    &format!("it was assigned after revision {at} had been seen"),
                     &[call, late],
                 );
             }

@@ -12,7 +12,7 @@ use crate::check::{self, Budget, Judgement};
 use crate::history::Function::{self, Read, Remove, Write};
 use crate::history::shape::{self, Entry, Format};
 use crate::history::{self, Calls, Kind};
-use crate::system::{Answer, Extra, Request, Session};
+use crate::system::{Extra, Request, Response, Session};
 use raftq_common::check::CheckName;
 use revisions::{Change, Range, Revisions};
 use serde_json::{Value, json};
@@ -85,12 +85,12 @@ impl Workload for Watch {
         };
         let request = Request::Extra(extra(call.f), asked);
         requests::exchange(session, &request, call, limit, |answer| match (call.f, answer) {
-            (Remove, Answer::Refused) => Ok(Outcome::refused(Value::Null)),
-            (_, Answer::Refused) => Ok(Outcome::not_done(&call.value, "refused")),
+            (Remove, Response::Refused) => Ok(Outcome::refused(Value::Null)),
+            (_, Response::Refused) => Ok(Outcome::not_done(&call.value, "refused")),
             (WATCH, answer) => events(call, &answer).map(Outcome::ok),
-            (Read, Answer::Value(value)) => Ok(Outcome::ok(value.into())),
-            (COMPACT, Answer::Done) => Ok(Outcome::ok(Value::Null)),
-            (Write | Remove, Answer::Data(revision)) if revision.is_u64() => {
+            (Read, Response::Value(value)) => Ok(Outcome::ok(value.into())),
+            (COMPACT, Response::Done) => Ok(Outcome::ok(Value::Null)),
+            (Write | Remove, Response::Data(revision)) if revision.is_u64() => {
                 Ok(Outcome::ok(revision))
             }
             _ => Err(
@@ -122,9 +122,9 @@ fn watch(range: Range) -> Call {
 }
 
 /// The events in the response to a watch.
-fn events(call: &Call, answer: &Answer) -> Result<Value, &'static str> {
+fn events(call: &Call, answer: &Response) -> Result<Value, &'static str> {
     const NEEDS: &str = "`data` of `watch` needs a list of [revision, key, value]";
-    let Answer::Data(data) = answer else { return Err(NEEDS) };
+    let Response::Data(data) = answer else { return Err(NEEDS) };
     let events: Vec<Change> = shape::of(data).ok_or(NEEDS)?;
     if events.iter().map(|event| event.0).max() < call.value["until"].as_u64() {
         return Err("the watch did not reach the last acknowledged change");

@@ -16,8 +16,8 @@ use super::random::rule_key;
 use super::rare_state::Special;
 use crate::packet::{LinkId, Proto};
 use crate::rules::table::{
-    Action, Dropped, Event, FlowAge, Hold, Meant, Needs, OpenSides, Rule, State, Table, Trigger,
-    Until, Window,
+    Action, Dropped, Event, FlowAge, Hold, Needs, OpenSides, ResolvedSides, Rule, State, Table,
+    Trigger, Until, Window,
 };
 use crate::time::Nanos;
 use index::{Cursor, Gate, Index};
@@ -369,7 +369,7 @@ impl Layout {
         rule: u16,
         event: Event,
         t: Nanos,
-        meant: Meant,
+        meant: ResolvedSides,
         choice: &dyn Fn(u32) -> u64,
         by: LinkId,
     ) -> [Option<Edge>; 2] {
@@ -378,7 +378,7 @@ impl Layout {
         if special.on.is_none_or(|on| on.event != event) {
             return [None; 2];
         }
-        let meant = Meant { choice: choice(special.starts()), ..meant };
+        let meant = ResolvedSides { choice: choice(special.starts()), ..meant };
         let Some(start) = special.plan(t, meant, by) else { return [None; 2] };
         if start > t {
             step.edge = step.edge.min(start);

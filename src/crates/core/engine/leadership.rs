@@ -5,7 +5,7 @@ use super::identity::Ends;
 use super::{Edge, Engine};
 use crate::observe::{Leaders, Turn};
 use crate::packet::{LinkId, NodeId, PacketView};
-use crate::rules::table::{Event, Meant};
+use crate::rules::table::{Event, ResolvedSides};
 use crate::time::Nanos;
 use crate::wire::{Entry, Group, Message};
 use serde::{Deserialize, Serialize};
@@ -175,7 +175,7 @@ impl Engine {
         }
         *acted = turn.term();
         self.end_holds_by(event);
-        self.activate(t, since, event, Meant { leader, candidate, current, choice: 0 }, by);
+        self.activate(t, since, event, ResolvedSides { leader, candidate, current, choice: 0 }, by);
     }
 
     /// Activates the rules that follow the call of a client to this node, or its answer.
@@ -183,10 +183,16 @@ impl Engine {
         let Some(t) = self.start.map(|start| now.saturating_sub(start)) else { return };
         let leader = self.leader().map(|(node, _)| node);
         let by = LinkId::new(node, node, self.plan.table.nodes.len());
-        self.activate(t, t, event, Meant { leader, current: leader, ..Meant::default() }, by);
+        self.activate(
+            t,
+            t,
+            event,
+            ResolvedSides { leader, current: leader, ..ResolvedSides::default() },
+            by,
+        );
     }
 
-    fn activate(&mut self, t: Nanos, since: Nanos, event: Event, meant: Meant, by: LinkId) {
+    fn activate(&mut self, t: Nanos, since: Nanos, event: Event, meant: ResolvedSides, by: LinkId) {
         for i in 0..self.plan.eventful.len() {
             let rule = self.plan.eventful[i];
             let (table, layout) = (&self.plan.table, &mut self.plan.layout);

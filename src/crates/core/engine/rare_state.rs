@@ -5,8 +5,8 @@ use super::Facts;
 use crate::observe::{self, Leaders};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::table::{
-    Action, Bounds, Hold, Masks, Meant, MessageFilter, Narrow, NodeBits, On, OpenSides, Role, Rule,
-    Until, Window,
+    Action, Bounds, Hold, Masks, MessageFilter, Narrow, NodeBits, On, OpenSides, ResolvedSides,
+    Role, Rule, Until, Window,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -16,7 +16,7 @@ use crate::wire::Message;
 pub(super) struct Planned {
     pub(super) start: Nanos,
     pub(super) end: Nanos,
-    pub(super) meant: Meant,
+    pub(super) meant: ResolvedSides,
     /// The link of the packet that showed the event.
     pub(super) by: LinkId,
 }
@@ -165,7 +165,7 @@ impl Special {
     }
 
     /// Sets the nodes that the words of its sides mean.
-    pub(super) fn bind(&mut self, meant: Meant) {
+    pub(super) fn bind(&mut self, meant: ResolvedSides) {
         let all = all_nodes(self.all);
         if let Some(sides) = &self.sides {
             self.masks = sides.masks(&meant, all);
@@ -178,13 +178,13 @@ impl Special {
         for planned in [&mut self.planned, &mut self.next].into_iter().flatten() {
             planned.meant.current = current;
         }
-        let meant = self.planned.map_or_else(Meant::default, |planned| planned.meant);
-        self.bind(Meant { current, ..meant });
+        let meant = self.planned.map_or_else(ResolvedSides::default, |planned| planned.meant);
+        self.bind(ResolvedSides { current, ..meant });
     }
 
     /// Plans an activation for an event at `t`, if the rule may have another one and its words mean
     /// any node. Returns when it starts.
-    pub(super) fn plan(&mut self, t: Nanos, meant: Meant, by: LinkId) -> Option<Nanos> {
+    pub(super) fn plan(&mut self, t: Nanos, meant: ResolvedSides, by: LinkId) -> Option<Nanos> {
         let (on, sides) = (self.on?, self.sides.as_ref()?);
         let waits = self.next.is_some() || self.planned.is_some_and(|planned| planned.start > t);
         if on.times.is_some_and(|times| self.starts >= times) || (waits && on.after > Nanos::ZERO) {

@@ -13,7 +13,7 @@ use super::silence::Silence;
 use super::stalls::Stalled;
 use super::{Decision, Engine, Extras, Facts, Keep, Verdict};
 use crate::rules::table::{
-    Action, COPIES_MAX, Corrupt, Delay, Dropped, Losing, Order, Part, Reject, Trigger,
+    Action, COPIES_MAX, Corrupt, Delay, Dropped, LossModel, Order, Part, Reject, Trigger,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -318,12 +318,12 @@ fn inject(
             let lost = match losing {
                 // Every segment has a draw, also after one that is lost: if the state always ended
                 // with a loss, more of the next packets would be lost.
-                Losing::Lot(lot) => {
+                LossModel::Lot(lot) => {
                     let mut hit = false;
                     each.for_each(|draw| hit |= impair::hits(lot, seed, draw, memory));
                     hit
                 }
-                Losing::Model(model) => each.fold(false, |lost, draw| {
+                LossModel::Model(model) => each.fold(false, |lost, draw| {
                     let mut forgotten = 0;
                     let state = memory.first_mut().unwrap_or(&mut forgotten);
                     random::lost(&model, state, seed, draw) || lost

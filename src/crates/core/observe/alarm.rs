@@ -2,7 +2,7 @@
 
 use super::Seen;
 use super::alarm_text::Names;
-use super::incarnations::Lives;
+use super::incarnations::Incarnations;
 use crate::time::Nanos;
 use crate::wire::Group;
 use rustc_hash::FxHashSet;
@@ -189,6 +189,6 @@ impl Alarms {
 /// What checks need in addition to the group they look at.
 pub(super) struct Context<'a> {
     pub(super) names: &'a Names,
-    pub(super) lives: &'a Lives,
+    pub(super) lives: &'a Incarnations,
     pub(super) alarms: &'a mut Alarms,
 }

@@ -1,7 +1,7 @@
 //! One group: the leader of each term, the votes, and the terms of restarted members.
 
 use super::alarm::{Context, Invariant};
-use super::incarnations::{Lives, Place};
+use super::incarnations::{Incarnations, Place};
 use super::results::{ELECTIONS_MAX, Election, GroupSeen};
 use super::{Keep, Seen, alarm_text};
 use crate::packet::NodeId;
@@ -65,13 +65,13 @@ impl Voter {
 
 /// The first member that sent a message as the leader of a term, and that message.
 #[derive(Debug)]
-pub(super) struct Led {
+pub(super) struct TermLeader {
     pub(super) member: Member,
     pub(super) seen: Arc<Seen>,
 }
 
 #[derive(Debug)]
-struct Stood {
+struct Candidacy {
     member: Member,
     last: Option<Position>,
     seen: Arc<Seen>,
@@ -110,8 +110,8 @@ pub(super) struct GroupState {
     pub(super) group: Group,
     /// The highest term that was adopted.
     pub(super) term: u64,
-    pub(super) leaders: BTreeMap<u64, Led>,
-    stood: BTreeMap<u64, Vec<Stood>>,
+    pub(super) leaders: BTreeMap<u64, TermLeader>,
+    stood: BTreeMap<u64, Vec<Candidacy>>,
     votes: FxHashMap<(Voter, u64), Vote>,
     vote_order: VecDeque<(Voter, u64)>,
     /// The highest term in which each member requested votes.
@@ -249,7 +249,7 @@ impl GroupState {
         let is_first = all.is_empty();
         if all.len() < CANDIDATES_MAX && all.iter().all(|stood| stood.member != member) {
             let last = keep.seen.message.previous;
-            all.push(Stood { member, last, seen: keep.arc() });
+            all.push(Candidacy { member, last, seen: keep.arc() });
         }
         trim(&mut self.stood, &mut self.forgotten);
         self.vote(voter, term, member, keep, context);
@@ -331,7 +331,7 @@ impl GroupState {
     ) -> bool {
         let Some(led) = self.leaders.get(&term) else {
             context.alarms.made(Invariant::ElectionSafety);
-            self.leaders.insert(term, Led { member, seen: keep.arc() });
+            self.leaders.insert(term, TermLeader { member, seen: keep.arc() });
             trim(&mut self.leaders, &mut self.forgotten);
             return true;
         };
@@ -364,8 +364,8 @@ impl GroupState {
     pub(super) fn elected_with(
         &self,
         term: u64,
-        lives: &Lives,
-    ) -> Option<(&Led, Position, &Arc<Seen>)> {
+        lives: &Incarnations,
+    ) -> Option<(&TermLeader, Position, &Arc<Seen>)> {
         let led = self.leaders.get(&term)?;
         let stood = self.stood.get(&term)?.iter().find(|stood| stood.member == led.member)?;
         let is_same = lives.is_same_process(&led.seen, &stood.seen);

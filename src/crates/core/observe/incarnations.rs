@@ -48,7 +48,7 @@ pub(super) struct Place {
 
 /// The borders of all nodes.
 #[derive(Debug, Default)]
-pub(super) struct Lives {
+pub(super) struct Incarnations {
     nodes: FxHashMap<NodeId, Borders>,
     senders: FxHashSet<NodeId>,
     wiped: FxHashSet<NodeId>,
@@ -60,7 +60,7 @@ pub(super) struct Lives {
     pub(super) error: Nanos,
 }
 
-impl Lives {
+impl Incarnations {
     /// Notes a new process that has the data of the one before.
     pub(super) fn started(&mut self, at: Nanos, node: NodeId) {
         let borders = self.nodes.entry(node).or_default();
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn only_what_is_certain_is_ascribed() {
-        let mut lives = Lives::default();
+        let mut lives = Incarnations::default();
         lives.ended(Nanos(10), NODE);
         lives.started(Nanos(20), NODE);
         let inc = |at, opened| lives.place(&seen(at, opened)).incarnation;
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn after_too_many_restarts_messages_prove_nothing() {
-        let mut lives = Lives::default();
+        let mut lives = Incarnations::default();
         let restarts = u64::try_from(BORDERS_MAX).unwrap();
         for at in 1..=restarts {
             lives.started(Nanos(at * 10), NODE);
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn what_is_close_to_a_border_is_ascribed_to_no_process() {
-        let mut lives = Lives { error: Nanos(3), ..Lives::default() };
+        let mut lives = Incarnations { error: Nanos(3), ..Incarnations::default() };
         lives.ended(Nanos(10), NODE);
         lives.started(Nanos(20), NODE);
         let place = |at, opened| lives.place(&seen(at, opened));
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_wipe_makes_another_life() {
-        let mut lives = Lives::default();
+        let mut lives = Incarnations::default();
         lives.receive(Some(NODE));
         lives.receive(Some(NodeId(2)));
         lives.ended(Nanos(10), NODE);
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_wipe_reported_after_the_start_separates_both_sides() {
-        let mut lives = Lives::default();
+        let mut lives = Incarnations::default();
         lives.receive(Some(NodeId(2)));
         lives.ended(Nanos(10), NODE);
         lives.started(Nanos(20), NODE);

@@ -47,7 +47,7 @@ use crate::wire::{Group, Kind, Quirks};
 use alarm::{Alarms, Context};
 use alarm_text::Names;
 use group::{GroupState, Voter};
-use incarnations::Lives;
+use incarnations::Incarnations;
 use logs::{Logs, Sender};
 use raftq_common::number::to_u32;
 use replaced::Replaced;
@@ -62,7 +62,7 @@ const WATCHED_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct Observer {
     names: Names,
-    lives: Lives,
+    lives: Incarnations,
     replaced: Replaced,
     alarms: Alarms,
     store: Store,

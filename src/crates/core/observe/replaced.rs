@@ -7,7 +7,7 @@
 //! - any other alarm, if every node was restarted between its messages: that may be a new cluster.
 
 use super::alarm::{Alarm, Alarms, Invariant};
-use super::incarnations::Lives;
+use super::incarnations::Incarnations;
 use super::{Event, InvariantState};
 use crate::packet::NodeId;
 use crate::time::Nanos;
@@ -34,7 +34,7 @@ pub(super) struct Replaced {
 
 impl Replaced {
     /// Receives an event before the observer does.
-    pub(super) fn see(&mut self, event: &Event, lives: &mut Lives) {
+    pub(super) fn see(&mut self, event: &Event, lives: &mut Incarnations) {
         match *event {
             Event::Started { node, .. } | Event::Wiped { node, .. } => {
                 self.is_announced = true;
@@ -60,7 +60,7 @@ impl Replaced {
     }
 
     /// Takes the alarms that a loss of data explains off the list, from this index on.
-    pub(super) fn excuse(&mut self, alarms: &mut Alarms, from: usize, lives: &Lives) {
+    pub(super) fn excuse(&mut self, alarms: &mut Alarms, from: usize, lives: &Incarnations) {
         if self.times.is_empty() || alarms.list.len() == from {
             return;
         }
@@ -75,7 +75,7 @@ impl Replaced {
         }
     }
 
-    fn explains(&self, alarm: &Alarm, lives: &Lives) -> bool {
+    fn explains(&self, alarm: &Alarm, lives: &Incarnations) -> bool {
         let Some(first) = alarm.evidence.first() else { return false };
         let span = first.at.saturating_sub(lives.error)..=alarm.at + lives.error;
         let was_replaced = |node: NodeId| {

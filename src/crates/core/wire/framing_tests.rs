@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 
 /// Returns the given steps; then takes everything.
 #[derive(Debug, Default)]
-struct Puppet {
+struct ScriptedDecoder {
     steps: VecDeque<Step>,
     regains: VecDeque<Option<usize>>,
     seen: Vec<String>,
 }
 
-impl Decoder for Puppet {
+impl Decoder for ScriptedDecoder {
     fn step(&mut self, _: Way, bytes: &[u8], _: &mut Known, _: Emit<'_>) -> Step {
         self.seen.push(String::from_utf8_lossy(bytes).into_owned());
         self.steps.pop_front().unwrap_or(Step::Took(bytes.len()))
@@ -38,7 +38,7 @@ fn run(
     regains: &[Option<usize>],
     pieces: &[Piece<'_>],
 ) -> (Vec<String>, Coverage) {
-    let mut puppet = Puppet { seen: Vec::new(), ..Puppet::default() };
+    let mut puppet = ScriptedDecoder { seen: Vec::new(), ..ScriptedDecoder::default() };
     puppet.steps.extend(steps);
     puppet.regains.extend(regains);
     let mut coverage = Coverage::default();

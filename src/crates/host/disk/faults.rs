@@ -162,9 +162,9 @@ mod tests {
             std::thread::scope(|scope| {
                 let waiting = scope.spawn(|| faults.wait(fate).map_err(|e| e.kind()));
                 if is_killed {
-                    faults.set_released(true)
+                    faults.set_released(true);
                 } else {
-                    assert_eq!(faults.end("it"), 1)
+                    assert_eq!(faults.end("it"), 1);
                 }
                 let expected = if is_killed { Err(io::ErrorKind::Interrupted) } else { Ok(()) };
                 assert_eq!(waiting.join().expect("it ends"), expected);

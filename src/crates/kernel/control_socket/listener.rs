@@ -67,14 +67,14 @@ impl fmt::Debug for Token {
 
 /// A listening socket. Dropping it closes it, and deletes the file of a Unix socket.
 #[derive(Debug)]
-pub enum Door {
+pub enum ControlListener {
     /// A Unix socket in the run directory.
     Own(UnixListener, PathBuf),
     /// A loopback address.
     Loopback(TcpListener, Listen),
 }
 
-impl Door {
+impl ControlListener {
     /// The control socket of a run, which only its owner and root may use.
     pub fn own(run_id: &str) -> io::Result<Self> {
         Self::at(path(run_id))
@@ -150,7 +150,7 @@ impl Door {
     }
 }
 
-impl AsFd for Door {
+impl AsFd for ControlListener {
     fn as_fd(&self) -> BorrowedFd<'_> {
         match self {
             Self::Own(listener, _) => listener.as_fd(),
@@ -159,7 +159,7 @@ impl AsFd for Door {
     }
 }
 
-impl Drop for Door {
+impl Drop for ControlListener {
     fn drop(&mut self) {
         if let Self::Own(_, path) = self {
             let _ = fs::remove_file(path);
@@ -167,7 +167,7 @@ impl Drop for Door {
     }
 }
 
-impl fmt::Display for Door {
+impl fmt::Display for ControlListener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Own(_, path) => path.display().fmt(f),
@@ -298,7 +298,7 @@ impl Write for Stream {
 
 #[cfg(test)]
 mod tests {
-    use super::{Door, Token};
+    use super::{ControlListener, Token};
     use std::os::unix::net::UnixStream;
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
                 while !wanted.exists() {}
                 UnixStream::connect(&wanted).map(drop)
             });
-            let door = Door::at(path.clone()).expect("it listens");
+            let door = ControlListener::at(path.clone()).expect("it listens");
             client.join().expect("no panic").expect("it connects");
             drop(door);
             assert!(!path.exists());

@@ -7,7 +7,7 @@
 //! once a second; a rule that existed for less than that may be missed.
 
 use super::chains::{Spec, base_chain};
-use super::foreign_rules::{self, Peers, Taker};
+use super::foreign_rules::{self, EarlierRule, Peers};
 use super::iptables::Installed;
 use super::nftables;
 use super::restore::{self, Flavour};
@@ -18,7 +18,7 @@ use std::io;
 
 /// The rules of one family in one namespace, and what other programs do to them.
 #[derive(Debug)]
-pub struct Standing {
+pub struct BypassCheck {
     installed: Installed,
     ns: NetNs,
     peers: Peers,
@@ -60,7 +60,7 @@ pub enum Gap {
     },
 }
 
-impl Standing {
+impl BypassCheck {
     /// Must be called before the rules are installed. Also returns warnings for the user about the
     /// rules that exist already.
     #[must_use]
@@ -132,7 +132,7 @@ impl Standing {
             self.removed = true;
             gaps.push(Gap::Removed);
         }
-        for Taker { rule, packets } in self.takers_in(&self.save()?) {
+        for EarlierRule { rule, packets } in self.takers_in(&self.save()?) {
             let before = self.takers.get(&rule).copied();
             if before.is_none_or(|before| packets > before) {
                 self.takers.insert(rule.clone(), REPORTED);
@@ -162,7 +162,7 @@ impl Standing {
         restore::save_with_counts(&self.ns, self.installed.flavour, self.installed.family)
     }
 
-    fn takers_in(&self, save: &str) -> Vec<Taker> {
+    fn takers_in(&self, save: &str) -> Vec<EarlierRule> {
         let Installed { hook, chains, .. } = &self.installed;
         foreign_rules::takers(save, base_chain(*hook), &chains[0], &self.peers)
     }

@@ -58,7 +58,7 @@ impl Peers {
 
 /// A rule before ours that can end the chain for peer packets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Taker {
+pub(crate) struct EarlierRule {
     /// As `iptables-save` prints it, without `-A CHAIN`.
     pub(crate) rule: String,
     /// How many packets have ended there, if the save has counts.
@@ -66,13 +66,13 @@ pub(crate) struct Taker {
 }
 
 /// The rules in a save that can hide peer packets from ours.
-pub(crate) fn takers(save: &str, base: &str, ours: &str, peers: &Peers) -> Vec<Taker> {
+pub(crate) fn takers(save: &str, base: &str, ours: &str, peers: &Peers) -> Vec<EarlierRule> {
     let table: Vec<&str> = restore::table(save, "mangle").collect();
     let rules = rules(&table, base);
     let before = rules.iter().take_while(|rule| !rule.leads_to(ours));
     let taker = |rule: &Rule<'_>| {
         let packets = taken(&table, rule, peers, 0)?;
-        Some(Taker { rule: rule.words.join(" "), packets })
+        Some(EarlierRule { rule: rule.words.join(" "), packets })
     };
     before.filter_map(taker).collect()
 }
@@ -80,7 +80,7 @@ pub(crate) fn takers(save: &str, base: &str, ours: &str, peers: &Peers) -> Vec<T
 /// One sentence for each such rule in a save.
 fn beside(save: &str, base: &str, ours: &str, peers: &Peers) -> Vec<String> {
     let table: Vec<&str> = restore::table(save, "mangle").collect();
-    let before = takers(save, base, ours, peers).into_iter().map(|Taker { rule, .. }| {
+    let before = takers(save, base, ours, peers).into_iter().map(|EarlierRule { rule, .. }| {
         format!(
             "the rule `{rule}` comes before raftq's and can end the chain: raftq does not see the \
              packets that it takes; make it more specific, or remove it"
@@ -258,7 +258,7 @@ mod tests {
                     [9:90] -A INPUT -j USER\n[7:70] -A INPUT -j OURS\n[6:60] -A INPUT -j DROP\n\
                     [2:20] -A USER -p tcp -j ACCEPT\n[1:10] -A USER -p udp -j DROP\n\
                     [5:50] -A USER -p icmp -j DROP\nCOMMIT\n";
-        let expected = Taker { rule: "-j USER".into(), packets: 3 };
+        let expected = EarlierRule { rule: "-j USER".into(), packets: 3 };
         assert_eq!(takers(save, "INPUT", "OURS", &peers(false)), [expected]);
     }
 

@@ -120,11 +120,11 @@ pub fn plan_part(nodes: &[Node], local: &[NodeId]) -> Result<Plan, Error> {
             // If the bridge cannot be used, the nodes' own namespaces may be found.
             Err(refusal) => {
                 let owners = found.into_iter().map(|(id, spot)| match spot {
-                    Spot::Behind(_) => {
+                    NodeLocation::Behind(_) => {
                         let owner = here.search(node(id))?.ok_or(refusal.clone())?;
-                        Ok((id, Spot::In(owner)))
+                        Ok((id, NodeLocation::In(owner)))
                     }
-                    spot @ Spot::In(_) => Ok((id, spot)),
+                    spot @ NodeLocation::In(_) => Ok((id, spot)),
                 });
                 return namespaces_plan(nodes, &owners.collect::<Result<Vec<_>, Error>>()?);
             }
@@ -146,7 +146,8 @@ pub enum Nearness {
 /// it was not found.
 pub fn look_for(nodes: &[Node]) -> Result<Vec<Result<Nearness, Error>>, Error> {
     let here = Here::look()?;
-    let nearness = |spot: Spot| if spot.is_behind() { Nearness::Behind } else { Nearness::Here };
+    let nearness =
+        |spot: NodeLocation| if spot.is_behind() { Nearness::Behind } else { Nearness::Here };
     Ok(nodes.iter().map(|node| here.find(node).map(nearness)).collect())
 }
 
@@ -228,14 +229,14 @@ fn may_search() -> bool {
 }
 
 /// Where a node was found.
-enum Spot {
+enum NodeLocation {
     /// Its network stack is in this namespace.
     In(NetNs),
     /// It is behind this bridge of the current namespace.
     Behind(String),
 }
 
-impl Spot {
+impl NodeLocation {
     fn is_behind(&self) -> bool {
         matches!(self, Self::Behind(_))
     }
@@ -259,7 +260,7 @@ impl Here {
         Ok(Self { ns, addrs })
     }
 
-    fn find(&self, node: &Node) -> Result<Spot, Error> {
+    fn find(&self, node: &Node) -> Result<NodeLocation, Error> {
         let ns = match &node.place {
             Place::Unsaid => return self.find_by_address(node),
             Place::Netns(name) => NetNs::named(name),
@@ -269,7 +270,7 @@ impl Here {
         .map_err(|t| Error::with_hint(format!("node {}: {}", node.name, t.message), t.hint))?;
         let present = addresses(&ns).map_err(|e| unread(&ns, &e))?;
         match ips(node).find(|ip| !present.iter().any(|a| a.is_local(*ip))) {
-            None => Ok(Spot::In(ns)),
+            None => Ok(NodeLocation::In(ns)),
             Some(ip) => Err(Error::with_hint(
                 format!("node {}: {ns} has no address {ip} ({})", node.name, list(&present)),
                 "correct the address, or name the namespace that has it",
@@ -277,14 +278,14 @@ impl Here {
         }
     }
 
-    fn find_by_address(&self, node: &Node) -> Result<Spot, Error> {
+    fn find_by_address(&self, node: &Node) -> Result<NodeLocation, Error> {
         if ips(node).all(|ip| self.addrs.iter().any(|a| a.is_local(ip))) {
-            return Ok(Spot::In(self.ns.clone()));
+            return Ok(NodeLocation::In(self.ns.clone()));
         }
         if let Some(bridge) = self.bridge_to(node) {
-            return Ok(Spot::Behind(bridge));
+            return Ok(NodeLocation::Behind(bridge));
         }
-        self.search(node)?.map(Spot::In).ok_or_else(|| {
+        self.search(node)?.map(NodeLocation::In).ok_or_else(|| {
             let ips: Vec<_> = ips(node).map(|ip| ip.to_string()).collect();
             Error::with_hint(
                 format!(
@@ -334,12 +335,12 @@ impl Here {
         Ok(None)
     }
 
-    fn bridge_plan(&self, nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Error> {
+    fn bridge_plan(&self, nodes: &[Node], found: &[(NodeId, NodeLocation)]) -> Result<Plan, Error> {
         let mut bridges = BTreeSet::new();
         for (id, spot) in found {
             match spot {
-                Spot::Behind(bridge) => bridges.insert(bridge.clone()),
-                Spot::In(ns) => return Err(mixture(*id, ns, nodes, found)),
+                NodeLocation::Behind(bridge) => bridges.insert(bridge.clone()),
+                NodeLocation::In(ns) => return Err(mixture(*id, ns, nodes, found)),
             };
         }
         if bridges.len() > 1 {
@@ -406,7 +407,7 @@ fn unbridged(bridge: &str, family: Family, why: &str) -> Error {
     )
 }
 
-fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, Spot)]) -> Error {
+fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, NodeLocation)]) -> Error {
     let name = |id: NodeId| nodes[usize::from(id.0)].name.as_str();
     let behind = found.iter().find(|(_, spot)| spot.is_behind());
     let behind = behind.map_or("another", |(id, _)| name(*id));
@@ -420,10 +421,10 @@ fn mixture(id: NodeId, ns: &NetNs, nodes: &[Node], found: &[(NodeId, Spot)]) -> 
     )
 }
 
-fn namespaces_plan(nodes: &[Node], found: &[(NodeId, Spot)]) -> Result<Plan, Error> {
+fn namespaces_plan(nodes: &[Node], found: &[(NodeId, NodeLocation)]) -> Result<Plan, Error> {
     let mut sites: Vec<Site> = Vec::new();
     for (id, spot) in found {
-        let (id, Spot::In(ns)) = (*id, spot) else { continue };
+        let (id, NodeLocation::In(ns)) = (*id, spot) else { continue };
         match sites.iter_mut().find(|site| site.ns.id() == ns.id()) {
             Some(site) => site.local.push(id),
             None => sites.push(Site {

@@ -25,7 +25,7 @@ const BATCH: usize = 64;
 static OPENING: Mutex<()> = Mutex::new(());
 
 /// The `nfq` crate's queue.
-pub struct NfqTwin {
+pub struct NfqCrateQueue {
     queue: Queue,
     fd: RawFd,
     /// A batch that is not judged yet.
@@ -35,13 +35,13 @@ pub struct NfqTwin {
     faults: Faults,
 }
 
-impl std::fmt::Debug for NfqTwin {
+impl std::fmt::Debug for NfqCrateQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NfqTwin").field("fd", &self.fd).finish_non_exhaustive()
+        f.debug_struct("NfqCrateQueue").field("fd", &self.fd).finish_non_exhaustive()
     }
 }
 
-impl NfqTwin {
+impl NfqCrateQueue {
     /// Binds and configures a queue in the network namespace of the calling thread.
     pub fn open(options: QueueOptions) -> io::Result<Self> {
         let (mut queue, fd) = {
@@ -142,7 +142,7 @@ fn socket_option(fd: RawFd, option: i32) -> Option<i32> {
     (result == 0).then_some(value)
 }
 
-impl PacketQueue for NfqTwin {
+impl PacketQueue for NfqCrateQueue {
     #[expect(unsafe_code, reason = "the crate owns the descriptor and does not lend it")]
     fn fd(&self) -> BorrowedFd<'_> {
         // SAFETY: self.queue keeps this descriptor open as long as self lives.

@@ -8,7 +8,7 @@
 //! `losses.rs` reads it where the kernel counts it.
 
 use super::nfnetlink::{Builder, Message, messages};
-use super::packet_memory::Resident;
+use super::packet_memory::PacketSlots;
 use super::verdict_batch::{ATTR_PRIORITY, JUDGED, Outbox, PIECE_MAX, SUBSYS_QUEUE};
 use super::{
     Faults, LateVerdict, Neighbour, Packet, PacketHandler, PacketQueue, PacketVerdict, QueueOptions,
@@ -281,7 +281,7 @@ fn no_enobufs(fd: &OwnedFd) -> io::Result<()> {
 
 /// The memory that `recvmmsg` writes a batch to.
 struct Inbox {
-    memory: Resident,
+    memory: PacketSlots,
     slot: usize,
     lens: [u32; BATCH],
     /// How many packets to ask for: twice the number that came last.
@@ -306,7 +306,7 @@ unsafe impl Send for Inbox {}
 impl Inbox {
     #[expect(unsafe_code, reason = "recvmmsg needs raw headers that stay where they are")]
     fn new(slot: usize) -> io::Result<Self> {
-        let mut memory = Resident::new(BATCH, slot)?;
+        let mut memory = PacketSlots::new(BATCH, slot)?;
         let base: *mut u8 = memory.as_mut_ptr();
         let slot_at = |i| libc::iovec {
             // SAFETY: i < BATCH, so the slot lies inside the memory.

@@ -15,9 +15,9 @@ use std::ptr::NonNull;
 const READY: usize = 2048;
 
 /// Slots of the same size, one after the other.
-pub(crate) struct Resident(NonNull<[u8]>);
+pub(crate) struct PacketSlots(NonNull<[u8]>);
 
-impl Resident {
+impl PacketSlots {
     pub(crate) fn new(slots: usize, size: usize) -> io::Result<Self> {
         let len = NonZeroUsize::new(slots * size).ok_or(io::ErrorKind::InvalidInput)?;
         let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
@@ -41,7 +41,7 @@ impl Resident {
     }
 }
 
-impl Drop for Resident {
+impl Drop for PacketSlots {
     fn drop(&mut self) {
         // SAFETY: it was mapped with this length, and nothing borrows from it any more.
         let _ = unsafe { munmap(self.0.cast(), self.0.len()) };
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn slots_are_written_without_page_faults_after_a_fork() {
         let (slots, size) = (1000, 1 << 16);
-        let mut memory = Resident::new(slots, size).expect("memory");
+        let mut memory = PacketSlots::new(slots, size).expect("memory");
         let mut command = std::process::Command::new("true");
         // SAFETY: the child does nothing here; it only makes the library use fork.
         unsafe { command.pre_exec(|| Ok(())) }.status().expect("it runs");

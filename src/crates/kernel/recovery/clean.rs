@@ -22,7 +22,7 @@ pub struct Report {
     /// Dead raftqs whose rules and records were removed.
     pub cleaned: Vec<Cleaned>,
     /// Live raftqs, left alone.
-    pub spared: Vec<Spared>,
+    pub spared: Vec<LiveInstance>,
     /// Rules without a record that were removed.
     pub restored: Vec<Restored>,
     /// What was done about the faults of hosts that killed helpers had left, one sentence each.
@@ -55,7 +55,7 @@ pub struct Cleaned {
 
 /// A live raftq.
 #[derive(Debug, Serialize)]
-pub struct Spared {
+pub struct LiveInstance {
     /// Its run id.
     pub run_id: String,
     /// Its process id.
@@ -141,7 +141,7 @@ pub fn clean() -> Result<Report, Error> {
     let lock = record::lock()?;
     for record in record::all() {
         if record::live(&record) {
-            report.spared.push(Spared { run_id: record.run_id, pid: record.pid });
+            report.spared.push(LiveInstance { run_id: record.run_id, pid: record.pid });
         } else {
             clean_one(&record, &mut report);
         }

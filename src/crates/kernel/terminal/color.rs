@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 
 /// The meaning of a piece of text, which sets its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
+pub enum TextStyle {
     /// No special meaning.
     Plain,
     /// What the line is about.
@@ -23,7 +23,7 @@ pub enum Tone {
     Quiet,
 }
 
-impl Tone {
+impl TextStyle {
     /// The tone for the word of a verdict.
     #[must_use]
     pub fn of_verdict(word: &str) -> Self {
@@ -60,9 +60,9 @@ pub fn color(stream: &impl IsTerminal) -> bool {
 
 /// Colours a text if `color` is set. Control characters are escaped.
 #[must_use]
-pub fn paint(text: &str, tone: Tone, color: bool) -> String {
+pub fn paint(text: &str, tone: TextStyle, color: bool) -> String {
     let text = on_terminal(text, false);
-    if color && tone != Tone::Plain && !text.is_empty() {
+    if color && tone != TextStyle::Plain && !text.is_empty() {
         let style = tone.style();
         format!("{style}{text}{style:#}")
     } else {
@@ -77,7 +77,7 @@ pub struct Line(Vec<Piece>);
 #[derive(Clone, Debug)]
 struct Piece {
     text: String,
-    tone: Tone,
+    tone: TextStyle,
     /// Pieces with a lower weight are left out first.
     weight: u8,
     /// The smallest width to which the piece may be cut, columns.
@@ -105,17 +105,17 @@ impl Line {
 
     /// Adds a piece at the end, unless it is empty.
     #[must_use]
-    pub fn piece(self, text: impl Into<String>, tone: Tone, weight: u8) -> Self {
+    pub fn piece(self, text: impl Into<String>, tone: TextStyle, weight: u8) -> Self {
         self.with(text.into(), tone, weight, usize::MAX)
     }
 
     /// Adds a list at the end, which is cut before any piece is left out.
     #[must_use]
-    pub fn list(self, text: impl Into<String>, tone: Tone, weight: u8) -> Self {
+    pub fn list(self, text: impl Into<String>, tone: TextStyle, weight: u8) -> Self {
         self.with(text.into(), tone, weight, LIST_MIN)
     }
 
-    fn with(mut self, text: String, tone: Tone, weight: u8, least: usize) -> Self {
+    fn with(mut self, text: String, tone: TextStyle, weight: u8, least: usize) -> Self {
         if !text.is_empty() {
             let least = least.min(text.chars().count());
             self.0.push(Piece { text, tone, weight, least });
@@ -176,14 +176,14 @@ pub fn bar(share: f64, columns: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Line, Tone, bar, cut, paint};
+    use super::{Line, TextStyle, bar, cut, paint};
 
     fn line() -> Line {
         Line::new()
-            .piece("faults", Tone::Strong, 9)
-            .piece("----", Tone::Quiet, 1)
-            .piece("12 calls/s", Tone::Plain, 5)
-            .list("[cut the leader off]", Tone::Doubt, 7)
+            .piece("faults", TextStyle::Strong, 9)
+            .piece("----", TextStyle::Quiet, 1)
+            .piece("12 calls/s", TextStyle::Plain, 5)
+            .list("[cut the leader off]", TextStyle::Doubt, 7)
     }
 
     #[test]
@@ -206,7 +206,7 @@ mod tests {
         let shown = line().fitted(47, true);
         assert!(shown.contains("\u{1b}[1mfaults\u{1b}[0m"), "{shown:?}");
         assert_eq!(anstream::adapter::strip_str(&shown).to_string(), line().fitted(47, false));
-        assert_eq!(paint("holds", Tone::Good, false), "holds");
+        assert_eq!(paint("holds", TextStyle::Good, false), "holds");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! writes the current frames; read the difference before you keep it.
 
 use super::*;
-use crate::view::{Measure, Tone};
+use crate::view::{Measure, Severity};
 use raftq_api::snapshot::{
     EventSeen, FaultSeen, KindSeen, LeaderSeen, LinkSeen, NodeSeen, RULES_MAX, RoleSeen,
     RoundTripSeen, RuleSeen, RulesSeen, Snapshot,
@@ -218,7 +218,7 @@ fn a_small_terminal_has_the_most_important_and_a_tiny_one_a_sentence() {
 fn without_colours_it_says_the_same() {
     let now = look(3, 80.0);
     let view =
-        View { said: Some((Tone::Done, "\"a\" is on since 3.2 s".into())), ..View::default() };
+        View { said: Some((Severity::Done, "\"a\" is on since 3.2 s".into())), ..View::default() };
     let (colored, plain) =
         (shown(&now, &view, true, (100, 30)), shown(&now, &view, false, (100, 30)));
     assert_eq!(text_of(&colored), text_of(&plain));

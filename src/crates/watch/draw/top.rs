@@ -3,7 +3,7 @@
 use super::Scene;
 use super::text::{count, cut, moment, rate};
 use crate::pair::Pair;
-use crate::view::{Source, Tone};
+use crate::view::{Severity, Source};
 use ratatui::text::{Line, Span, Text};
 
 /// The head: which raftq this is, and its state.
@@ -65,9 +65,9 @@ pub(super) fn foot<'a>(scene: &Scene<'_>, width: u16) -> Line<'a> {
     }
     if let Some((tone, words)) = &scene.view.said {
         let style = match tone {
-            Tone::Waits => theme.late(),
-            Tone::Done => theme.good(),
-            Tone::Refused => theme.bad(),
+            Severity::Waits => theme.late(),
+            Severity::Done => theme.good(),
+            Severity::Refused => theme.bad(),
         };
         return Line::styled(cut(words, width), style);
     }

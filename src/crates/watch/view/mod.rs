@@ -86,7 +86,7 @@ impl Measure {
 
 /// The meaning of a message in the status line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
+pub enum Severity {
     /// The request is in progress.
     Waits,
     /// The request succeeded.
@@ -109,7 +109,7 @@ pub enum Source {
 
 /// What a key requires outside the view.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum KeyAction {
     /// Nothing.
     None,
     /// Close the view.
@@ -149,7 +149,7 @@ pub struct View {
     /// How many events the list is scrolled back.
     pub back: usize,
     /// The latest message of the status line.
-    pub said: Option<(Tone, String)>,
+    pub said: Option<(Severity, String)>,
     /// The state of the connection to raftq.
     pub source: Source,
 }
@@ -162,23 +162,23 @@ impl View {
     }
 
     /// Handles a key, with the snapshot that is shown.
-    pub fn key(&mut self, key: KeyEvent, look: Option<&Snapshot>) -> Deed {
+    pub fn key(&mut self, key: KeyEvent, look: Option<&Snapshot>) -> KeyAction {
         let held = key.modifiers.contains(KeyModifiers::CONTROL);
         if held && key.code == KeyCode::Char('c') {
-            return Deed::Leave;
+            return KeyAction::Leave;
         }
         if matches!(self.source, Source::Over(_)) {
-            return Deed::Leave;
+            return KeyAction::Leave;
         }
         if held && key.code == KeyCode::Char('z') {
             return self.suspend();
         }
         if self.help && key.code != KeyCode::Char('q') {
             self.help = false;
-            return Deed::None;
+            return KeyAction::None;
         }
         match key.code {
-            KeyCode::Char('q') => return Deed::Leave,
+            KeyCode::Char('q') => return KeyAction::Leave,
             KeyCode::Esc if self.zoomed => self.zoomed = false,
             KeyCode::Char('?') => self.help = true,
             KeyCode::Tab => self.focus = self.focus.next(1),
@@ -190,38 +190,39 @@ impl View {
             KeyCode::Char('a') => return self.switch(look, |_| To::Auto),
             code => return self.go(code, look),
         }
-        Deed::None
+        KeyAction::None
     }
 
-    fn suspend(&mut self) -> Deed {
+    fn suspend(&mut self) -> KeyAction {
         if !self.own {
-            return Deed::Suspend;
+            return KeyAction::Suspend;
         }
         self.said =
-            Some((Tone::Refused, "this view has attached raftq: q detaches it first".into()));
-        Deed::None
+            Some((Severity::Refused, "this view has attached raftq: q detaches it first".into()));
+        KeyAction::None
     }
 
     /// Switches the selected rule: off if it is active, on if not.
-    fn toggle(&mut self, look: Option<&Snapshot>) -> Deed {
+    fn toggle(&mut self, look: Option<&Snapshot>) -> KeyAction {
         self.switch(look, |rule| {
             let acts = rule.state == "active" || (rule.switched == "on" && rule.state != "ended");
             if acts { To::Off } else { To::On }
         })
     }
 
-    fn switch(&mut self, look: Option<&Snapshot>, to: impl FnOnce(&RuleSeen) -> To) -> Deed {
+    fn switch(&mut self, look: Option<&Snapshot>, to: impl FnOnce(&RuleSeen) -> To) -> KeyAction {
         let Some(rule) = look.and_then(|look| self.chosen(look)) else {
-            self.said = Some((Tone::Refused, "there is no rule to switch".into()));
-            return Deed::None;
+            self.said = Some((Severity::Refused, "there is no rule to switch".into()));
+            return KeyAction::None;
         };
         let to = to(rule);
-        self.said = Some((Tone::Waits, format!("switching \"{}\" {} ...", rule.name, to.word())));
-        Deed::Switch(rule.name.clone(), to)
+        self.said =
+            Some((Severity::Waits, format!("switching \"{}\" {} ...", rule.name, to.word())));
+        KeyAction::Switch(rule.name.clone(), to)
     }
 
     /// Moves up, down or sideways in the pane that keys go to.
-    fn go(&mut self, code: KeyCode, look: Option<&Snapshot>) -> Deed {
+    fn go(&mut self, code: KeyCode, look: Option<&Snapshot>) -> KeyAction {
         let (rows, columns) = match code {
             KeyCode::Up | KeyCode::Char('k') => (-1, 0),
             KeyCode::Down | KeyCode::Char('j') => (1, 0),
@@ -231,9 +232,9 @@ impl View {
             KeyCode::PageDown => (10, 0),
             KeyCode::Home | KeyCode::Char('g') => (isize::MIN, 0),
             KeyCode::End | KeyCode::Char('G') => (isize::MAX, 0),
-            _ => return Deed::None,
+            _ => return KeyAction::None,
         };
-        let Some(look) = look else { return Deed::None };
+        let Some(look) = look else { return KeyAction::None };
         let nodes = look.nodes.len();
         match self.focus {
             Pane::Rules => {
@@ -252,20 +253,20 @@ impl View {
                 move_by(&mut self.back, up, look.events.len());
             }
         }
-        Deed::None
+        KeyAction::None
     }
 
     /// Requests another snapshot if rules around the selected one are missing in this one.
-    fn ask_for(&mut self, look: &Snapshot) -> Deed {
+    fn ask_for(&mut self, look: &Snapshot) -> KeyAction {
         let (first, behind) = (look.rules.from, look.rules.from + look.rules.list.len());
         let before = self.rule < first.saturating_add(AROUND) && first > 0;
         let after = self.rule + AROUND >= behind && behind < look.rules.total;
         let wanted = self.rule.saturating_sub(RULES_MAX / 2);
         if (before || after) && wanted != self.rules_from {
             self.rules_from = wanted;
-            return Deed::Look;
+            return KeyAction::Look;
         }
-        Deed::None
+        KeyAction::None
     }
 
     /// Corrects the selection for a new snapshot, in which the selected item may be missing.

@@ -3,7 +3,7 @@
 use super::*;
 use raftq_api::snapshot::{KindSeen, NodeSeen, RulesSeen};
 
-fn press(view: &mut View, code: KeyCode, look: &Snapshot) -> Deed {
+fn press(view: &mut View, code: KeyCode, look: &Snapshot) -> KeyAction {
     view.key(KeyEvent::new(code, KeyModifiers::NONE), Some(look))
 }
 
@@ -34,22 +34,22 @@ fn space_switches_what_acts_off_and_what_does_not_on() {
     // This rule was switched on and has ended.
     look.rules.list[2] = rule(2, "ended", "on");
     let mut view = View::default();
-    let on = |i: usize| Deed::Switch(format!("rule {i}"), To::On);
+    let on = |i: usize| KeyAction::Switch(format!("rule {i}"), To::On);
     assert_eq!(press(&mut view, KeyCode::Char(' '), &look), on(0));
     press(&mut view, KeyCode::Down, &look);
-    let off = Deed::Switch("rule 1".into(), To::Off);
+    let off = KeyAction::Switch("rule 1".into(), To::Off);
     assert_eq!(press(&mut view, KeyCode::Enter, &look), off);
-    let auto = Deed::Switch("rule 1".into(), To::Auto);
+    let auto = KeyAction::Switch("rule 1".into(), To::Auto);
     assert_eq!(press(&mut view, KeyCode::Char('a'), &look), auto);
-    assert!(matches!(&view.said, Some((Tone::Waits, words)) if words.contains("rule 1")));
+    assert!(matches!(&view.said, Some((Severity::Waits, words)) if words.contains("rule 1")));
     press(&mut view, KeyCode::Char('j'), &look);
     assert_eq!(press(&mut view, KeyCode::Char(' '), &look), on(2));
     // The selection stops at the last rule, and without rules nothing can be switched.
     press(&mut view, KeyCode::Down, &look);
     assert_eq!(view.rule, 2);
     let none = Snapshot::default();
-    assert_eq!(press(&mut view, KeyCode::Char(' '), &none), Deed::None);
-    assert!(matches!(view.said, Some((Tone::Refused, _))));
+    assert_eq!(press(&mut view, KeyCode::Char(' '), &none), KeyAction::None);
+    assert!(matches!(view.said, Some((Severity::Refused, _))));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn ten_thousand_rules_are_asked_for_as_they_are_reached() {
     let mut seen = look(10_000, 0);
     let mut asked = 0;
     for _ in 0..9_999 {
-        if press(&mut view, KeyCode::Down, &seen) == Deed::Look {
+        if press(&mut view, KeyCode::Down, &seen) == KeyAction::Look {
             asked += 1;
             seen = look(10_000, view.rules_from);
         }
@@ -66,10 +66,10 @@ fn ten_thousand_rules_are_asked_for_as_they_are_reached() {
     }
     assert_eq!(view.rule, 9_999);
     assert!((50..400).contains(&asked), "{asked} looks");
-    assert_eq!(press(&mut view, KeyCode::Home, &seen), Deed::Look);
+    assert_eq!(press(&mut view, KeyCode::Home, &seen), KeyAction::Look);
     assert_eq!((view.rule, view.rules_from), (0, 0));
     // Until the next snapshot arrives the rule is missing, so nothing is switched.
-    assert_eq!(press(&mut view, KeyCode::Char(' '), &seen), Deed::None);
+    assert_eq!(press(&mut view, KeyCode::Char(' '), &seen), KeyAction::None);
     // If there are fewer rules afterwards, the selection moves to the last one.
     view.rule = 9_000;
     view.fit(&look(5, 0));
@@ -102,17 +102,17 @@ fn keys_go_to_the_pane_that_has_them() {
 fn every_way_out_leaves() {
     let seen = look(1, 0);
     let mut view = View::default();
-    assert_eq!(press(&mut view, KeyCode::Char('q'), &seen), Deed::Leave);
+    assert_eq!(press(&mut view, KeyCode::Char('q'), &seen), KeyAction::Leave);
     let held = |c: char| KeyEvent::new(KeyCode::Char(c), KeyModifiers::CONTROL);
-    assert_eq!(view.key(held('c'), None), Deed::Leave);
-    assert_eq!(view.key(held('z'), None), Deed::Suspend);
+    assert_eq!(view.key(held('c'), None), KeyAction::Leave);
+    assert_eq!(view.key(held('z'), None), KeyAction::Suspend);
     press(&mut view, KeyCode::Char('?'), &seen);
     assert!(view.help);
     // Any key closes the help, and does nothing else.
-    assert_eq!(press(&mut view, KeyCode::Char(' '), &seen), Deed::None);
+    assert_eq!(press(&mut view, KeyCode::Char(' '), &seen), KeyAction::None);
     assert!(!view.help);
     view.own = true;
-    assert_eq!(view.key(held('z'), None), Deed::None);
+    assert_eq!(view.key(held('z'), None), KeyAction::None);
     view.source = Source::Over("raftq has ended".into());
-    assert_eq!(press(&mut view, KeyCode::Down, &seen), Deed::Leave);
+    assert_eq!(press(&mut view, KeyCode::Down, &seen), KeyAction::Leave);
 }

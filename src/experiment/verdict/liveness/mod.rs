@@ -11,7 +11,7 @@ use crate::experiment::starved_host::weigh;
 use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_harness::clients::{Availability, Limit, LimitFrom, Window};
-use raftq_harness::starvation::Course;
+use raftq_harness::starvation::LoadHistory;
 
 /// How many of raftq's own delays an election and a write may take, one after the other.
 const DELAYS: u64 = 20;
@@ -39,7 +39,7 @@ pub(super) fn recovers(found: &Findings) -> (CheckVerdict, String) {
     }
 }
 
-fn recovered(recovery: Recovery, host: &Course) -> (CheckVerdict, String) {
+fn recovered(recovery: Recovery, host: &LoadHistory) -> (CheckVerdict, String) {
     let Recovery { healed_ns, after_ns, limit_ns, waited_ns, unsteady_ns } = recovery;
     let took = after_ns.or(waited_ns).unwrap_or(limit_ns);
     let sentence = match after_ns {
@@ -66,7 +66,7 @@ fn recovered(recovery: Recovery, host: &Course) -> (CheckVerdict, String) {
 /// included.
 pub(super) fn available(
     seen: &Availability,
-    host: &Course,
+    host: &LoadHistory,
     faults: (u64, u64),
 ) -> (CheckVerdict, String) {
     let (from, to) = faults;
@@ -167,7 +167,7 @@ fn severity((verdict, took, _): &(CheckVerdict, u64, String)) -> (bool, bool, u6
 }
 
 /// The verdict on a time without a write, its length in ns, and a description.
-fn outage(window: &Window, limit: &Limit, host: &Course) -> (CheckVerdict, u64, String) {
+fn outage(window: &Window, limit: &Limit, host: &LoadHistory) -> (CheckVerdict, u64, String) {
     let took = window.to - window.from;
     let went_on = if window.ended { "" } else { ", and none after that" };
     let sentence =

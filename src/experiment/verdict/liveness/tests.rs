@@ -8,9 +8,9 @@ const S: u64 = 1_000_000_000;
 
 /// A host on which threads sleep for 5 ms at a time, and wake up `late` ms late between `from` and
 /// `to` (in s).
-fn busy(late: u64, from: u64, to: u64) -> Course {
+fn busy(late: u64, from: u64, to: u64) -> LoadHistory {
     let ms = Duration::from_millis;
-    let mut course = Course::starting_at(Duration::ZERO);
+    let mut course = LoadHistory::starting_at(Duration::ZERO);
     let mut at = from * 1_000;
     while at < to * 1_000 {
         course.woken(0, ms(at + 5), ms(at + 5 + late));
@@ -19,11 +19,11 @@ fn busy(late: u64, from: u64, to: u64) -> Course {
     course
 }
 
-fn idle() -> Course {
-    Course::default()
+fn idle() -> LoadHistory {
+    LoadHistory::default()
 }
 
-fn found(recovery: Option<Recovery>, host: Course) -> Findings {
+fn found(recovery: Option<Recovery>, host: LoadHistory) -> Findings {
     let availability = Availability { tried: 10, succeeded: 9, ..Availability::default() };
     Findings { availability, recovery, host, ..Findings::default() }
 }

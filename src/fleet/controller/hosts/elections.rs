@@ -3,7 +3,7 @@
 use super::Agents;
 use crate::datapath::mailbox::Report;
 use crate::engine::Turned;
-use crate::fleet::messages::Ordered;
+use crate::fleet::messages::ControllerCommand;
 use crate::observe::{Leaders, Turn};
 use crate::packet::NodeId;
 use crate::rules::Table;
@@ -41,7 +41,10 @@ impl Agents {
             self.report_rival(i, event, turned);
         }
         if starts_rules || is_new {
-            self.order_all(Ordered::Hear { turned: *turned, by: self.hosts[i].link.agent.clone() });
+            self.order_all(ControllerCommand::Hear {
+                turned: *turned,
+                by: self.hosts[i].link.agent.clone(),
+            });
         }
         if is_new {
             self.report(Report::Turned(*turned));

@@ -17,11 +17,13 @@ use super::host::Host;
 use super::merged_rules::{OnAll, Rules};
 use crate::datapath::copies::Arrived;
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
-use crate::datapath::remote_reports::{Elsewhere, Live};
+use crate::datapath::remote_reports::{Live, RemoteReports};
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::{Engine, Limits, Prepared};
 use crate::fleet::counters::{Counted, add_up};
-use crate::fleet::messages::{News, Ordered, Said, ToAll, ToController, encode};
+use crate::fleet::messages::{
+    ControllerCommand, HostEvent, StatusReport, ToAll, ToController, encode,
+};
 use crate::fleet::retransmit::Sent;
 use crate::fleet::signed::{ENVELOPE, Signer};
 use crate::fleet::validate;
@@ -147,7 +149,7 @@ impl Agents {
         }
     }
 
-    fn order_all(&mut self, order: Ordered) {
+    fn order_all(&mut self, order: ControllerCommand) {
         let message = encode(&ToAll::Order(self.sent.count(), order));
         let (size, max) = (ENVELOPE + message.len(), self.wiring.bus.message_max());
         if size > max {
@@ -178,20 +180,20 @@ impl Agents {
             Order::Adopt(prepared) => self.adopt(prepared),
             Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
             Order::EndSilence(fault, node) => self.end_silence(fault, node),
-            Order::Called(event, node) => self.order_all(Ordered::Called(event, node)),
-            Order::QueueAll(until) => self.order_all(Ordered::QueueAll(until)),
+            Order::Called(event, node) => self.order_all(ControllerCommand::Called(event, node)),
+            Order::QueueAll(until) => self.order_all(ControllerCommand::QueueAll(until)),
             Order::StartAfter(lead) => {
                 self.wiring.start = self.wiring.origin + lead;
                 self.hosts.iter_mut().for_each(|host| host.lead = lead);
-                self.order_all(Ordered::StartAfter(lead));
+                self.order_all(ControllerCommand::StartAfter(lead));
             }
             Order::Observe => {
                 self.is_lifting = true;
-                self.order_all(Ordered::Observe);
+                self.order_all(ControllerCommand::Observe);
             }
             Order::Drain => {
                 self.is_detaching = true;
-                self.order_all(Ordered::End);
+                self.order_all(ControllerCommand::End);
             }
             // These are about the packets of one host, or come from this thread.
             Order::Start(..)
@@ -211,7 +213,7 @@ impl Agents {
         match incoming {
             Incoming::Message(ToController::Pong(pong), came) => self.pong(i, pong, came),
             _ if self.hosts[i].link.is_lost() => {}
-            Incoming::Message(ToController::Said(said), came) => self.said(i, *said, came),
+            Incoming::Message(ToController::StatusReport(said), came) => self.said(i, *said, came),
             Incoming::Wire(part) => {
                 if let Some(Err(why)) = self.wiring.messages.as_mut().map(|all| all.take(i, &part))
                 {
@@ -221,7 +223,7 @@ impl Agents {
         }
     }
 
-    fn said(&mut self, i: usize, said: Said, came: Nanos) {
+    fn said(&mut self, i: usize, said: StatusReport, came: Nanos) {
         let host = &mut self.hosts[i];
         // Otherwise it is a repetition, or will be repeated after those that are missing.
         if said.number != host.said {
@@ -239,21 +241,21 @@ impl Agents {
         }
     }
 
-    fn news(&mut self, i: usize, version: u64, news: News) {
+    fn news(&mut self, i: usize, version: u64, news: HostEvent) {
         let host = &mut self.hosts[i];
         match news {
-            News::Edge(edge) => self.edge(i, version, edge),
-            News::Adopted { at, active } => self.adopted(i, version, at, active),
-            News::Turned(turned) => self.turned(i, &turned),
-            News::Silenced(silenced) => self.silenced(i, silenced),
-            News::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
-            News::Observes => host.observes = true,
-            News::Dropped(events) => host.dropped += events,
-            News::Warning(what) => {
+            HostEvent::Edge(edge) => self.edge(i, version, edge),
+            HostEvent::Adopted { at, active } => self.adopted(i, version, at, active),
+            HostEvent::Turned(turned) => self.turned(i, &turned),
+            HostEvent::Silenced(silenced) => self.silenced(i, silenced),
+            HostEvent::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
+            HostEvent::Observes => host.observes = true,
+            HostEvent::Dropped(events) => host.dropped += events,
+            HostEvent::Warning(what) => {
                 let what = format!("{}: {what}", host.link.host);
                 self.report(Report::Warned(what));
             }
-            News::Ended(ended) => {
+            HostEvent::Ended(ended) => {
                 let errors = host.ended.insert(*ended).errors.join("; ");
                 if !self.is_detaching {
                     let why = if errors.is_empty() { "see its agent's log" } else { &errors };
@@ -321,7 +323,7 @@ impl Agents {
         let limits = Limits { queues: 0, held: 0, flows: 1 };
         let mut engine = Engine::new(Prepared::new(table, None, |_| false), limits);
         let (mut faults, mut injected) = (Faults::default(), Injected::default());
-        let mut elsewhere = Elsewhere::default();
+        let mut elsewhere = RemoteReports::default();
         for host @ Host { link, ended, dropped, .. } in &self.hosts {
             let name = &link.host;
             elsewhere.hosts.push(host.outcome(self.current.table()));

@@ -5,7 +5,7 @@ use super::Agents;
 use crate::datapath::mailbox::Report;
 use crate::fleet::clock_offset::Exchange;
 use crate::fleet::counters::Counted;
-use crate::fleet::messages::{Asked, Pong};
+use crate::fleet::messages::{Pong, RequestBody};
 use crate::time::Nanos;
 
 /// A clock that has drifted less than this is not corrected.
@@ -16,14 +16,14 @@ impl Agents {
         let host = &mut self.hosts[i];
         if host.link.is_lost() {
             // Only its answers were lost, so it still has its rules.
-            return host.link.send(Asked::Leave);
+            return host.link.send(RequestBody::Leave);
         }
         host.offsets.add(&Exchange { here: (pong.sent, came), there: pong.came });
         if pong.started == Nanos::ZERO || !host.is_attached() {
             return;
         }
         if pong.said > host.said {
-            host.link.send(Asked::Repeat(host.said));
+            host.link.send(RequestBody::Repeat(host.said));
         } else {
             host.heard = came;
         }
@@ -36,7 +36,7 @@ impl Agents {
         if let Some(offset) = host.offsets.at(came) {
             let right = offset.there(self.wiring.origin);
             if Nanos(right.0.abs_diff(pong.started.0)) > DRIFT_MIN.max(Nanos(offset.error.0 / 4)) {
-                host.link.send(Asked::Start(right));
+                host.link.send(RequestBody::Start(right));
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::Agents;
 use crate::datapath::mailbox::Report;
 use crate::engine::Silenced;
-use crate::fleet::messages::Ordered;
+use crate::fleet::messages::ControllerCommand;
 use crate::packet::NodeId;
 use crate::rules::table::NodeBits;
 use crate::time::Nanos;
@@ -24,12 +24,12 @@ impl Agents {
     pub(super) fn silence(&mut self, fault: u16, nodes: NodeBits, drops_held: bool) {
         let silenced = Silenced { fault, nodes, at: Nanos::ZERO, by: None, drops_held };
         self.silences.beginning.insert(fault, (silenced, Done::new()));
-        self.order_all(Ordered::Silence { fault, nodes, drops_held, except: None });
+        self.order_all(ControllerCommand::Silence { fault, nodes, drops_held, except: None });
     }
 
     pub(super) fn end_silence(&mut self, fault: u16, node: NodeId) {
         self.silences.ending.insert((fault, node), Done::new());
-        self.order_all(Ordered::EndSilence { fault, node, only: None });
+        self.order_all(ControllerCommand::EndSilence { fault, node, only: None });
     }
 
     pub(super) fn silenced(&mut self, i: usize, silenced: Silenced) {
@@ -41,13 +41,13 @@ impl Agents {
             }
         } else if self.silences.triggered.insert(fault) {
             self.silences.beginning.insert(fault, (silenced, Done::from([(i, silenced.at)])));
-            self.order_all(Ordered::Silence { fault, nodes, drops_held, except: agent });
+            self.order_all(ControllerCommand::Silence { fault, nodes, drops_held, except: agent });
             self.report(Report::Silenced(silenced));
         } else {
             // A packet on another host has triggered it already.
             let all = 0..self.current.table().nodes.len();
             for node in all.filter(|node| nodes & (1 << node) != 0).map(NodeId::at) {
-                self.order_all(Ordered::EndSilence { fault, node, only: agent.clone() });
+                self.order_all(ControllerCommand::EndSilence { fault, node, only: agent.clone() });
             }
         }
     }

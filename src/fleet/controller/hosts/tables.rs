@@ -7,7 +7,7 @@ use super::Agents;
 use crate::datapath::mailbox::Report;
 use crate::engine::{Edge, Prepared};
 use crate::fleet::controller::merged_rules::Rules;
-use crate::fleet::messages::{Ordered, TABLE, Versioned, encode};
+use crate::fleet::messages::{ControllerCommand, TABLE, Versioned, encode};
 use crate::rules::Table;
 use crate::time::Nanos;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl Agents {
         let (ordered, table) = (self.t(), Table::clone(prepared.table()));
         let adopted = vec![None; self.hosts.len()];
         self.tables.later.insert(version, Later { prepared, ordered, adopted, edges: Vec::new() });
-        self.order_all(Ordered::Adopt(Box::new(table.clone())));
+        self.order_all(ControllerCommand::Adopt(Box::new(table.clone())));
         let stored = Versioned { run: self.wiring.run.clone(), version, table };
         self.wiring.bucket.put_soon(TABLE, encode(&stored));
     }

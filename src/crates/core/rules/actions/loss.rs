@@ -89,7 +89,7 @@ struct StateFields {
 
 /// Which packets a `loss` drops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Losing {
+pub enum LossModel {
     /// By chance, independent or correlated.
     Lot(Lot),
     /// By a model with a state for each direction of each connection.
@@ -100,7 +100,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let lose = |losing| Some(Written::Done(Action::Lose(losing)));
     if is_short(node) {
         let chance = reader.chance(node)?;
-        return lose(Losing::Lot(Lot::of(Some(chance), None)));
+        return lose(LossModel::Lot(Lot::of(Some(chance), None)));
     }
     let before = reader.sink.errors();
     let object = reader.object(node, "`loss`", KEYS)?;
@@ -130,8 +130,8 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let model = fields.gemodel.as_ref().map(gilbert_elliott);
     let model = model.or_else(|| fields.state.as_ref().map(markov));
     lose(match model {
-        Some(model) => Losing::Model(model),
-        None => Losing::Lot(Lot::of(Some(fields.chance?), fields.correlation)),
+        Some(model) => LossModel::Model(model),
+        None => LossModel::Lot(Lot::of(Some(fields.chance?), fields.correlation)),
     })
 }
 
@@ -178,7 +178,7 @@ fn state(reader: &mut Reader<'_>, node: &Node) -> Option<StateFields> {
     Some(fields)
 }
 
-impl Describe for Losing {
+impl Describe for LossModel {
     fn properties(&self) -> Properties {
         let state = match self {
             Self::Lot(lot) => State::correlated(lot.correlation),

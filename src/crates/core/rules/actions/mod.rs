@@ -42,7 +42,7 @@ pub use delay::{Delay, Order};
 pub use drop::Dropped;
 pub use duplicate::{COPIES_MAX, Duplicate};
 pub use hold::{Hold, Until};
-pub use loss::Losing;
+pub use loss::LossModel;
 pub use mark::Mark;
 pub use rate::{Per, Rate};
 pub use reject::Reject;
@@ -75,7 +75,7 @@ pub enum Action {
     /// Adds to the packet's delay; the walk continues.
     Delay(Delay),
     /// Ends the walk for the packets that it loses.
-    Lose(Losing),
+    Lose(LossModel),
     /// Removes the delays so far from some packets; the walk continues.
     Reorder(Reorder),
     /// Some packets arrive more than once; the walk continues.

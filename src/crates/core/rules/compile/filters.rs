@@ -1,7 +1,7 @@
 //! Checks the conditions of `where` against each other, and compiles them.
 
 use super::messages;
-use super::protocol::Spoken;
+use super::protocol::DeclaredProtocol;
 use crate::packet::Proto;
 use crate::rules::actions::Written;
 use crate::rules::conditions::Where;
@@ -17,7 +17,7 @@ const SIZE_MAX: u64 = 65_535 + 40;
 
 pub(crate) fn filter(
     entry: &RuleEntry,
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
     collected: &mut Collected<'_>,
     push: &mut impl FnMut(Diagnostic),
 ) -> Filter {

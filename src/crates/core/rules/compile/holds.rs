@@ -1,7 +1,7 @@
 //! Checks `hold` actions against the other rules of the file.
 
 use super::compiled::Compiled;
-use super::protocol::Spoken;
+use super::protocol::DeclaredProtocol;
 use crate::rules::actions::{Written, WrittenUntil};
 use crate::rules::file::At;
 use crate::rules::table::{Action, Rule, Until};
@@ -10,7 +10,7 @@ use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
 use raftq_common::number::to_u16;
 
 /// Finds the rules whose end a hold waits for. Reports holds that hold nothing or never end.
-pub(crate) fn link(compiled: &mut [Compiled<'_>], spoken: Spoken, sink: &mut Sink) {
+pub(crate) fn link(compiled: &mut [Compiled<'_>], spoken: DeclaredProtocol, sink: &mut Sink) {
     for i in 0..compiled.len() {
         let entry = compiled[i].entry;
         let held = entry.r#do.iter().find_map(|step| match &step.value {

@@ -1,7 +1,7 @@
 //! Checks what rules require of Raft: messages in `where`, and the events of `on`.
 
 use super::processes;
-use super::protocol::{Spoken, wrong_group};
+use super::protocol::{DeclaredProtocol, wrong_group};
 use crate::packet::Proto;
 use crate::rules::actions::{DropFields, Written};
 use crate::rules::conditions::Where;
@@ -16,7 +16,7 @@ use crate::yaml::diagnostic::Diagnostic;
 /// The conditions of `where` on messages; `None` if there are none.
 pub(crate) fn filter(
     written: &Where,
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
     push: &mut impl FnMut(Diagnostic),
 ) -> Option<MessageFilter> {
     let kinds = written.message.as_deref();
@@ -84,7 +84,7 @@ pub(crate) fn filter(
 }
 
 /// Why no message that the filter matches can have a term within its bounds.
-fn senseless_term(filter: &MessageFilter, spoken: Spoken) -> Option<&'static str> {
+fn senseless_term(filter: &MessageFilter, spoken: DeclaredProtocol) -> Option<&'static str> {
     let bounds = filter.term?;
     let only = |kinds: &[Kind]| filter.kinds().all(|kind| kinds.contains(&kind));
     let quirks = spoken.protocol.map(|protocol| protocol.quirks);
@@ -122,7 +122,7 @@ pub(crate) fn counts(written: &Where, push: &mut impl FnMut(Diagnostic)) {
 /// The event that activates a rule; `None` if it is activated by time.
 pub(crate) fn on(
     entry: &RuleEntry,
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
     push: &mut impl FnMut(Diagnostic),
 ) -> Option<On> {
     let Some(on) = entry.on else {

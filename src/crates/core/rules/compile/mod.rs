@@ -24,8 +24,8 @@ use super::actions::{self, DropFields, Written};
 use super::file::{At, NodeSet, RuleEntry, RuleFile};
 use super::model::links::{Bits, Reach};
 use super::table::{
-    Fault, Filter, Masks, Meant, OpenSides, RANDOM_RULES_MAX, RULE_LINKS_MAX, RULES_MAX, Rule,
-    TRIGGERS_MAX, Table,
+    Fault, Filter, Masks, OpenSides, RANDOM_RULES_MAX, RULE_LINKS_MAX, RULES_MAX, ResolvedSides,
+    Rule, TRIGGERS_MAX, Table,
 };
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
@@ -34,7 +34,7 @@ use clients::Clients;
 use compiled::Compiled;
 use groups::SetArg;
 use phases::Phases;
-use protocol::{Spoken, spoken};
+use protocol::{DeclaredProtocol, spoken};
 use sets::{Known, Sets, Side};
 use std::collections::HashMap;
 use times::Clock;
@@ -136,7 +136,7 @@ pub(super) fn table(
 fn rules<'f>(
     file: &'f RuleFile,
     mut sets: Option<&mut Sets<'_>>,
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
     clock: Clock<'_>,
     collected: &mut Collected<'_>,
     sink: &mut Sink,
@@ -212,7 +212,7 @@ fn rule<'f>(
     entry: &'f RuleEntry,
     name: String,
     sets: Option<&mut Sets<'_>>,
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
     clock: Clock<'_>,
     collected: &mut Collected<'_>,
     sink: &mut Sink,
@@ -316,7 +316,8 @@ fn reach(entry: &RuleEntry, name: &str, sets: &mut Sets<'_>, sink: &mut Sink) ->
     let reach = of([from.possible(all), to.possible(all)]);
     let sides = OpenSides { from, to, both, node };
     let any_node = Some(NodeId(0));
-    let meant = Meant { leader: any_node, candidate: any_node, current: any_node, choice: 0 };
+    let meant =
+        ResolvedSides { leader: any_node, candidate: any_node, current: any_node, choice: 0 };
     let Masks { from, to, .. } = sides.masks(&meant, all);
     // The engine binds the links, but not the nodes of a fault that is not triggered by an event.
     let words = (entry.on.is_none() && !sides.node.words.is_empty()).then(|| sides.clone());

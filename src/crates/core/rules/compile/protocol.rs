@@ -7,17 +7,20 @@ use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
 
 /// The protocol in the file's `cluster`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Spoken {
+pub(crate) struct DeclaredProtocol {
     pub(crate) protocol: Option<Protocol>,
     /// Whether there is no protocol, as opposed to one that was refused.
     pub(crate) has_no_protocol: bool,
 }
 
 /// The protocol of a cluster, and the group whose leader is meant by `leader`.
-pub(crate) fn spoken(cluster: Option<&Cluster>, sink: &mut Sink) -> (Spoken, Option<String>) {
-    let Some(cluster) = cluster else { return (Spoken::default(), None) };
+pub(crate) fn spoken(
+    cluster: Option<&Cluster>,
+    sink: &mut Sink,
+) -> (DeclaredProtocol, Option<String>) {
+    let Some(cluster) = cluster else { return (DeclaredProtocol::default(), None) };
     let protocol = cluster.protocol.map(|at| at.value);
-    let spoken = Spoken { protocol, has_no_protocol: cluster.has_no_protocol };
+    let spoken = DeclaredProtocol { protocol, has_no_protocol: cluster.has_no_protocol };
     let group = cluster.group.as_ref();
     if let Some(wrong) = group.and_then(|group| wrong_group(group, spoken)) {
         sink.push(wrong.field("cluster.group"));
@@ -25,7 +28,7 @@ pub(crate) fn spoken(cluster: Option<&Cluster>, sink: &mut Sink) -> (Spoken, Opt
     (spoken, group.map(|group| group.value.clone()))
 }
 
-impl Spoken {
+impl DeclaredProtocol {
     /// Returns an error if something needs the cluster's messages, and no protocol is given.
     pub(crate) fn needs(self, what: &str, span: Span) -> Option<Diagnostic> {
         let words = protocols::names(|_| true);
@@ -35,7 +38,7 @@ impl Spoken {
     }
 }
 
-pub(crate) fn wrong_group(group: &At<String>, spoken: Spoken) -> Option<Diagnostic> {
+pub(crate) fn wrong_group(group: &At<String>, spoken: DeclaredProtocol) -> Option<Diagnostic> {
     if let Some(wrong) = spoken.needs("a group", group.span) {
         return Some(wrong);
     }

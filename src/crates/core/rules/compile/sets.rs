@@ -1,7 +1,7 @@
 //! The node sets of rules: resolves names to nodes, and `rest` from the other side.
 
 use super::groups::{Meaning, Names, SetArg, too_many};
-use super::protocol::Spoken;
+use super::protocol::DeclaredProtocol;
 use crate::packet::NodeId;
 use crate::rules::file::{Group, Named, NodeSet};
 use crate::rules::model::links::Bits;
@@ -40,7 +40,7 @@ pub(crate) struct Sets<'a> {
     /// Whether the leader was needed since this was last set to false.
     pub(crate) asked_leader: bool,
     /// Whether the cluster's messages are read.
-    spoken: Spoken,
+    spoken: DeclaredProtocol,
 }
 
 impl<'a> Sets<'a> {
@@ -51,7 +51,7 @@ impl<'a> Sets<'a> {
         files: &[&'a Named<Group>],
         args: &'a [SetArg],
         knows_leader: bool,
-        spoken: Spoken,
+        spoken: DeclaredProtocol,
         seed: u64,
         sink: &mut Sink,
     ) -> Self {

@@ -212,7 +212,7 @@ pub struct OpenSides {
 
 /// The nodes that the words of [`OpenSides`] mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Meant {
+pub struct ResolvedSides {
     /// `leader`: the one of the event that made the rule active.
     pub leader: Option<NodeId>,
     /// `candidate`.
@@ -281,7 +281,7 @@ impl OpenSides {
 
     /// The nodes of both sides, taken from `all`.
     #[must_use]
-    pub fn masks(&self, meant: &Meant, all: NodeBits) -> Masks {
+    pub fn masks(&self, meant: &ResolvedSides, all: NodeBits) -> Masks {
         let [mut from, mut to] = [&self.from, &self.to].map(|set| set.bits(meant, all));
         let all = all & !self.from.clients;
         // If the other side is empty, `rest` would be all nodes.

@@ -5,7 +5,7 @@
 //! A rule file is compiled with an example of a leader to find its mistakes.
 
 use super::links::Bits;
-use super::raft_conditions::{Meant, OpenSet, OpenWord, Pick, RoleWord};
+use super::raft_conditions::{OpenSet, OpenWord, Pick, ResolvedSides, RoleWord};
 use crate::packet::NodeId;
 
 /// The word for the leader at any time.
@@ -108,7 +108,7 @@ impl OpenSet {
     /// The nodes of the set, without `rest`. If the leader is unknown, words that depend on it mean
     /// no nodes.
     #[must_use]
-    pub fn bits(&self, meant: &Meant, all: Bits) -> Bits {
+    pub fn bits(&self, meant: &ResolvedSides, all: Bits) -> Bits {
         let (named, all) = (self.named & (all | self.clients), all & !self.clients);
         let one = |node: Option<NodeId>| node.map_or(0, |node| all & (1 << node.0));
         let word = |open: &OpenWord| match (open.word, meant.leader) {

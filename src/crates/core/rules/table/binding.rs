@@ -3,7 +3,7 @@
 
 use super::{Action, Fault, NodeBits, Rule, Trigger};
 use crate::packet::{LinkId, NodeId};
-use crate::rules::model::raft_conditions::{Meant, OpenSet, OpenSides, Pick, RoleWord};
+use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
 use raftq_common::number::to_u16;
 
 /// The links and actions of a rule after its words were bound to nodes.
@@ -22,7 +22,7 @@ pub struct Draws(Vec<(Pick, NodeBits)>);
 
 impl Draws {
     /// The set with the nodes of such groups.
-    fn drawn(&mut self, set: &OpenSet, meant: &Meant, all: NodeBits) -> OpenSet {
+    fn drawn(&mut self, set: &OpenSet, meant: &ResolvedSides, all: NodeBits) -> OpenSet {
         let mut drawn = OpenSet { words: Vec::new(), ..set.clone() };
         for open in &set.words {
             let (RoleWord::RandomFollowers(_), Some(pick)) = (open.word, open.pick) else {
@@ -47,7 +47,7 @@ fn all(nodes: usize) -> NodeBits {
 
 /// The links between two sides. A node has no link to itself.
 #[must_use]
-pub fn links(sides: &OpenSides, meant: &Meant, nodes: usize) -> Vec<LinkId> {
+pub fn links(sides: &OpenSides, meant: &ResolvedSides, nodes: usize) -> Vec<LinkId> {
     let masks = sides.masks(meant, all(nodes));
     let ids = || (0..nodes).map(NodeId::at);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
@@ -63,7 +63,7 @@ impl Rule {
         let Some(words) = &self.words else {
             return Bound { links: self.links.clone(), actions: self.actions.clone() };
         };
-        let meant = Meant { leader: Some(leader), choice, ..Meant::default() };
+        let meant = ResolvedSides { leader: Some(leader), choice, ..ResolvedSides::default() };
         let [from, to, node] =
             [&words.from, &words.to, &words.node].map(|set| draws.drawn(set, &meant, all(nodes)));
         let fault = node.bits(&meant, all(nodes));
@@ -91,7 +91,7 @@ impl Fault {
         draws: &mut Draws,
     ) -> Vec<NodeId> {
         let Some(words) = &self.words else { return self.nodes.clone() };
-        let meant = Meant { leader: Some(leader), choice, ..Meant::default() };
+        let meant = ResolvedSides { leader: Some(leader), choice, ..ResolvedSides::default() };
         let bits = draws.drawn(words, &meant, all(nodes)).bits(&meant, all(nodes));
         (0..to_u16(nodes)).filter(|node| bits & (1 << node) != 0).map(NodeId).collect()
     }

@@ -11,8 +11,8 @@ pub(crate) mod window;
 use super::actions::host_faults::HostFault;
 pub use super::actions::process_action::ProcessAction;
 pub use super::actions::{
-    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, Losing, Lot, Mark, Needs, Order,
-    Part, Per, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
+    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, LossModel, Lot, Mark, Needs,
+    Order, Part, Per, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
 };
 pub use super::conditions::packet::{Dialled, Flags, Narrow};
 pub use super::conditions::{Filter, FlowAge};
@@ -20,8 +20,8 @@ pub use super::model::distribution::DistTable;
 pub use super::model::names::CLIENTS;
 pub use super::model::pattern::{PATTERN_MAX, PATTERNS_MAX, Pattern};
 pub use super::model::raft_conditions::{
-    Bounds, Event, Masks, Meant, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
-    Role, RoleWord,
+    Bounds, Event, Masks, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
+    ResolvedSides, Role, RoleWord,
 };
 pub use super::model::random::{ALWAYS, Distribution, Loss};
 use crate::packet::{Endpoint, LinkId, NodeId};

@@ -14,9 +14,9 @@ type Scheduling = (i32, libc::sched_param);
 /// Gives the calling thread, and programs that it starts, the highest priority until this is
 /// dropped. If the host does not allow that, nothing changes.
 #[derive(Debug)]
-pub struct Hurry(Option<Scheduling>);
+pub struct RaisedPriority(Option<Scheduling>);
 
-impl Hurry {
+impl RaisedPriority {
     /// Raises the priority.
     #[must_use]
     pub fn begin() -> Self {
@@ -24,7 +24,7 @@ impl Hurry {
     }
 }
 
-impl Drop for Hurry {
+impl Drop for RaisedPriority {
     fn drop(&mut self) {
         if let Some((policy, param)) = self.0 {
             schedule(0, policy, param);
@@ -74,7 +74,7 @@ mod tests {
             stat.split_whitespace().nth(40).expect("a policy").to_owned()
         };
         let before = policy();
-        let hurry = Hurry::begin();
+        let hurry = RaisedPriority::begin();
         assert_eq!(policy(), "1");
         drop(hurry);
         assert_eq!(policy(), before);

@@ -2,7 +2,7 @@
 
 use super::file::{Expression, Meaning, Word};
 use super::template::Templates;
-use crate::system::{Answer, Extra, Failure, Promise, Request};
+use crate::system::{Extra, Failure, Promise, Request, Response};
 use minijinja::value::ValueKind;
 use minijinja::{Value, context};
 use serde_json::Map;
@@ -24,7 +24,7 @@ pub(super) enum Answered {
 /// The meaning of an answer.
 #[derive(Debug)]
 pub(super) struct Worth {
-    pub(super) answer: Answer,
+    pub(super) answer: Response,
     /// What the system promises for this answer, if that differs from its promise for the
     /// operation.
     pub(super) promise: Option<Promise>,
@@ -119,16 +119,16 @@ impl Answered {
                 continue;
             }
             let answer = if let Some(value) = &meaning.value {
-                Answer::Value(text_of(&ask(value)?))
+                Response::Value(text_of(&ask(value)?))
             } else if let Some(listing) = &meaning.listing {
                 let mut list = ask(listing)?;
                 // `body` is none for JSON's `null`, but also for a text that is not JSON.
                 if list.is_none() && listing.0.contains("body") && !self.is_json() {
                     list = Value::UNDEFINED;
                 }
-                Answer::Listing(listing_of(&list, fields)?)
+                Response::Listing(listing_of(&list, fields)?)
             } else if let Some(data) = &meaning.data {
-                Answer::Data(Templates::data(&data.0, &context).map_err(Unusable::of_expression)?)
+                Response::Data(Templates::data(&data.0, &context).map_err(Unusable::of_expression)?)
             } else {
                 self.word(meaning.is.unwrap_or(Word::Unknown))?
             };
@@ -155,14 +155,14 @@ impl Answered {
             .map_err(|e| Unusable::because(format!("`promise`: {}", excerpt(&e.to_string()))))?;
         let answer = if let Some(value) = line.get("value") {
             match value {
-                serde_json::Value::Null => Answer::Value(None),
-                serde_json::Value::String(text) => Answer::Value(Some(text.clone())),
+                serde_json::Value::Null => Response::Value(None),
+                serde_json::Value::String(text) => Response::Value(Some(text.clone())),
                 _ => return Err(Unusable::because("`value` has to be text or null")),
             }
         } else if let Some(listing) = line.get("listing") {
-            Answer::Listing(listing_of(&Value::from_serialize(listing), fields)?)
+            Response::Listing(listing_of(&Value::from_serialize(listing), fields)?)
         } else if let Some(data) = line.get("data") {
-            Answer::Data(data.clone())
+            Response::Data(data.clone())
         } else {
             let word = line.get("is").and_then(|word| serde_json::from_value(word.clone()).ok());
             self.word(word.ok_or_else(|| {
@@ -175,10 +175,10 @@ impl Answered {
         Ok(Worth { answer, promise })
     }
 
-    fn word(&self, word: Word) -> Result<Answer, Unusable> {
+    fn word(&self, word: Word) -> Result<Response, Unusable> {
         match word {
-            Word::Done => Ok(Answer::Done),
-            Word::Refused => Ok(Answer::Refused),
+            Word::Done => Ok(Response::Done),
+            Word::Refused => Ok(Response::Refused),
             Word::NotDone => Err(Unusable::Failed(Failure::NotDone(self.shown()))),
             Word::Unknown => Err(Unusable::Failed(self.unknown())),
         }
@@ -260,20 +260,22 @@ pub(super) fn text_of(value: &Value) -> Option<String> {
 }
 
 /// Why an answer of this kind cannot be the result of the request, if it cannot.
-pub(super) fn misfit(request: &Request, answer: &Answer) -> Option<String> {
+pub(super) fn misfit(request: &Request, answer: &Response) -> Option<String> {
     let needed = match request {
         Request::Read { .. }
         | Request::Extra(Extra::LocalRead | Extra::ReadAt | Extra::Digest, _) => "value",
         Request::List { .. } | Request::Extra(Extra::LocalList, _) => "listing",
-        Request::Extra(Extra::Txn | Extra::Change, _) if *answer == Answer::Refused => return None,
+        Request::Extra(Extra::Txn | Extra::Change, _) if *answer == Response::Refused => {
+            return None;
+        }
         Request::Extra(Extra::Txn | Extra::Change | Extra::Watch, _) => "data",
         _ => "is",
     };
     let given = match answer {
-        Answer::Value(_) => "value",
-        Answer::Listing(_) => "listing",
-        Answer::Data(_) => "data",
-        Answer::Done | Answer::Refused => "is",
+        Response::Value(_) => "value",
+        Response::Listing(_) => "listing",
+        Response::Data(_) => "data",
+        Response::Done | Response::Refused => "is",
     };
     (given != needed).then(|| format!("this call needs `{needed}`, not `{given}`"))
 }
