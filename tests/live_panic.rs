@@ -1,8 +1,7 @@
 //! A panic of raftq's main thread detaches raftq.
 //!
 //! The panic happens in a program that uses raftq as a library. Since raftq starts its own program
-//! as its guardian, this file is that program, the guardian and the test in one. Needs root; run it
-//! by `make test`.
+//! as its guardian, this file is that program, the guardian and the test in one.
 
 use nix::sys::signal::Signal;
 use raftq::attach::guardian;

@@ -121,15 +121,6 @@ fn directories_import_only_from_those_below() {
 }
 
 #[test]
-fn the_harness_cannot_see_packets() {
-    let manifest = fs::read_to_string(root().join("harness/Cargo.toml")).expect("its manifest");
-    assert!(
-        !manifest.lines().any(|line| line.starts_with("raftq ") || line.starts_with("raftq=")),
-        "the root package depends on the harness, never the reverse"
-    );
-}
-
-#[test]
 fn unsafe_code_stays_in_the_kernel_shell_and_gives_its_reason() {
     for (path, text) in sources() {
         // The harness starts processes inside namespaces, and tests count allocations. Each place

@@ -32,7 +32,7 @@ impl Pod {
     pub fn new(args: &[&str]) -> Self {
         assert!(
             std::env::var_os("RAFTQ_SANDBOX").is_some(),
-            "this test starts containers: run it by `make test`, or in tools/sandbox.sh"
+            "this test starts containers: run `make test-systems`, or use tools/sandbox.sh"
         );
         let directory = Scratch::new("rqpod").expect("a directory");
         let pod = Self { directory, group: unique("rqpod") };

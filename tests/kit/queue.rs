@@ -51,7 +51,7 @@ pub struct Lab(Stack);
 
 impl Lab {
     pub fn new() -> Self {
-        Self(Stack::new("rqqueue").expect("run as root, e.g. `sudo make test`"))
+        Self(Stack::new("rqqueue").expect("run as root, e.g. `make test`"))
     }
 
     /// Runs `f` on a thread inside; sockets that it opens stay inside.

@@ -23,7 +23,7 @@ pub const FLAVOURS: [Flavour; 2] = [Flavour::Nft, Flavour::Legacy];
 pub fn need_root() {
     assert!(
         nix::unistd::geteuid().is_root(),
-        "this test makes network namespaces: run it as root, e.g. `sudo -E make test`"
+        "this test makes network namespaces: run it as root, e.g. `make test`"
     );
 }
 

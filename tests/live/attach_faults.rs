@@ -1,6 +1,5 @@
 //! `--allow-process-faults`: signals to processes that raftq did not start. Only the intended node
-//! gets them, and a paused process continues, whatever happens to raftq. Needs root; run it by
-//! `make test`.
+//! gets them, and a paused process continues, whatever happens to raftq.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

@@ -1,12 +1,10 @@
 //! The conditions of `where` on headers and bytes, each tested with ordinary sockets between
-//! namespaces: matching packets are affected, and others are not. Needs root; run it by `make
-//! test`.
-
-use raftq_testkit::sockets;
+//! namespaces: matching packets are affected, and others are not.
 
 use nix::sys::socket::{setsockopt, sockopt};
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, Shape, await_more};
 use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets;
 use raftq_testkit::sockets::{RESET, any_port, pair, pair_at, read_all, udp};
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, UdpSocket};

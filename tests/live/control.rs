@@ -1,6 +1,5 @@
 //! Control of a running raftq: how it ends and with which exit code, reloading rules by SIGHUP, a
-//! trace, a second raftq, other programs that change the firewall, and refusals. Needs root; run it
-//! by `make test`.
+//! trace, a second raftq, other programs that change the firewall, and refusals.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};

@@ -1,5 +1,5 @@
 //! Cuts, as observed by the sockets on both sides: in one direction and in both, of data and of
-//! packets, of old and new connections. Needs root; run it by `make test`.
+//! packets, of old and new connections.
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{

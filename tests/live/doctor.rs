@@ -1,5 +1,5 @@
 //! If `raftq doctor` reports that raftq can work, attaching works: for a user with exactly the
-//! capabilities that it names, and for root of a user namespace. Needs root; run it by `make test`.
+//! capabilities that it names, and for root of a user namespace.
 
 use raftq_testkit::network::{Family, Net, RAFTQ, Shape};
 use std::fs;

@@ -1,10 +1,9 @@
 //! What other programs do to the host's firewall while raftq is attached: reported when it happens,
-//! and the result is undecided. Needs root; run it by `make test`.
-
-use raftq_testkit::network;
+//! and the result is undecided.
 
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;
+use raftq_testkit::network;
 use raftq_testkit::network::{
     Ending, Family, LIMIT, NOTHING, Net, Raftq, Shape, await_more, now_us,
 };

@@ -1,5 +1,5 @@
 //! Checks that everything the harness creates on a host is removed when its owner ends, however it
-//! ends. Needs root; run it by `make test`.
+//! ends.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;

@@ -1,5 +1,5 @@
 //! Cuts that end with resets: connections that lost data are reset when the rule ends, where TCP
-//! alone would wait for its timer; others continue. Needs root; run it by `make test`.
+//! alone would wait for its timer; others continue.
 
 use raftq_testkit::{api, network, sockets};
 

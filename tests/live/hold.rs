@@ -1,10 +1,9 @@
 //! Packets that a rule holds until an event: nothing arrives before it, everything after it, in the
-//! specified order. Needs root; run it by `make test`.
-
-use raftq_testkit::bulk;
+//! specified order.
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::api::call;
+use raftq_testkit::bulk;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
 use raftq_testkit::probe::{Probe, What, numbers};
 use raftq_testkit::sockets::{counters, is_silent, pair};

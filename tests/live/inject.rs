@@ -1,5 +1,5 @@
 //! Packets that raftq injects reach a node as if they came from the network, in every shape of
-//! cluster and both families, and are not queued again. Needs root; run it by `make test`.
+//! cluster and both families, and are not queued again.
 //!
 //! The queues here are bound, but read only when a test does so: an injected packet that is queued
 //! by mistake would remain there. Reverse path filters are as strict as possible.

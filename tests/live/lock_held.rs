@@ -1,9 +1,7 @@
 //! Another program holds the lock of iptables for longer than raftq's iptables call waits for it:
-//! raftq tries again, and does not report that its rules were removed. Needs root; run it by `make
-//! test`.
+//! raftq tries again, and does not report that its rules were removed.
 
 use raftq_testkit::network;
-
 use raftq_testkit::network::{Net, Raftq, Shape};
 use std::fs::File;
 use std::time::Duration;

@@ -1,10 +1,8 @@
 //! Marks that later iptables rules can match: in a later table, on packets that passed at once,
-//! that were held or that waited for their sender. Bits outside the mask are kept. Needs root; run
-//! it by `make test`.
-
-use raftq_testkit::network;
+//! that were held or that waited for their sender. Bits outside the mask are kept.
 
 use raftq_harness::netns::Namespace;
+use raftq_testkit::network;
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
 use raftq_testkit::probe::{Probe, What, numbers};
 use raftq_testkit::sockets::{REFUSED, await_errno};

@@ -1,5 +1,5 @@
 //! Two nodes on one network stack and a third with its own: each sender is identified correctly,
-//! whichever queue receives its packets. Needs root and `make setup`; run it by `make test`.
+//! whichever queue receives its packets.
 
 use raftq_harness::netns::Bridged;
 use raftq_testkit::network::{Family, Net, Raftq, Shape, await_more, now_us};

@@ -1,6 +1,5 @@
 //! Every peer packet is queued exactly once, in every shape, and no other packet is. Compares
-//! raftq's totals with known numbers of datagrams, and with separate counting rules. Needs root;
-//! run it by `make test`.
+//! raftq's totals with known numbers of datagrams, and with separate counting rules.
 
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Namespace;

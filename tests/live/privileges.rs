@@ -1,5 +1,5 @@
 //! Privileges of an attached raftq: each thread keeps only the capabilities that it still needs,
-//! and everything works with them. Needs root; run it by `make test`.
+//! and everything works with them.
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};

@@ -1,5 +1,4 @@
 //! Checks that the probe reports what happens to its sockets, over TCP and UDP, IPv4 and IPv6.
-//! Needs root; run it by `make test`.
 
 use nix::sys::signal::Signal;
 use raftq_harness::netns::{BridgeOptions, Bridged};

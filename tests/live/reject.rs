@@ -1,5 +1,5 @@
 //! Rejected packets: their senders get an error at once, as from a host or a router on the way, in
-//! every shape and family. Needs root; run it by `make test`.
+//! every shape and family.
 
 use raftq_testkit::{network, sockets};
 

@@ -1,5 +1,5 @@
 //! Resets of connections: both ends receive at once a RST that they accept, in every shape and
-//! family. Needs root; run it by `make test`.
+//! family.
 
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use raftq_testkit::probe::{Probe, What, numbers};

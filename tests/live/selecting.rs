@@ -1,5 +1,5 @@
 //! Only packets that a rule can affect are queued, and each packet after a rule's start is judged:
-//! also on links that were not queued before, under load. Needs root; run it by `make test`.
+//! also on links that were not queued before, under load.
 
 use raftq_testkit::{api, network, switching};
 

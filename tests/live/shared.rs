@@ -1,5 +1,5 @@
 //! Loss, copies and damage on one loopback, where raftq first has to find each sender: packets that
-//! wait for that are treated like those after them. Needs root; run it by `make test`.
+//! wait for that are treated like those after them.
 //!
 //! n1 is a probe, n2 this process.
 

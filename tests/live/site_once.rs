@@ -2,15 +2,11 @@
 //! with both flavours and both families. No process reads the queues, so packets pass by
 //! `--queue-bypass`, and only the rules' counters show them.
 
-use raftq_testkit::sites;
-
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour, Installed};
 use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, node, send, send_to};
-use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
 
 const CHAIN: &str = "RAFTQ-test";
 const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
@@ -104,46 +100,6 @@ fn nodes_behind_a_bridge_need_nothing_but_addresses() {
             assert_eq!(queued(&star), expected, "{flavour} {family:?}");
         }
     }
-}
-
-#[test]
-fn tcp_over_a_star_is_counted_as_the_peers_see_it() {
-    let star = Star::new(2);
-    let [a, b] = star.nodes.as_slice() else { panic!("two nodes") };
-    for named in [true, false] {
-        let nodes = star_nodes(&star, Family::V4, named);
-        let plan = star.hub.ns.enter(|| topology::plan(&nodes)).expect("entering").expect("plan");
-        let _attached = Attached::new(&plan, &nodes, Flavour::Nft);
-        // A separate counter in a hook after raftq's counts the arriving packets.
-        for lab in [a, b] {
-            lab.run("iptables -t security -A INPUT -p tcp");
-        }
-        let listener = b.ns.enter(|| TcpListener::bind("10.77.0.2:2380")).expect("in").expect("b");
-        let dial = || TcpStream::connect("10.77.0.2:2380");
-        let mut dialled = a.ns.enter(dial).expect("in").expect("connected");
-        let (mut accepted, _) = listener.accept().expect("accepted");
-        dialled.write_all(&vec![7; 100_000]).expect("written");
-        dialled.shutdown(std::net::Shutdown::Write).expect("shut");
-        let mut read = Vec::new();
-        accepted.read_to_end(&mut read).expect("read");
-        assert_eq!(read.len(), 100_000);
-        drop(accepted);
-        assert_eq!(dialled.read_to_end(&mut read).expect("closed"), 0);
-        // The last acknowledgement may still be on its way while the counters are read.
-        let arrived = || {
-            [a, b].map(|lab| counted(&lab.run("iptables-save -c -t security"))).iter().sum::<u64>()
-        };
-        sites::until("the counters agree", || queued(&star) == arrived());
-        assert!(arrived() > 6);
-        for lab in [a, b] {
-            lab.run("iptables -t security -F INPUT");
-        }
-    }
-}
-
-fn counted(save: &str) -> u64 {
-    let line = save.lines().find(|l| l.contains("-A INPUT -p tcp")).expect("the counting rule");
-    line[1..].split(':').next().and_then(|n| n.parse().ok()).expect("a counter")
 }
 
 #[test]

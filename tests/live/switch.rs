@@ -1,5 +1,4 @@
-//! Rules that are switched by name while raftq runs, and the effect on packets. Needs root; run it
-//! by `make test`.
+//! Rules that are switched by name while raftq runs, and the effect on packets.
 
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};

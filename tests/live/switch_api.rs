@@ -1,5 +1,5 @@
 //! Who may switch rules, the ways to do it, and what happens to clients that send errors, hang, or
-//! call at the last moment. Needs root; run it by `make test`.
+//! call at the last moment.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};

@@ -1,5 +1,5 @@
 //! Phases and random times: packets are affected at the times that `raftq lint` prints, to the
-//! millisecond, and raftq reports the same times. Needs root; run it by `make test`.
+//! millisecond, and raftq reports the same times.
 
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more};
 use raftq_testkit::probe::{Probe, What, numbers};

@@ -1,4 +1,4 @@
-//! Packets that arrive twice, and packets that overtake others. Needs root; run it by `make test`.
+//! Packets that arrive twice, and packets that overtake others.
 
 use raftq_testkit::measure::{
     FROM, Got, Sink, await_matched, await_nothing_held, count, greet, numbers, send, transfer,

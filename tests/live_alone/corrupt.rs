@@ -1,5 +1,4 @@
 //! Damage: the kernel detects a wrong checksum; with a right one the program gets the damaged data.
-//! Needs root; run it by `make test`.
 
 use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, Stats, await_nothing_held, be_patient, count, pattern, send, transfer,

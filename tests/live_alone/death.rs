@@ -2,12 +2,11 @@
 //! continues within its election timeout plus a second, and the firewall is as before.
 //!
 //! Each kind of death is tested a few times; `make test-deaths` does it twenty times each and
-//! prints the measured gaps. Needs root; run it by `make test`.
-
-use raftq_testkit::shutdown;
+//! prints the measured gaps.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
+use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::load::Load;
 use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP, end, state};
 use std::path::PathBuf;

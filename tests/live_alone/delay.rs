@@ -1,6 +1,6 @@
 //! Delays, measured by requests and numbered datagrams: as long as specified on the matching links,
 //! none on the others, in order unless `order: free` is set. Every number is a median and is
-//! compared with undisturbed links of the same run. Needs root; run it by `make test`.
+//! compared with undisturbed links of the same run.
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{

@@ -1,6 +1,5 @@
 //! Delays with jitter, measured packet by packet: in order they only slow TCP down, with `order:
-//! free` packets overtake each other, and the delays have the specified distribution. Needs root;
-//! run it by `make test`.
+//! free` packets overtake each other, and the delays have the specified distribution.
 
 use raftq_testkit::measure::{FROM, Got, Sink, be_patient, count, numbers, send, transfer};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};

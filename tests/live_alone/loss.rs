@@ -1,5 +1,4 @@
-//! Loss, measured by TCP's own statistics and by numbered datagrams. Needs root; run it by `make
-//! test`.
+//! Loss, measured by TCP's own statistics and by numbered datagrams.
 
 use raftq_testkit::measure::{FROM, Sink, count, numbers, send, transfer};
 use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};

@@ -1,5 +1,5 @@
 //! Bottlenecks and slots: the rate that passes, the packets that wait or are dropped, and how
-//! packets that are delivered in bunches arrive. Needs root; run it by `make test`.
+//! packets that are delivered in bunches arrive.
 
 use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, await_nothing_held, be_patient, count, numbers, send, transfer,

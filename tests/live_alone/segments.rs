@@ -1,5 +1,5 @@
 //! A rule that needs single segments does not slow down other links: bulk transfers between
-//! namespaces and over a bridge, with the whole raftq. Needs root; run it by `make test`.
+//! namespaces and over a bridge, with the whole raftq.
 
 use raftq_testkit::bulk::{be_patient, disorder, transfer};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};

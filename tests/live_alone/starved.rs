@@ -1,7 +1,5 @@
 //! The verdict loop gets no CPU time, or the whole raftq is paused, while packets of a
 //! cluster wait: raftq ends within 5 s, leaves the firewall as before, and reports the cause.
-//!
-//! Needs root; run it by `make test`.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};

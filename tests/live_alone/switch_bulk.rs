@@ -1,5 +1,5 @@
 //! Rules that need single segments, or all bytes, are switched by name during a bulk transfer: TCP
-//! sees no reordering, and all data arrives unchanged. Needs root; run it by `make test`.
+//! sees no reordering, and all data arrives unchanged.
 
 use raftq_testkit::bulk::{be_patient, disorder, transfer};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};

@@ -1,5 +1,5 @@
 //! All impairments at once, in both directions: data over TCP arrives unchanged, and each action
-//! has an effect. Needs root; run it by `make test`.
+//! has an effect.
 
 use raftq_testkit::measure::{
     FROM, Sink, Stats, await_matched, await_nothing_held, count, greet, send, transfer,

@@ -1,11 +1,9 @@
 //! Attaching to a healthy cluster under write load, with no active rule, and detaching again cause
-//! no election. `RAFTQ_ATTACHES=50` does it fifty times. Needs root and `make setup`; run it by
-//! `make test`.
-
-use raftq_testkit::shutdown;
+//! no election. `RAFTQ_ATTACHES=50` does it fifty times.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::now;
+use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::load::Load;
 use raftq_testkit::shutdown::{Lab, Raftq, SOON};
 

@@ -1,13 +1,11 @@
 //! An attach that is interrupted at any moment, or by another one, leaves nothing behind.
 //!
 //! A gate before `iptables-restore` stops raftq at the most critical moment: the record is written,
-//! and the programs that install the rules have been started but have not done it yet. Needs root;
-//! run it by `make test`.
-
-use raftq_testkit::shutdown;
+//! and the programs that install the rules have been started but have not done it yet.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{pause, wait_for};
+use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::{DELAY, Gate, Lab, Raftq, SOON, STEP};
 use std::path::Path;
 use std::time::Duration;

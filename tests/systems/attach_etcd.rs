@@ -1,5 +1,5 @@
 //! A running etcd cluster is found by the URL of one node: its members, their addresses and the
-//! leader. Needs root and `make setup`; run it by `make test`.
+//! leader.
 
 use raftq_testkit::etcd::{Etcd, NODES, name};
 

@@ -1,5 +1,5 @@
 //! The jobs in `ci/` run an experiment, keep its report, and repeat one that is undecided. Their
-//! scripts run here as the CI service would run them. Needs root; run it by `make test`.
+//! scripts run here as the CI service would run them.
 
 use raftq_harness::owner::Scratch;
 use serde_json::Value;

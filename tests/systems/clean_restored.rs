@@ -1,5 +1,5 @@
 //! `raftq clean` finds rules of raftq that were restored from an old `iptables-save`, and does not
-//! touch those of a running raftq whose records are elsewhere. Needs root; run it by `make test`.
+//! touch those of a running raftq whose records are elsewhere.
 
 use nix::sys::signal::Signal;
 use raftq_harness::netns::Namespace;

@@ -1,5 +1,4 @@
-//! Actions of rules on nodes and on the cluster's members are carried out and reported. Needs root;
-//! run it by `make test`.
+//! Actions of rules on nodes and on the cluster's members are carried out and reported.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};

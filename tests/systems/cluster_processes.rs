@@ -1,7 +1,4 @@
 //! A node's processes are treated as one unit and end with the node, whatever happens to raftq.
-//! Needs root; run it by `make test`.
-
-use raftq_testkit::experiment;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -10,6 +7,7 @@ use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::cluster::{Cluster, NodeState, Options, Topology};
 use raftq_harness::owner::{Scratch, unique};
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::experiment;
 use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, clean, marked, script_adapter, start_text};
 use std::fs;
 use std::process::{Command, Stdio};

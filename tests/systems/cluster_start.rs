@@ -1,5 +1,5 @@
 //! Clusters that cannot start: raftq reports the node, the cause and the end of its log, the exit
-//! code shows the kind of problem, and nothing is left running. Needs root; run it by `make test`.
+//! code shows the kind of problem, and nothing is left running.
 
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, SHORT, root, run_text};

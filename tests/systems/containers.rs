@@ -1,5 +1,5 @@
 //! A cluster in three podman containers: found by name and by id, cut, delayed, paused, killed and
-//! restarted. Needs root and podman; run it by `make test`.
+//! restarted.
 
 use raftq_harness::clock::wait_for;
 use raftq_harness::process::running;

@@ -1,5 +1,5 @@
 //! Whole experiments that fail or are interrupted: a clear message, the right exit code, and
-//! nothing left behind. Needs root; run it by `make test`.
+//! nothing left behind.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};

@@ -1,5 +1,5 @@
 //! Finding the sender of a packet on one loopback: nodes that restart with other process ids, and
-//! strangers. Needs root and `make setup`; run it by `make test`.
+//! strangers.
 
 use raftq_testkit::etcd::{Etcd, QUICK, name};
 

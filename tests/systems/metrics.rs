@@ -1,11 +1,10 @@
 //! Metrics of a running raftq, compared with its API and its final result; and the stored
-//! exposition with which the dashboard is checked. Needs root; run it by `make test`.
-
-use raftq_testkit::experiment;
+//! exposition with which the dashboard is checked.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;
 use raftq_testkit::api::call;
+use raftq_testkit::experiment;
 use raftq_testkit::experiment::{LIMIT, STEP, start_text};
 use raftq_testkit::metrics::{Exposition, Prometheus, free, must_please_promtool, queries};
 use raftq_testkit::network::{Raftq, await_more};

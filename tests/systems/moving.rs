@@ -1,5 +1,5 @@
 //! Nodes that leave their addresses, and strangers that take them: raftq acts on no wrong node, and
-//! the result is undecided if a node may have escaped a rule. Needs root; run it by `make test`.
+//! the result is undecided if a node may have escaped a rule.
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;

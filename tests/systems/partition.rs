@@ -1,6 +1,5 @@
 //! The leader of a real etcd cluster is cut off and returns, for each way of attaching: writes at
 //! the isolated node fail while those at the majority succeed, and afterwards all nodes agree.
-//! Needs root and `make setup`; run it by `make test`.
 
 use raftq_testkit::etcd::{Etcd, name};
 use raftq_testkit::etcd_wire::others;

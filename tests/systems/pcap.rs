@@ -1,9 +1,8 @@
 //! Captured packets of real nodes, read by tshark: one for each packet on which a rule acted, with
 //! a comment that names the rule; delays that match the trace; the reaction of TCP; and the size
-//! limits. Needs root and tshark; run it by `make test`.
+//! limits.
 
 use raftq_testkit::experiment;
-
 use raftq_testkit::measure::await_nothing_held;
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape, await_more, now_us};
 use raftq_testkit::probe::{Probe, What};

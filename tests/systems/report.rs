@@ -1,6 +1,5 @@
 //! The report of a real run: its bands, roles, states and log excerpts are compared with the
-//! events, the summary, the histories and the logs in the same directory. Needs root and `make
-//! setup`; run it by `make test`.
+//! events, the summary, the histories and the logs in the same directory.
 
 use raftq_testkit::etcd::{Etcd, name};
 

@@ -1,8 +1,7 @@
 //! However an attached raftq ends, the firewall is as before, and no record and no process is left:
 //! normal end, signals, closed terminals and pipes, and an interrupted attach.
 //!
-//! No node runs here: the firewall rules are the same without packets. Needs root; run it by `make
-//! test`.
+//! No node runs here: the firewall rules are the same without packets.
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::pty::openpty;

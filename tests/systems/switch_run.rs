@@ -1,5 +1,4 @@
 //! Rules that are switched by name in a run: rules that depend on roles, and actions on nodes.
-//! Needs root; run it by `make test`.
 
 use raftq::kernel::control_socket::listener;
 use raftq_harness::clock::wait_for;

@@ -1,4 +1,4 @@
-//! Every command of the tutorial does what the tutorial says. Needs root; run it by `make test`.
+//! Every command of the tutorial does what the tutorial says.
 
 use raftq_harness::owner::Scratch;
 use std::process::Command;

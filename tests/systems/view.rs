@@ -1,6 +1,5 @@
 //! `raftq watch` on a terminal, with a real etcd cluster: the screen matches the API and the nodes,
-//! keys switch rules, and the terminal is restored however the program ends. Needs root; run it by
-//! `make test`.
+//! keys switch rules, and the terminal is restored however the program ends.
 
 use raftq_testkit::etcd::{Etcd, name};
 use raftq_testkit::{etcd_wire, switching};

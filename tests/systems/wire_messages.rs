@@ -1,5 +1,4 @@
 //! Rules about single Raft messages, with a real etcd cluster: they act only on these messages.
-//! Needs root and `make setup`; run it by `make test`.
 
 use raftq_testkit::etcd::{Etcd, name};
 

@@ -1,14 +1,12 @@
 //! Traffic that cannot be parsed, since the rules name another protocol: raftq does not guess, it
-//! reports this, and asks the nodes for the leader if that is possible. Needs root and `make
-//! setup`; run it by `make test`.
-
-use raftq_testkit::etcd::{Etcd, name};
-use raftq_testkit::network;
+//! reports this, and asks the nodes for the leader if that is possible.
 
 use nix::sys::signal::Signal;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_testkit::etcd::{Etcd, name};
 use raftq_testkit::etcd_wire::{CALL, LIMIT, Wired, etcd};
+use raftq_testkit::network;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
 //! Rules about the current leader, with a real etcd cluster of which raftq sees only the packets:
-//! it finds the leader by reading them. Needs root and `make setup`; run it by `make test`.
+//! it finds the leader by reading them.
 
 use raftq_testkit::etcd::{Etcd, name};
 

@@ -1,5 +1,5 @@
 //! The messages read in whole experiments are recorded in the run's directory, and checking the
-//! record again gives the same result. Needs root and `make setup`; run it by `make test`.
+//! record again gives the same result.
 
 use raftq_testkit::experiment::{RAFTQ, Ran, run, run_text};
 use raftq_testkit::summary::stored;

@@ -21,10 +21,9 @@ mod pumba;
 mod toxiproxy;
 
 use crate::statistics::{chain, measure, shapes};
-use raftq_testkit::engine;
-
 use checks::Check;
 use doc::Line;
+use raftq_testkit::engine;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -84,29 +84,4 @@ impl Chain {
     pub(crate) fn runs(&self, n: f64) -> (f64, f64) {
         self.share(n, |i, j| !self.lost[i] && self.lost[j])
     }
-
-    /// The probabilities of the lengths of a run of losses, from 1 to `longest`.
-    pub(crate) fn lengths(&self, longest: usize) -> Vec<f64> {
-        let all = 0..self.len();
-        let stationary = self.stationary();
-        let begins = |j: usize| -> f64 {
-            let from = all.clone().filter(|i| !self.lost[*i]);
-            if self.lost[j] { from.map(|i| stationary[i] * self.to[i][j]).sum() } else { 0.0 }
-        };
-        let mut now: Vec<f64> = all.clone().map(begins).collect();
-        let total: f64 = now.iter().sum();
-        let mut lengths = Vec::new();
-        for _ in 0..longest {
-            let alive: f64 = now.iter().sum();
-            now = all
-                .clone()
-                .map(|j| {
-                    let on = all.clone().map(|i| now[i] * self.to[i][j]).sum();
-                    if self.lost[j] { on } else { 0.0 }
-                })
-                .collect();
-            lengths.push((alive - now.iter().sum::<f64>()) / total);
-        }
-        lengths
-    }
 }

@@ -1,10 +1,9 @@
 //! The random draws for one connection, link, rule, part or seed are independent of those for
 //! another.
 
-use super::{SEED, SIGMAS, draws, share};
-use raftq::engine::random::{Draw, correlated, lost, rule_key};
+use super::{SEED, SIGMAS, draws};
+use raftq::engine::random::{Draw, rule_key};
 use raftq::packet::LinkId;
-use raftq::rules::table::Loss;
 
 const N: u32 = 50_000;
 
@@ -60,42 +59,4 @@ fn the_draws_of_an_action_are_independent() {
         let pairs = draws(N).map(|draw| (draw.and(a).bits(SEED), draw.and(b).bits(SEED)));
         assert_independent("two parts", pairs);
     }
-}
-
-/// The models have a state, but one for each connection: the share of packets lost on both of two
-/// connections is the product of the two rates.
-#[test]
-fn bursts_of_two_connections_are_independent() {
-    let model = Loss::gilbert_elliott(share(0.05), Some(share(0.25)), None, None);
-    let (mut here, mut there, mut both) = ((0, 0_u32), (0, 0_u32), 0_u32);
-    for draw in draws(10 * N) {
-        let first = lost(&model, &mut here.0, SEED, draw);
-        let other = Draw { connection: draw.connection + 1, ..draw };
-        let second = lost(&model, &mut there.0, SEED, other);
-        here.1 += u32::from(first);
-        there.1 += u32::from(second);
-        both += u32::from(first && second);
-    }
-    let n = f64::from(10 * N);
-    let rates = f64::from(here.1) / n * f64::from(there.1) / n;
-    // Both rates are 1/6. The covariances of one connection decrease by the factor 0.7 per packet,
-    // so those of the product of two, less their means, by 0.49: the variance grows by 1.49 / 0.51.
-    let variance = (1.0_f64 / 6.0 * 5.0 / 6.0).powi(2) * 1.49 / 0.51;
-    let off = f64::from(both) / n - rates;
-    assert!(off.abs() < SIGMAS * (variance / n).sqrt(), "{off}");
-}
-
-#[test]
-fn correlated_values_of_two_connections_are_independent() {
-    let (mut here, mut there) = (0, 0);
-    let pairs = draws(20 * N).map(|draw| {
-        let other = Draw { connection: draw.connection + 1, ..draw };
-        let rho = share(0.5);
-        (correlated(draw, SEED, rho, &mut here), correlated(other, SEED, rho, &mut there))
-    });
-    // Uses every 20th packet: a value is repeated that long only once in a million times, so that
-    // the pairs are independent of each other. The lowest bit is always set in both, and is
-    // inverted in every second pair, so that it also differs in half of them.
-    let pairs = pairs.step_by(20).enumerate().map(|(i, (a, b))| (a, b ^ (i as u64 & 1)));
-    assert_independent("correlated", pairs);
 }

@@ -1,5 +1,4 @@
-//! Measures how far a sample is from its expected values, and how far it may be. This file makes no
-//! random draws; other test binaries include it by its path.
+//! Measures how far a sample is from its expected values, and how far it may be.
 
 /// The number of standard deviations by which an estimate may be off. A normal one is further off
 /// in 6 of 100,000 cases.

@@ -9,7 +9,7 @@
 //! ```text
 //! chain.rs       a slow solver for Markov chains: the expected values, and their precision
 //! shapes.rs      the definitions of distributions; measure.rs  how far a sample is from them
-//! loss.rs        both loss models: rate, bursts, time in each state; twins.rs: draw by draw
+//! loss.rs        the solver, and the defaults of both loss models; twins.rs: draw by draw
 //! delays.rs      each distribution by its Kolmogorov-Smirnov distance
 //! correlated.rs  what a correlation preserves and adds, and what netem's does
 //! independent.rs connections, links, rules, parts and seeds are independent

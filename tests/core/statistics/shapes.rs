@@ -1,6 +1,5 @@
 //! The definitions of the delay distributions, computed independently of the engine: the normal
 //! integral as a series and by Simpson's rule, where the engine uses `erfc` and Box-Muller draws.
-//! This file makes no random draws; other test binaries include it by its path.
 
 /// The factor for one deviation: that of a Pareto distribution with shape 3 is the square root of
 /// 3/4.

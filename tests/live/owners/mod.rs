@@ -8,8 +8,6 @@ mod child;
 use child::{Role, end};
 use raftq::kernel::net::owners::{NodeSet, Owner, Owners, State};
 use raftq::packet::{Endpoint, NodeId, Proto};
-use raftq::time::Nanos;
-use raftq_common::clock;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -27,7 +25,7 @@ fn role_of_a_child() {
 
 /// Runs a test in a new network namespace whose loopback is up.
 fn in_namespace<T: Send + 'static>(test: impl FnOnce() -> T + Send + 'static) -> T {
-    assert!(nix::unistd::geteuid().is_root(), "needs root: run `sudo make test`");
+    assert!(nix::unistd::geteuid().is_root(), "needs root: run `make test`");
     let thread = std::thread::spawn(|| {
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).expect("CAP_SYS_ADMIN");
         let up = Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap();
@@ -393,7 +391,6 @@ fn nodes_with_cgroups_of_their_own_are_known_by_them() {
         assert_eq!(owners.refresh().unwrap().by_cgroup, NodeSet::from_iter([N1, N2]));
         let (_, local) = n2.dial(P1);
         assert_eq!(tcp(&mut owners, local, end(P1)), Owner::Node(N2));
-        measure("owner, by cgroup", || tcp(&mut owners, local, end(P1)));
         // With a stranger in it, the cgroup no longer identifies the node.
         second.enter(&client);
         let (_, local) = client.dial(P1);
@@ -441,52 +438,4 @@ fn what_was_opened_in_a_namespace_is_asked_from_outside() {
 fn two_nodes_at_one_endpoint_are_refused() {
     let nodes = vec![(N1, vec![end(P1)]), (N2, vec![end(P1)])];
     assert!(Owners::open(nodes).is_err());
-}
-
-/// Prints how long the lookups take; checks nothing.
-#[test]
-fn what_it_costs() {
-    in_namespace(|| {
-        let (_n1, mut n2, mut client) = (listening(P1), listening(P2), Role::spawn());
-        let mut owners = owners(&[P1, P2]);
-        measure("refresh", || owners.refresh().unwrap());
-        measure("connections", || owners.connections().unwrap());
-        let mut local = n2.dial(P1).1;
-        measure("owner, remembered", || tcp(&mut owners, local, end(P1)));
-        let gone = end("127.0.0.1:9");
-        measure("owner, gone", || tcp(&mut owners, gone, end(P1)));
-        let (_, udp) = n2.udp("127.0.0.1:0");
-        measure("owner, UDP", || owners.owner(Proto::Udp, udp, end(P1)).unwrap());
-        let mut one_down = self::owners(&[P1, P2, "127.0.0.1:2580"]);
-        one_down.refresh().unwrap();
-        measure("owner, remembered, a node is down", || tcp(&mut one_down, local, end(P1)));
-        let mut spans = [Vec::new(), Vec::new()];
-        for _ in 0..12 {
-            for (role, spans) in [&mut n2, &mut client].into_iter().zip(&mut spans) {
-                local = role.dial(P1).1;
-                let start = clock::now_ns();
-                tcp(&mut owners, local, end(P1));
-                spans.push(clock::now_ns() - start);
-            }
-        }
-        report("owner, new socket of a node", &mut spans[0]);
-        report("owner, new socket of a known stranger", &mut spans[1]);
-    });
-}
-
-fn measure<T>(what: &str, mut question: impl FnMut() -> T) {
-    let mut spans = Vec::new();
-    for _ in 0..50 {
-        let start = clock::now_ns();
-        std::hint::black_box(question());
-        spans.push(clock::now_ns() - start);
-    }
-    report(what, &mut spans);
-}
-
-fn report(what: &str, spans: &mut [Nanos]) {
-    spans.sort_unstable();
-    let us = |span: Nanos| span.0 / 1000;
-    let (p50, max) = (us(spans[spans.len() / 2]), us(spans[spans.len() - 1]));
-    println!("{what}: p50 {p50} us, max {max} us");
 }

@@ -9,11 +9,10 @@ mod marks;
 mod second;
 mod segments;
 
-use raftq_testkit::queue;
-
 use raftq::kernel::queue::QueueOptions;
 use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
 use raftq::kernel::queue::nfqueue::NfQueue;
+use raftq_testkit::queue;
 use raftq_testkit::queue::{QUEUE, Tested};
 
 /// Opens the queue of a laboratory.

@@ -7,8 +7,6 @@ mod packets;
 mod segments;
 mod short;
 
-use raftq_testkit::queue;
-
 use raftq::datapath::capture::Tracer;
 use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
 use raftq::datapath::monitor::MessageReader;
@@ -25,6 +23,7 @@ use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_testkit::queue;
 use raftq_testkit::queue::{LIMIT, Lab, QUEUE, Tested, until};
 use std::io;
 use std::net::UdpSocket;

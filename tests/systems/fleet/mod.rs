@@ -1,4 +1,4 @@
-//! One raftq controls nodes on several hosts. Needs root and `make setup`; run it by `make test`.
+//! One raftq controls nodes on several hosts.
 
 mod failures;
 mod limits;

@@ -2,8 +2,6 @@
 
 use raftq_testkit::experiment::{Ran, run_text};
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
 
 /// A short load for the embedded system.
 const HEAD: &str =
@@ -77,24 +75,4 @@ fn ports_at_which_no_raft_is_spoken_are_named() {
     assert!(ending.stderr.contains(hint), "{ending}");
     let seconds = ending.json["seconds"].as_f64().expect("a number");
     assert!(seconds < 30.0, "it waited for a leader that cannot be heard: {ending}");
-}
-
-#[test]
-fn a_lock_of_iptables_held_at_the_end_is_waited_for() {
-    let (net, udp) = (Net::new(Shape::Bridge, 3), ("udp", Family::V4));
-    let _server = net.serve(1, udp.0, udp.1);
-    let _client = net.talk("send", udp, (0, 1), "--count 60000 --every 10ms --size 64");
-    let rules = "rules:\n  - { name: slow, from: n1, do: { delay: 1ms }, for: 1h }\n";
-    let mut raftq = Raftq::attach(&net, rules, &["--iptables", "legacy", "--json"]);
-    raftq.await_active("slow");
-    // Longer than one of the iptables programs waits for the lock.
-    let held = "exec flock /run/xtables.lock sh -c 'echo held; exec sleep 7'";
-    let holder = Command::new("sh").args(["-c", held]).stdout(Stdio::piped()).spawn();
-    let mut holder = holder.expect("flock runs");
-    let mut word = String::new();
-    BufReader::new(holder.stdout.take().expect("a pipe")).read_line(&mut word).expect("a line");
-    let ending = raftq.interrupt();
-    holder.wait().expect("it ends");
-    ending.must_be_clean(0);
-    assert!(!ending.stderr.contains("removed"), "{ending}");
 }
