@@ -76,7 +76,7 @@ fn only_the_controller_with_the_key_is_followed() {
     raftq.await_active("cut");
     let unsigned = |order: Value| [vec![0; ENVELOPE], order.to_string().into_bytes()].concat();
     for agent in greet(&bus, 2) {
-        let join = json!({ "Join": { "challenge": agent["challenge"], "patience": 1_u64 << 32 } });
+        let join = json!({ "Join": { "challenge": agent["challenge"], "timeout": 1_u64 << 32 } });
         let order = unsigned(json!({ "run": "a".repeat(32), "asked": join }));
         must_refuse(&bus, &subject(&agent), &order, "has not signed");
     }
@@ -105,7 +105,7 @@ fn an_order_cannot_be_replayed() {
     raftq.await_line("attached to");
     must_switch(&socket(&raftq), "own", &json!({ "switch": "on" }));
     raftq.await_line("n1 command done");
-    let (to, command) = recorded.first("Impair");
+    let (to, command) = recorded.first("Inject");
     let opening = ["Find", "Join"].map(|word| recorded.first(word));
     let must_refuse_all = |why: &str| {
         for (to, order) in &opening {
@@ -155,7 +155,7 @@ fn rules_that_were_changed_in_the_bucket_are_refused() {
         [key.sign(&[format!("raftq order\n{to}\n").as_bytes(), &contents].concat()), contents]
             .concat()
     };
-    let join = json!({ "Join": { "challenge": agent["challenge"], "patience": 1_u64 << 36 } });
+    let join = json!({ "Join": { "challenge": agent["challenge"], "timeout": 1_u64 << 36 } });
     let joined = bus.ask(&to, signed(1, &join), LIMIT).expect("the agent responds");
     assert!(joined.starts_with(b"{\"Ok\""), "{}", String::from_utf8_lossy(&joined));
     let changed = String::from_utf8(table).expect("JSON").replace("7000", "22");
