@@ -8,58 +8,14 @@ use raftq::engine::{Limits, Question, Release, SocketOwner};
 use raftq::packet::{LinkId, NodeId, PacketView, Proto};
 use raftq::time::Nanos;
 use raftq::wire::{Entry, Kind, Message, Position, Reader};
-use raftq_testkit::allocations::{Bench, prepared};
+use raftq_testkit::allocator::{Counting, calls};
 use raftq_testkit::captures;
+use raftq_testkit::engine::driver::{Bench, prepared};
 use raftq_testkit::engine::packet::{Build, at, flags};
 use raftq_testkit::engine::words::TableLines;
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
-struct Counting;
-
-thread_local! {
-    static CALLS: Cell<u64> = const { Cell::new(0) };
-}
-
-fn count() {
-    // A thread that ends may free memory after its thread-locals are gone.
-    let _ = CALLS.try_with(|calls| calls.set(calls.get() + 1));
-}
-
-#[expect(unsafe_code, reason = "an allocator is an unsafe trait")]
-// SAFETY: every call is passed on unchanged to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc(layout) }
-    }
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc_zeroed(layout) }
-    }
-    unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.realloc(at, layout, size) }
-    }
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.dealloc(at, layout) }
-    }
-}
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
-
-/// The number of allocations and deallocations while `work` runs.
-fn calls(work: impl FnOnce()) -> u64 {
-    let before = CALLS.with(Cell::get);
-    work();
-    CALLS.with(Cell::get) - before
-}
+static ALLOCATOR: Counting = Counting;
 
 fn table(lines: &str) -> TableLines {
     let mut table = TableLines::new();

@@ -9,54 +9,13 @@ use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::decoder::KEPT_MAX;
 use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way, protocols};
+use raftq_testkit::allocator::{Counting, most};
 use raftq_testkit::captures::recut::Dice;
 use raftq_testkit::captures::{Capture, Captured, capture, names};
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 use std::sync::OnceLock;
 
-struct Counting;
-
-thread_local! {
-    /// The bytes that this thread has allocated, and their maximum.
-    static BYTES: Cell<[isize; 2]> = const { Cell::new([0; 2]) };
-}
-
-fn count(change: isize) {
-    let _ = BYTES.try_with(|bytes| {
-        let [now, most] = bytes.get();
-        bytes.set([now + change, most.max(now + change)]);
-    });
-}
-
-#[expect(unsafe_code, reason = "an allocator is an unsafe trait")]
-// SAFETY: every call is passed on unchanged to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size().cast_signed());
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc(layout) }
-    }
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        count(-layout.size().cast_signed());
-        // SAFETY: the caller's promise.
-        unsafe { System.dealloc(at, layout) }
-    }
-}
-
 #[global_allocator]
-static COUNTING: Counting = Counting;
-
-/// The most additional memory that this thread had allocated while `work` ran, in bytes.
-fn most(work: impl FnOnce()) -> isize {
-    let before = BYTES.with(|bytes| {
-        let [now, _] = bytes.get();
-        bytes.set([now, now]);
-        now
-    });
-    work();
-    BYTES.with(|bytes| bytes.get()[1] - before)
-}
+static ALLOCATOR: Counting = Counting;
 
 /// The bytes of each direction of the captures, joined.
 fn seeds() -> &'static [(Protocol, Vec<u8>)] {

@@ -15,7 +15,7 @@
 //! Without root:
 //!
 //! ```text
-//! engine       scripts for the engine, and its naive twin; allocations: counts them
+//! engine       scripts for the engine, and its naive twin; allocator: counts allocations
 //! captures     recorded traffic of real clusters
 //! api          calls that are checked against `docs/openapi.yaml`; metrics: parses them
 //! reports      invented runs, and a browser; terminal: a terminal without a display
@@ -29,7 +29,7 @@
     reason = "only tests use it"
 )]
 
-pub mod allocations;
+pub mod allocator;
 pub mod api;
 pub mod bulk;
 pub mod captures;

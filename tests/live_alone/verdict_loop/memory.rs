@@ -4,60 +4,13 @@ use super::queue::{Lab, arrived, send, until};
 use super::{N1, N2, Ready, Setup, peers, table};
 use raftq::datapath::capture::{self, CaptureOptions, Names, Pcap, Written};
 use raftq::kernel::queue::nfqueue::NfQueue;
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
+use raftq_testkit::allocator::Counting;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-/// The system's allocator, which counts the calls of watched threads.
-struct Watched;
-
-/// The counter for the calls of one thread.
-pub(crate) type Calls = &'static AtomicU64;
-
-thread_local! {
-    static CALLS: Cell<Option<Calls>> = const { Cell::new(None) };
-}
-
-/// A separate counter for each loop, since tests may run in parallel.
-pub(crate) fn calls() -> Calls {
-    Box::leak(Box::default())
-}
-
-/// Counts the allocations and deallocations of this thread from now on.
-pub(crate) fn watch_this_thread(calls: Calls) {
-    CALLS.set(Some(calls));
-}
-
-fn note() {
-    if let Some(calls) = CALLS.get() {
-        calls.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
-#[expect(unsafe_code, reason = "an allocator that counts")]
-// SAFETY: all calls are passed on unchanged to the system's allocator.
-unsafe impl GlobalAlloc for Watched {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        note();
-        // SAFETY: as for this method.
-        unsafe { System.alloc(layout) }
-    }
-    unsafe fn dealloc(&self, ptr: *mut u8, layout: Layout) {
-        note();
-        // SAFETY: as for this method.
-        unsafe { System.dealloc(ptr, layout) }
-    }
-    unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        note();
-        // SAFETY: as for this method.
-        unsafe { System.realloc(ptr, layout, size) }
-    }
-}
+use std::sync::atomic::Ordering;
 
 #[global_allocator]
-static ALLOCATOR: Watched = Watched;
+static ALLOCATOR: Counting = Counting;
 
 const RULES: &str = "
   - { name: lose some, from: n1, to: n2, where: { chance: 5% }, do: drop }

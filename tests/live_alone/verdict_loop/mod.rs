@@ -23,12 +23,13 @@ use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
 use raftq_common::clock;
-use raftq_testkit::queue;
-use raftq_testkit::queue::{LIMIT, Lab, QUEUE, Tested, until};
+use raftq_testkit::allocator;
+use raftq_testkit::queue::{self, LIMIT, Lab, QUEUE, Tested, until};
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::thread::JoinHandle;
 
 /// Peer addresses; packets from n1 arrive in the second queue, those from n2 in the first.
@@ -86,7 +87,7 @@ struct Running {
     heartbeat: Arc<Heartbeat>,
     table: Arc<Table>,
     shared: bool,
-    calls: memory::Calls,
+    calls: &'static AtomicU64,
     thread: JoinHandle<io::Result<LoopResults>>,
 }
 
@@ -136,9 +137,9 @@ impl<Q: Tested> Ready<Q> {
             heartbeat: Arc::clone(&heartbeat),
         };
         let lanes = self.lanes;
-        let calls = memory::calls();
+        let calls = allocator::counter();
         let thread = std::thread::spawn(move || {
-            memory::watch_this_thread(calls);
+            allocator::watch_this_thread(calls);
             VerdictLoop::new(lanes, engine, wiring, false)?.run(false, |_| ())
         });
         Running { orders, reports, questions, counters, heartbeat, table, shared, calls, thread }
