@@ -130,7 +130,10 @@ fn a_slow_system_is_held_to_its_own_pace() {
     assert_ne!(ran.check("recovers"), "violated", "{}", ran.said());
     let limit = &ran.summary()["availability_limit"];
     assert_eq!(limit["from"], "baseline", "{limit}");
-    assert!(limit["undisturbed"]["median_ns"].as_u64() >= Some(90_000_000), "{limit}");
+    // The baseline leaves out the time in which the host was short of CPU.
+    let starved_ns = ran.summary()["host"]["starved_ns"].as_u64().expect("a figure");
+    let median_ns = limit["undisturbed"]["median_ns"].as_u64().expect("a figure");
+    assert!(median_ns + starved_ns >= 90_000_000, "{limit}");
 }
 
 #[test]
