@@ -3,66 +3,19 @@
 //! Only the calls of the measuring thread are counted, not those of the test harness. Each test
 //! also checks that the code paths it claims to test were used.
 
-mod engine_support;
-mod no_alloc_lab;
-mod wire_support;
-
-use engine_support::packet::{Build, at, flags};
-use engine_support::words::TableLines;
-use no_alloc_lab::{Bench, prepared};
 use raftq::datapath::mailbox::{Order, post};
 use raftq::engine::{Limits, Question, Release, SocketOwner};
 use raftq::packet::{LinkId, NodeId, PacketView, Proto};
 use raftq::time::Nanos;
 use raftq::wire::{Entry, Kind, Message, Position, Reader};
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
-struct Counting;
-
-thread_local! {
-    static CALLS: Cell<u64> = const { Cell::new(0) };
-}
-
-fn count() {
-    // A thread that ends may free memory after its thread-locals are gone.
-    let _ = CALLS.try_with(|calls| calls.set(calls.get() + 1));
-}
-
-#[expect(unsafe_code, reason = "an allocator is an unsafe trait")]
-// SAFETY: every call is passed on unchanged to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc(layout) }
-    }
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc_zeroed(layout) }
-    }
-    unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.realloc(at, layout, size) }
-    }
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        count();
-        // SAFETY: the caller's promise.
-        unsafe { System.dealloc(at, layout) }
-    }
-}
+use raftq_testkit::allocator::{Counting, calls};
+use raftq_testkit::captures;
+use raftq_testkit::engine::driver::{Bench, prepared};
+use raftq_testkit::engine::packet::{Build, at, flags};
+use raftq_testkit::engine::words::TableLines;
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
-
-/// The number of allocations and deallocations while `work` runs.
-fn calls(work: impl FnOnce()) -> u64 {
-    let before = CALLS.with(Cell::get);
-    work();
-    CALLS.with(Cell::get) - before
-}
+static ALLOCATOR: Counting = Counting;
 
 fn table(lines: &str) -> TableLines {
     let mut table = TableLines::new();
@@ -118,7 +71,7 @@ fn packets(count: usize, address: impl Fn(usize, usize) -> String, nodes: usize)
 }
 
 /// Every action that has a state, uses random draws or creates packets.
-const IMPAIRMENTS: &str = include_str!("engine_support/impairments.txt");
+const IMPAIRMENTS: &str = include_str!("kit/engine/impairments.txt");
 
 #[test]
 fn impairing_allocates_nothing() {
@@ -401,7 +354,7 @@ fn long_lists_allocate_nothing() {
 
 #[test]
 fn letters_to_and_from_the_loop_allocate_nothing() {
-    let end = engine_support::packet::end("127.0.0.1:2381");
+    let end = raftq_testkit::engine::packet::end("127.0.0.1:2381");
     let flow = raftq::engine::flows::FlowId(0);
     let question =
         Question { flow, generation: 0, proto: Proto::Tcp, local: end, remote: end, queue: 0 };
@@ -430,10 +383,10 @@ fn letters_to_and_from_the_loop_allocate_nothing() {
 #[test]
 fn reading_messages_allocates_nothing() {
     for name in ["etcd34-2-writes", "hraft-2-writes", "nats29-2-writes", "raftrs-2-writes"] {
-        let capture = wire_support::capture(name);
+        let capture = captures::capture(name);
         let mut reader = Reader::new(capture.protocol, &capture.peers);
         let (mut messages, mut entries, mut kept) = (0, 0, 0);
-        let mut read = |segments: &[wire_support::Captured]| {
+        let mut read = |segments: &[captures::Captured]| {
             for (i, segment) in segments.iter().enumerate() {
                 let mut take = |from: usize, to: usize| {
                     let seq = segment.seq.wrapping_add(from as u32);
@@ -459,7 +412,7 @@ fn reading_messages_allocates_nothing() {
             }
         };
         // In the first two rounds directions are added, and buffers grow.
-        let rounds: Vec<_> = (0..18).map(|i| wire_support::continued(&capture, i)).collect();
+        let rounds: Vec<_> = (0..18).map(|i| captures::continued(&capture, i)).collect();
         rounds[..2].iter().for_each(|round| read(round));
         assert_eq!(calls(|| rounds[2..].iter().for_each(|round| read(round))), 0, "{name}");
         assert!(messages > 2_500 && entries > 500 && kept > 2_000, "{messages} {entries} {kept}");
@@ -472,38 +425,38 @@ fn reading_and_reporting_allocate_nothing() {
     let text = "cluster: { protocol: embedded, nodes: { n1: 10.77.0.1:7000, n2: 10.77.0.2:7000, \
                 n3: 10.77.0.3:7000 } }\nrules: []\n";
     let table = raftq::rules::compile("test", text, &[]).expect("a table").table;
-    let capture = wire_support::capture("raftrs-2-writes");
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("wire");
+    let capture = captures::capture("raftrs-2-writes");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("wire");
     let copy = raftq::datapath::monitor::Copy::File(&file);
     let opened = raftq::datapath::monitor::open(&table, Some(copy)).expect("it opens");
-    let (mut ear, watcher) = opened.expect("a protocol");
-    ear.start(Nanos(1));
+    let (mut message_reader, watcher) = opened.expect("a protocol");
+    message_reader.start(Nanos(1));
     let packets = |round| {
-        let build = |one: &wire_support::Captured| {
+        let build = |one: &captures::Captured| {
             let (src, dst) = (one.src.socket_addr(), one.dst.socket_addr());
             let mut packet = Build::new(src, dst, Proto::Tcp, one.flags, 0);
             (packet.seq, packet.payload) = (one.seq, one.payload.clone());
             (one.at, packet.bytes())
         };
-        wire_support::continued(&capture, round).iter().map(build).collect::<Vec<_>>()
+        captures::continued(&capture, round).iter().map(build).collect::<Vec<_>>()
     };
     let (mut messages, mut entries) = (0, 0);
     let mut receive = |packets: &[(Nanos, Vec<u8>)]| {
         for (now, bytes) in packets {
             let len = bytes.len() as u32;
             let view = PacketView::parse(bytes, len, 0).expect("a packet");
-            let decoded = ear.listen(*now, &view, bytes);
+            let decoded = message_reader.listen(*now, &view, bytes);
             messages += decoded.0.len() as u64;
             entries += decoded.1.len();
-            ear.pass_on(*now, Some(LinkId::new(NodeId(0), NodeId(1), 3)));
+            message_reader.pass_on(*now, Some(LinkId::new(NodeId(0), NodeId(1), 3)));
         }
     };
     let rounds: Vec<_> = (0..18).map(packets).collect();
     rounds[..2].iter().for_each(|round| receive(round));
     assert_eq!(calls(|| rounds[2..].iter().for_each(|round| receive(round))), 0);
     assert!(messages > 2_500 && entries > 500, "{messages} {entries}");
-    drop(ear);
+    drop(message_reader);
     let ended = watcher.finish().expect("its thread is well").expect("it watched");
     assert_eq!(ended.watched.messages, messages, "all of it was reported");
 }

@@ -3,62 +3,19 @@
 //! The allocator counts memory, which detects sizes that are only claimed in the data. Time is
 //! limited by counting: each step of a decoder makes progress, or reports what is missing.
 
-mod wire_support;
-
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::decoder::KEPT_MAX;
-use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way};
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
+use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way, protocols};
+use raftq_testkit::allocator::{Counting, most};
+use raftq_testkit::captures::recut::Dice;
+use raftq_testkit::captures::{Capture, Captured, capture, names};
 use std::sync::OnceLock;
-use wire_support::recut::Dice;
-use wire_support::{Capture, Captured, capture, names};
-
-struct Counting;
-
-thread_local! {
-    /// The bytes that this thread has allocated, and their maximum.
-    static BYTES: Cell<[isize; 2]> = const { Cell::new([0; 2]) };
-}
-
-fn count(change: isize) {
-    let _ = BYTES.try_with(|bytes| {
-        let [now, most] = bytes.get();
-        bytes.set([now + change, most.max(now + change)]);
-    });
-}
-
-#[expect(unsafe_code, reason = "an allocator is an unsafe trait")]
-// SAFETY: every call is passed on unchanged to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size().cast_signed());
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc(layout) }
-    }
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        count(-layout.size().cast_signed());
-        // SAFETY: the caller's promise.
-        unsafe { System.dealloc(at, layout) }
-    }
-}
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
-
-/// The most additional memory that this thread had allocated while `work` ran, in bytes.
-fn most(work: impl FnOnce()) -> isize {
-    let before = BYTES.with(|bytes| {
-        let [now, _] = bytes.get();
-        bytes.set([now, now]);
-        now
-    });
-    work();
-    BYTES.with(|bytes| bytes.get()[1] - before)
-}
+static ALLOCATOR: Counting = Counting;
 
 /// The bytes of each direction of the captures, joined.
 fn seeds() -> &'static [(Protocol, Vec<u8>)] {
@@ -187,7 +144,7 @@ proptest! {
         let seeds = seeds();
         let dice = &mut Dice(seed);
         let end = Endpoint { addr: 1, port: 1 };
-        for protocol in Protocol::ALL {
+        for &protocol in protocols::ALL {
             let connection = Connection { ends: [end, end], dialler, whole: seed % 2 == 0 };
             let own: Vec<_> = seeds.iter().filter(|(own, _)| *own == protocol).collect();
             let mut bytes = own[which.index(own.len())].1.clone();
@@ -195,7 +152,7 @@ proptest! {
             mutate(&mut bytes, dice, changes);
             let others = own[dice.roll(own.len() as u64) as usize].1.clone();
             let most = most(|| {
-                let mut decoder = protocol.decoder(&connection);
+                let mut decoder = (protocol.decoder)(&connection);
                 for (way, bytes) in [
                     (Way::There, &bytes[..]),
                     (Way::Back, &others[..others.len().min(3_000)]),
@@ -280,7 +237,7 @@ fn a_reader_that_is_flooded_keeps_so_much_and_no_more() {
     head.resize(1_000, 0);
     let (mut flows, mut lost) = (0, 0);
     let most = most(|| {
-        let mut reader = Reader::new(Protocol::Embedded, &[peer]);
+        let mut reader = Reader::new(protocols::embedded::PROTOCOL, &[peer]);
         for port in 1..=3_000 {
             let src = Endpoint { addr: 1, port };
             let mut take = |seq, flags, payload: &[u8]| {

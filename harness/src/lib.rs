@@ -4,20 +4,17 @@
 //! modules, from the top layer down:
 //!
 //! ```text
-//! bin/          raftq-probe, harness-clean
-//! probe         request-response and one-way streams over TCP and UDP, logged as JSON lines
-//! check         checks whether the cluster kept its promises
 //! clients       client threads, the history they write, and whether writes succeed
-//! workload      chooses the next call of a client
+//! workloads     what clients do, and how their history is judged
+//! check         what the checkers of workloads share
 //! cluster       real processes in their network: start, kill, pause, leader, members
 //! adapter       how one Raft implementation is started, called and interpreted
 //! history       the calls of clients and their answers
 //! system        types that adapters, clusters and clients share
 //! process       processes that end with their owner
-//! family        a node's process and all its descendants, handled as one
-//! firewall      compares firewall rules before and after a run
+//! process_tree  a node's process and all its descendants, handled as one
 //! netns         a bridge with a namespace per node, or one namespace with loopback
-//! starvation    how long threads waited for a processor
+//! starvation    how long threads waited for a CPU
 //! owner         names that identify their owner process
 //! ```
 //!
@@ -29,25 +26,23 @@ pub mod adapter;
 pub mod check;
 pub mod clients;
 pub mod cluster;
-pub mod family;
-pub mod firewall;
 pub mod helper;
 pub mod history;
 pub mod netns;
 pub mod owner;
-pub mod probe;
 pub mod process;
+pub mod process_tree;
 pub mod starvation;
 pub mod system;
-pub mod workload;
+pub mod workloads;
 
-pub use raftq_common::{Error, Result, clock, error, input, number, schema, slip, text};
+pub use raftq_common::{Error, Result, clock, error, input, number, schema, text};
 
 /// Removes what killed owners left on this host: node processes, namespaces with the processes in
-/// them, and folders. Returns a description of each removed object. Objects of living processes are
-/// kept.
+/// them, and directories. Returns a description of each removed object. Objects of living processes
+/// are kept.
 pub fn clean() -> Result<Vec<String>> {
-    let mut removed = family::clean_processes()?;
+    let mut removed = process_tree::clean_processes()?;
     removed.extend(netns::clean_host()?);
     removed.extend(owner::clean_scratch());
     Ok(removed)

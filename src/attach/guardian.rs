@@ -9,18 +9,17 @@
 //! Which of the two removes the rules is decided by one compare-and-swap on the shared page: either
 //! raftq has left the attached phase, or the guardian has.
 
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
-use crate::kernel::door;
-use crate::kernel::heart::hurry::Hurry;
-use crate::kernel::heart::{Heart, Phase};
-use crate::kernel::iptables::{self, Installed};
-use crate::kernel::pidfd;
+use crate::kernel::control_socket::listener;
+use crate::kernel::firewall::iptables::{self, Installed};
 use crate::kernel::poll::Poller;
-use crate::kernel::record;
+use crate::kernel::process::capabilities::{self, limit_thread};
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
+use crate::kernel::process::heartbeat::{Heartbeat, Phase};
+use crate::kernel::recovery::{paused, record};
 use crate::time::Nanos;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use raftq_common::clock;
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, Write};
 use std::os::fd::AsFd;
@@ -38,12 +37,12 @@ const FROZEN: Nanos = Nanos::from_millis(250);
 
 /// What the guardian has to remove. It receives this before any rule is put in.
 #[derive(Debug, Serialize, Deserialize)]
-struct Charge {
+struct CleanupList {
     run_id: String,
     installed: Vec<Installed>,
 }
 
-impl Charge {
+impl CleanupList {
     /// The rules where they are now, from raftq's record: they move with nodes that start again in
     /// another namespace.
     fn installed(&self) -> Vec<Installed> {
@@ -63,8 +62,8 @@ pub struct Guardian {
 
 impl Guardian {
     /// Starts the guardian, and sends it what to remove.
-    pub fn start(heart: &Heart, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
-        let page = heart.as_fd().try_clone_to_owned()?;
+    pub fn start(heartbeat: &Heartbeat, run_id: &str, installed: &[Installed]) -> io::Result<Self> {
+        let page = heartbeat.as_fd().try_clone_to_owned()?;
         let mut child = Command::new("/proc/self/exe")
             .arg("guardian")
             .stdin(Stdio::piped())
@@ -73,7 +72,7 @@ impl Guardian {
             .process_group(0)
             .spawn()?;
         let mut pipe = child.stdin.take();
-        let charge = Charge { run_id: run_id.into(), installed: installed.to_vec() };
+        let charge = CleanupList { run_id: run_id.into(), installed: installed.to_vec() };
         if let Some(pipe) = &mut pipe {
             serde_json::to_writer(&mut *pipe, &charge)?;
             pipe.write_all(b"\n")?;
@@ -117,7 +116,7 @@ pub fn main() -> ExitCode {
 }
 
 fn guard() -> io::Result<()> {
-    let heart = Heart::open(io::stdout().as_fd().try_clone_to_owned()?)
+    let heartbeat = Heartbeat::open(io::stdout().as_fd().try_clone_to_owned()?)
         .map_err(|_| io::Error::other("raftq starts this by itself; it is not for use by hand"))?;
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
@@ -125,34 +124,34 @@ fn guard() -> io::Result<()> {
         // raftq died before it had sent what it would put in, so it never put it in.
         return Ok(());
     }
-    let charge: Charge = serde_json::from_str(&line)?;
-    limit_thread(capabilities::FIREWALL, Some(&record::folder()));
+    let charge: CleanupList = serde_json::from_str(&line)?;
+    limit_thread(capabilities::FIREWALL, Some(&record::directory()));
     let mut poller = Poller::new()?;
     let stdin = io::stdin();
     poller.add(stdin.as_fd())?;
-    let (mut look_again, mut looked, mut thawed) = (Nanos::ZERO, clock::now(), Nanos::ZERO);
+    let (mut look_again, mut looked, mut thawed) = (Nanos::ZERO, clock::now_ns(), Nanos::ZERO);
     loop {
         // Nothing more is sent through the pipe, so it is readable only when it is closed.
         let gone = poller.wait(LOOK)? > 0;
-        let now = clock::now();
+        let now = clock::now_ns();
         // If this check is late, the guardian was frozen together with raftq, as in a paused
         // container. Which of them continues first is chance, so raftq gets its full time again.
         if now.saturating_sub(looked) > FROZEN {
             thawed = now;
         }
         looked = now;
-        match heart.phase() {
+        match heartbeat.phase() {
             Phase::Finished => return Ok(()),
             _ if gone => {
                 after_death(&charge);
                 return Ok(());
             }
             Phase::Attached
-                if now.saturating_sub(heart.last_beat().max(thawed)) > STUCK
-                    && heart.change(Phase::Attached, Phase::TakenAway) =>
+                if now.saturating_sub(heartbeat.last_beat().max(thawed)) > STUCK
+                    && heartbeat.change(Phase::Attached, Phase::TakenAway) =>
             {
                 take_away(&charge, "raftq does not respond");
-                look_again = clock::now() + STUCK;
+                look_again = clock::now_ns() + STUCK;
             }
             // If raftq was stopped while it attached, programs that it had started may put rules in
             // only now.
@@ -170,11 +169,11 @@ fn guard() -> io::Result<()> {
 /// Cleans up after raftq has died. Programs that it had started to put rules in may still run, and
 /// hold the lock. There is time to wait for them: raftq's queues are closed, so its rules let
 /// packets pass.
-fn after_death(charge: &Charge) {
+fn after_death(charge: &CleanupList) {
     // First, because the rest may take its time.
     resume(charge);
     // Nothing listens there any more, whether the rules can be removed or not.
-    if let Err(e) = door::forget(&door::path(&charge.run_id)) {
+    if let Err(e) = listener::forget(&listener::path(&charge.run_id)) {
         say(&format!("could not remove its control socket ({e})"));
     }
     let lock = record::lock();
@@ -190,8 +189,8 @@ fn after_death(charge: &Charge) {
 }
 
 /// Resumes the processes that raftq has stopped. Returns whether that succeeded.
-fn resume(charge: &Charge) -> bool {
-    match pidfd::resume_all(&charge.run_id) {
+fn resume(charge: &CleanupList) -> bool {
+    match paused::resume_all(&charge.run_id) {
         Ok(0) => true,
         Ok(n) => {
             say(&format!("resumed {n} processes that raftq had stopped"));
@@ -205,8 +204,8 @@ fn resume(charge: &Charge) -> bool {
 }
 
 /// Resumes stopped processes and removes all rules. Returns whether nothing is left.
-fn take_away(charge: &Charge, why: &str) -> bool {
-    let _hurry = Hurry::begin();
+fn take_away(charge: &CleanupList, why: &str) -> bool {
+    let _hurry = RaisedPriority::begin();
     let mut whole = resume(charge);
     let all = charge.installed();
     for (installed, result) in all.iter().zip(iptables::remove_all(&all)) {

@@ -2,47 +2,45 @@
 //! last. All of it is undone in the reverse order, however raftq ends (`attached/`).
 
 pub mod attached;
-pub mod elsewhere;
 pub mod gaps;
 pub mod guardian;
-pub mod homes;
-mod opening;
+pub mod node_locations;
 pub mod outcome;
+mod queues;
+pub mod remote_hosts;
 pub mod selecting;
 
 use crate::attach::attached::Attached;
-use crate::attach::attached::following::Following;
-use crate::datapath::asker;
-use crate::datapath::capture;
-use crate::datapath::capture::{Names, Pcap};
-use crate::datapath::copies;
-use crate::datapath::mailbox;
-use crate::datapath::monitor;
-use crate::datapath::monitor::{Ear, Watcher};
+use crate::datapath::capture::{self, Names, Pcap};
+use crate::datapath::monitor::{self, MessageReader, Watcher};
 use crate::datapath::verdict_loop::VerdictLoop;
 use crate::datapath::wiring::Wiring;
+use crate::datapath::{copies, mailbox, socket_lookup};
 use crate::engine::{Engine, Limits, Prepared};
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::chains::Spec;
-use crate::kernel::heart::Heart;
-use crate::kernel::inject::Injectors;
-use crate::kernel::iptables::{self};
-use crate::kernel::losses::Losses;
-use crate::kernel::nfq_twin::NfqTwin;
-use crate::kernel::nfqueue::NfQueue;
-use crate::kernel::pidfd::Paused;
+use crate::kernel::doctor;
+use crate::kernel::firewall::bypass_check::BypassCheck;
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::iptables;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::links;
+use crate::kernel::net::topology::{self, Plan};
+use crate::kernel::packets::inject::Injectors;
+use crate::kernel::process::capabilities::{self, limit_thread};
+use crate::kernel::process::heartbeat::Heartbeat;
+use crate::kernel::process::sched::Urgency;
 use crate::kernel::queue::PacketQueue;
-use crate::kernel::record::{self, Record};
-use crate::kernel::restore::Flavour;
-use crate::kernel::sched::Urgency;
-use crate::kernel::standing::Standing;
-use crate::kernel::topology::{self, Plan};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clean, clock, doctor, links, orphans};
+use crate::kernel::queue::losses::Losses;
+use crate::kernel::queue::nfq_crate::NfqCrateQueue;
+use crate::kernel::queue::nfqueue::NfQueue;
+use crate::kernel::recovery::paused::Paused;
+use crate::kernel::recovery::record::{self, Record};
+use crate::kernel::recovery::{clean, orphans};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
-use opening::{Opened, Opening, open_queues};
+use attached::address_changes::Following;
+use queues::{Opened, Opening, open_queues};
+use raftq_common::{Error, clock};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -80,7 +78,7 @@ pub struct Options<'a> {
 }
 
 /// Attaches to the cluster of this table.
-pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
+pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
     let whole = table.protocol.is_some();
     match options.queue {
         QueueKind::Raw => {
@@ -91,7 +89,7 @@ pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trou
             // The `nfq` crate can neither have a second queue nor change its settings later.
             let gso = !table.needs_segments();
             let whole = whole || table.needs().bytes;
-            let opening = Opening { open: NfqTwin::open, gso, whole, has_second: false };
+            let opening = Opening { open: NfqCrateQueue::open, gso, whole, has_second: false };
             attach_with(table, options, opening)
         }
     }
@@ -101,7 +99,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     table: Arc<Table>,
     options: &Options<'_>,
     opening: Opening<Q>,
-) -> Result<Attached, Trouble> {
+) -> Result<Attached, Error> {
     doctor::privileged()?;
     // The remains of a killed raftq would be in the way.
     let cleaned = clean::clean()?;
@@ -136,15 +134,15 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     for (site, &queue) in plan.sites.iter().zip(&opened.numbers) {
         let spec = Spec { site, nodes: &table.nodes, chain: &chain, queue };
         for ready in iptables::prepare(&spec, flavour)? {
-            let (state, sentences) = Standing::new(&spec, &ready.installed);
+            let (state, sentences) = BypassCheck::new(&spec, &ready.installed);
             standing.push(state);
             warnings.extend(sentences);
             prepared.push(ready);
         }
     }
     record.intend(&mut prepared, &others);
-    let heart = Arc::new(Heart::new().map_err(|e| no_memory(&e))?);
-    let mut attached = start_loop(table, options, plan, flavour, opened, record, heart)?;
+    let heartbeat = Arc::new(Heartbeat::new().map_err(|e| no_memory(&e))?);
+    let mut attached = start_loop(table, options, plan, flavour, opened, record, heartbeat)?;
     attached.warnings.append(&mut warnings);
     attached.standing = standing;
     attached.keep_guarded()?;
@@ -154,7 +152,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     match (options.local, options.observes) {
         // Another host sets the time.
         (Some(_), _) => {}
-        (None, true) => attached.observe_from(clock::now())?,
+        (None, true) => attached.observe_from(clock::now_ns())?,
         (None, false) => attached.start_clock()?,
     }
     Ok(attached)
@@ -167,10 +165,10 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     flavour: Flavour,
     opened: Opened<Q>,
     record: Record,
-    heart: Arc<Heart>,
-) -> Result<Attached, Trouble> {
-    let failed = |e: io::Error| Trouble::new(format!("cannot start the verdict loop ({e})"), "");
-    let shared = asker::shared_nodes(&plan);
+    heartbeat: Arc<Heartbeat>,
+) -> Result<Attached, Error> {
+    let failed = |e: io::Error| Error::new(format!("cannot start the verdict loop ({e})"));
+    let shared = socket_lookup::shared_nodes(&plan);
     let prepared = Prepared::new(Arc::clone(&table), None, |node| shared.contains(&node));
     let counters = Arc::clone(prepared.counters());
     let engine = Engine::new(prepared, Limits::for_queues(opened.losses.len()));
@@ -182,11 +180,11 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let (tracer, writer, of_copies) = trace.map_or((None, None, None), |opened| {
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
-    let (mut ear, watcher) = open_watch(options.wire, &table)?.unzip();
+    let (mut message_reader, watcher) = open_watch(options.wire, &table)?.unzip();
     let (copies, queues_all) = match places {
         Ok(places) => {
-            let stacks = (shared.as_slice(), asker::open_stacks(&table, &plan)?);
-            let readers = (ear.take(), of_copies);
+            let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan)?);
+            let readers = (message_reader.take(), of_copies);
             let elsewhere = plan.elsewhere(table.nodes.len());
             let reports = reports_out.clone();
             let copies = copies::start(places, &table, elsewhere, stacks, readers, reports);
@@ -196,8 +194,8 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     };
     let (injectors, no_injection) = match Injectors::open(&table.nodes, &plan) {
         Ok(injectors) => (injectors, None),
-        Err(trouble) if table.needs().injects => return Err(trouble),
-        Err(trouble) => (Injectors::none(), Some(trouble)),
+        Err(error) if table.needs().injects => return Err(error),
+        Err(error) => (Injectors::none(), Some(error)),
     };
     let exits = |site| injectors.exits(site);
     let (following, warnings) = Following::new(&table.nodes, &plan, opened.reopens, exits);
@@ -206,16 +204,13 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         reports: reports_out,
         questions,
         tracer,
-        ear,
+        message_reader,
         injectors,
-        heart: Arc::clone(&heart),
+        heartbeat: Arc::clone(&heartbeat),
     };
-    let asker = if shared.is_empty() {
-        None
-    } else {
-        let stacks = asker::open_stacks(&table, &plan)?;
-        Some(asker::start(stacks, questions_in, orders.clone(), options.urgent).map_err(failed)?)
-    };
+    let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan));
+    let ask = |stacks| socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent);
+    let asker = stacks.transpose()?.map(ask).transpose().map_err(failed)?;
     let urgent = options.urgent;
     let (sender, receiver) = crossbeam_channel::bounded(1);
     let thread = std::thread::Builder::new()
@@ -245,7 +240,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         queue: options.queue,
         no_injection,
         orders,
-        heart,
+        heartbeat,
         record,
         guardian: None,
         standing: Vec::new(),
@@ -265,7 +260,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         arrived: copies.as_ref().map(|copies| Arc::clone(&copies.arrived)),
         copies,
         elsewhere: None,
-        patience: attached::ANSWER,
+        timeout: attached::ANSWER,
         thread: Some(thread),
         _asker: asker,
     })
@@ -276,7 +271,7 @@ fn open_trace(
     options: &Options<'_>,
     table: &Arc<Table>,
     reads_copies: bool,
-) -> Result<Option<(capture::Opened, Names)>, Trouble> {
+) -> Result<Option<(capture::Opened, Names)>, Error> {
     let copies = reads_copies && options.pcap.is_some_and(|pcap| pcap.all);
     let asked = capture::CaptureOptions { lines: options.trace, pcap: options.pcap, copies };
     if asked.lines.is_none() && asked.pcap.is_none() {
@@ -285,7 +280,7 @@ fn open_trace(
     let names = Names::new(Arc::clone(table));
     let opened = capture::open(&asked, names.clone()).map_err(|(path, e)| {
         let option = if Some(path.as_path()) == options.trace { "--trace" } else { "--pcap" };
-        Trouble::new(
+        Error::with_hint(
             format!("cannot write {} ({e})", path.display()),
             format!("name another file with {option}"),
         )
@@ -296,20 +291,20 @@ fn open_trace(
 fn open_watch(
     copy: Option<monitor::Copy<'_>>,
     table: &Table,
-) -> Result<Option<(Ear, Watcher)>, Trouble> {
+) -> Result<Option<(MessageReader, Watcher)>, Error> {
     monitor::open(table, copy).map_err(|e| {
         let shown = match copy {
             Some(monitor::Copy::File(path)) => path,
             _ => Path::new("what is said on the wire"),
         };
         let shown = shown.display();
-        Trouble::new(
+        Error::with_hint(
             format!("cannot read Raft messages in {shown} ({e})"),
             "name another file with --wire",
         )
     })
 }
 
-fn no_memory(e: &io::Error) -> Trouble {
-    Trouble::new(format!("cannot allocate shared memory ({e})"), "")
+fn no_memory(e: &io::Error) -> Error {
+    Error::new(format!("cannot allocate shared memory ({e})"))
 }

@@ -3,31 +3,30 @@
 //! Each file has a result of its own. If one cannot be read, the others are still judged, but the
 //! command ends with the exit code for bad input.
 
-use crate::control::status;
-use crate::control::status::Status;
+use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::WIRE;
 use crate::experiment::judge::{NotJudged, judge};
-use crate::kernel::signals::{Signals, Wish};
+use crate::kernel::process::signals::{SignalRequest, Signals};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
-use crate::results::words::CheckVerdict;
-use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch, judge_calls};
+use crate::results::verdicts::CheckVerdict;
+use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
 use raftq_harness::history;
 use raftq_harness::system::Isolation;
 use raftq_harness::text::shown;
+use raftq_harness::workloads::{self, judge_calls};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::fmt::Write as _;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::{fs, io};
 
 /// Arguments of `raftq check`.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CheckArgs {
     /// Histories: history.jsonl; history.edn, history.txt or jepsen.log of Jepsen; Raft messages in
-    /// wire.jsonl; the folder of a run of raftq or Jepsen; - for standard input
+    /// wire.jsonl; the directory of a run of raftq or Jepsen; - for standard input
     #[arg(required = true, value_name = "HISTORY")]
     histories: Vec<PathBuf>,
     #[command(flatten)]
@@ -119,8 +118,8 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     // until it ends: nothing else in this command reads them.
     let signals = Signals::block().map_err(unable)?;
     let interrupted = || {
-        while let Some(wish) = signals.next() {
-            let goes_on = wish == Wish::Stop && signals.stop_here().is_ok();
+        while let Some(signal_request) = signals.next() {
+            let goes_on = signal_request == SignalRequest::Stop && signals.stop_here().is_ok();
             ended.set(ended.get() || !goes_on);
         }
         ended.get()
@@ -128,10 +127,10 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     let (file, initial, budget) = (path.to_owned(), args.initial.clone(), args.budget.into());
     let isolation = args.isolation;
     let work = move |watch: Watch<'_>| {
-        let (mut calls, model) = history::read(&file)?;
+        let mut calls = workloads::read_history(&file)?;
         calls.initial = initial.or(calls.initial);
         calls.header.isolation = isolation.or(calls.header.isolation);
-        judge_calls(&calls, model, budget, watch)
+        judge_calls(&calls, budget, watch)
     };
     let judged = judge(path, &mut Status::new(args.quiet), interrupted, work);
     interrupted();
@@ -146,7 +145,7 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
 /// Files of Jepsen with the same operations; the first that exists is read.
 const JEPSEN: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
-/// Returns the files to judge: for a run's folder, its histories.
+/// Returns the files to judge: for a run's directory, its histories.
 fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
     if !given.is_dir() {
         return Ok(vec![given.to_owned()]);
@@ -176,8 +175,8 @@ fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
         "name the files themselves".to_owned()
     };
     Err(format!(
-        "{} is not the folder of a run: it has no history*.jsonl or wire.jsonl, nor history.edn, \
-         history.txt or jepsen.log of Jepsen; {help}",
+        "{} is not the directory of a run: it has no history*.jsonl or wire.jsonl, nor \
+         history.edn, history.txt or jepsen.log of Jepsen; {help}",
         given.display()
     ))
 }

@@ -2,7 +2,7 @@
 
 use super::lint::put;
 use crate::control::status;
-use crate::kernel::clean::clean_all;
+use crate::kernel::recovery::clean::clean_all;
 use crate::results::outcome::ENVIRONMENT;
 use std::process::ExitCode;
 
@@ -19,8 +19,8 @@ pub(super) struct CleanArgs {
 pub(super) fn run(args: &CleanArgs) -> ExitCode {
     let report = match clean_all() {
         Ok(report) => report,
-        Err(trouble) => {
-            status::put(&format!("raftq clean: {trouble}\n"));
+        Err(error) => {
+            status::put(&format!("raftq clean: {error}\n"));
             return ExitCode::from(ENVIRONMENT);
         }
     };

@@ -2,14 +2,14 @@
 
 use super::lint::put;
 use crate::control::status;
-use crate::kernel::chains::Spec;
-use crate::kernel::container::Proxy;
 use crate::kernel::doctor::{self, Finding, State};
-use crate::kernel::foreign;
-use crate::kernel::iptables::Flavour;
-use crate::kernel::owners::Owners;
-use crate::kernel::sched;
-use crate::kernel::topology::{self, Site};
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::foreign_rules;
+use crate::kernel::firewall::iptables::Flavour;
+use crate::kernel::net::container::Proxy;
+use crate::kernel::net::owners::Owners;
+use crate::kernel::net::topology::{self, Site};
+use crate::kernel::process::sched;
 use crate::packet::NodeId;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::rules::table::Node;
@@ -66,7 +66,7 @@ fn nodes(rules: &Path, args: &DoctorArgs) -> Result<Vec<Node>, Report> {
 fn cluster(nodes: &[Node]) -> Vec<Finding> {
     let plan = match topology::plan(nodes) {
         Ok(plan) => plan,
-        Err(t) => return vec![Finding::missing("cluster", t.cause, &t.way_out)],
+        Err(t) => return vec![Finding::missing("cluster", t.message, &t.hint)],
     };
     let mut all = vec![Finding::ok("cluster", plan.reason)];
     all.extend(plan.sites.iter().filter(|site| site.shared).flat_map(|s| published(s, nodes)));
@@ -75,7 +75,7 @@ fn cluster(nodes: &[Node]) -> Vec<Finding> {
     };
     for site in &plan.sites {
         let spec = Spec { site, nodes, chain: "RAFTQ", queue: 0 };
-        match foreign::warnings(&spec, flavour) {
+        match foreign_rules::warnings(&spec, flavour) {
             Ok(sentences) => all.extend(sentences.into_iter().map(|sentence| {
                 Finding::missing("other programs' rules", sentence, "").optional()
             })),
@@ -102,7 +102,7 @@ fn published(site: &Site, nodes: &[Node]) -> Vec<Finding> {
         let what = format!("node {}", nodes[usize::from(id.0)].name);
         let detail =
             format!("{proxy} listens at its address: packets between the nodes do not pass there");
-        Some(Finding::missing(what, detail, &proxy.way_out()))
+        Some(Finding::missing(what, detail, &proxy.hint()))
     };
     found.nodes.into_iter().filter_map(finding).collect()
 }

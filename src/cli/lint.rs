@@ -4,10 +4,10 @@
 use crate::control::status;
 use crate::experiment::{repeat, verdict};
 use crate::fleet;
-use crate::nemesis::reach::Reach;
+use crate::nemesis::allowed_faults::Reach;
 use crate::results::outcome::BAD_INPUT;
-use crate::rules::scenario::{self, Replacements, Scenario};
 use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
+use crate::scenario::{self, Replacements, Scenario};
 use raftq_bus::Access;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use serde_json::json;
@@ -70,7 +70,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         return print(&rules::schema(), false);
     }
     if args.scenario_schema {
-        return print(&rules::scenario::schema(), false);
+        return print(&crate::scenario::schema(), false);
     }
     if args.adapter_schema {
         return print(&raftq_harness::adapter::schema(), false);
@@ -92,9 +92,9 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
     let access = Access { urls: args.fleet.clone(), ..Access::default() };
     let rules = |compiled: Compiled| {
         if !args.fleet.is_empty()
-            && let Err(trouble) = fleet::check(&compiled.table, &access, None)
+            && let Err(refusal) = fleet::check(&compiled.table, &access, None)
         {
-            let error = Diagnostic::error(trouble.cause).help(trouble.way_out);
+            let error = Diagnostic::error(refusal.message).help(refusal.hint);
             return Err(Report::without_place(vec![error]));
         }
         Ok(Valid::Rules(Box::new(compiled)))
@@ -152,7 +152,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
 fn attachable(compiled: Compiled) -> Result<Compiled, Report> {
     let of_hosts = compiled.table.faults.iter().filter(|fault| fault.host.is_some());
     let refused = of_hosts.filter_map(|it| Reach::Signals.check(std::slice::from_ref(it)).err());
-    let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.cause).help(it.way_out)).collect();
+    let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.message).help(it.hint)).collect();
     if errors.is_empty() { Ok(compiled) } else { Err(Report::without_place(errors)) }
 }
 

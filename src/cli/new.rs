@@ -105,8 +105,8 @@ fn with_adapter(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::scenario::{Replacements, Scenario};
     use crate::rules::{Inputs, Source};
+    use crate::scenario::{Replacements, Scenario};
     use raftq_harness::adapter::Adapter;
     use std::path::Path;
 
@@ -135,8 +135,8 @@ mod tests {
         let read = Scenario::from_source(scenario, Path::new("new"), &replace);
         let (scenario, warnings) = read.unwrap_or_else(|report| panic!("{}", report.render(false)));
         assert_eq!((scenario.adapter.as_str(), warnings.render(false).as_str()), ("etcd:v3.5", ""));
-        let folder = tempfile::tempdir().expect("a folder");
-        let adapter = folder.path().join("adapter.yaml");
+        let directory = tempfile::tempdir().expect("a directory");
+        let adapter = directory.path().join("adapter.yaml");
         std::fs::write(&adapter, ADAPTER).expect("a file");
         let adapter = Adapter::load(&adapter.display().to_string()).expect("a valid adapter");
         assert_eq!(adapter.promises().len(), 2);

@@ -2,7 +2,7 @@
 //! undecided from then on.
 
 use super::{Control, RULES_LOOK};
-use crate::kernel::standing::Gap;
+use crate::kernel::firewall::bypass_check::Gap;
 use crate::results::gap::{self, Missing};
 
 /// The most gaps that the main thread records. One is enough for the verdict.
@@ -11,8 +11,8 @@ const GAPS_MAX: usize = 200;
 impl Control<'_> {
     /// Looks for all gaps at the end of the run, and for nodes that are still absent.
     pub(super) fn look_at_last(&mut self) {
-        if let Err(trouble) = self.follow(true) {
-            self.passed_unseen(format!("at the end raftq could not find its nodes: {trouble}"));
+        if let Err(error) = self.follow(true) {
+            self.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
         }
         self.look_for_gaps();
     }

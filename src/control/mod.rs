@@ -2,26 +2,26 @@
 //! check that the rules are still in place. No packet waits for any of it.
 
 pub(crate) mod activations;
+pub mod after_rules;
 pub mod api;
-pub(crate) mod awaited;
-pub mod ended;
+pub(crate) mod event_rules;
 mod final_faults;
-mod following;
 mod gaps;
 pub mod healing;
-mod listing;
-mod looking;
-mod measuring;
+mod live_snapshot;
+mod metric_values;
 mod no_messages;
-mod pausing;
+mod node_restarts;
 pub(crate) mod phases;
 pub mod remote;
 mod reports;
+mod rule_states;
 mod selecting;
 pub mod session;
+pub mod signal_requests;
 pub mod status;
+mod suspend;
 mod switching;
-pub mod wishes;
 
 use crate::attach::attached::Attached;
 use crate::attach::gaps::Growth;
@@ -29,20 +29,15 @@ use crate::attach::outcome::Circumstances;
 use crate::attach::{self, Options};
 use crate::control::activations::Activations;
 use crate::control::api::serve::Server;
-use crate::control::awaited::Awaited;
-use crate::control::ended::RulesEnded;
 use crate::control::healing::Healing;
 use crate::control::remote::{Command, Controller};
 use crate::control::status::Status;
-use crate::control::wishes::{Behind, Wishes};
 use crate::datapath::mailbox::Order;
-use crate::kernel::clock;
-use crate::kernel::door::{Door, Listen};
-use crate::kernel::heart::hurry::Hurry;
+use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::signals::Wish;
-use crate::kernel::tone::Line;
-use crate::kernel::trouble::Trouble;
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
+use crate::kernel::process::signals::SignalRequest;
+use crate::kernel::terminal::color::Line;
 use crate::nemesis::binding::parked;
 use crate::nemesis::{Disturb, Happened, Hosted};
 use crate::observe::Invariant;
@@ -52,8 +47,12 @@ use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
 use crate::rules::{Compiled, Report as RuleReport, Source, Table};
 use crate::time::Nanos;
-use looking::Recent;
+use after_rules::RulesEnded;
+use event_rules::Awaited;
+use live_snapshot::Recent;
+use raftq_common::{Error, clock};
 use selecting::{Selecting, how_queued};
+use signal_requests::{Behind, SignalRequests};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -104,7 +103,7 @@ pub struct Run<'a> {
 }
 
 /// Attaches to the cluster of a table.
-pub type Attach<'a> = &'a dyn Fn(Arc<Table>, &Options<'_>) -> Result<Attached, Trouble>;
+pub type Attach<'a> = &'a dyn Fn(Arc<Table>, &Options<'_>) -> Result<Attached, Error>;
 
 /// Turns the progress of the rules into a status line.
 pub type Beside<'a> = &'a dyn Fn(&Progress) -> Option<Line>;
@@ -123,7 +122,7 @@ pub struct Progress {
 }
 
 /// Attaches, runs and detaches.
-pub fn run(table: Table, run: &Run<'_>) -> Result<Outcome, Trouble> {
+pub fn run(table: Table, run: &Run<'_>) -> Result<Outcome, Error> {
     apply(table, run, |ended| ended.detach(run.controller))
 }
 
@@ -132,8 +131,8 @@ pub fn apply<T>(
     table: Table,
     run: &Run<'_>,
     finish: impl FnOnce(RulesEnded) -> T,
-) -> Result<T, Trouble> {
-    let wishes = Wishes::of(run.behind.as_ref())?;
+) -> Result<T, Error> {
+    let signal_requests = SignalRequests::of(run.behind.as_ref())?;
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
     let mut status = Status::new(run.quiet).mute(run.behind.is_some());
@@ -143,7 +142,7 @@ pub fn apply<T>(
     let scheduled = idle.as_ref().unwrap_or(&table);
     let disturb = Disturb::new(scheduled, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
-    let loopback = run.listen.map(Door::loopback).transpose()?;
+    let loopback = run.listen.map(ControlListener::loopback).transpose()?;
     let written = run.end_of(scheduled);
     let table = Arc::new(parked(table));
     let mut attached = match run.attach {
@@ -165,15 +164,19 @@ pub fn apply<T>(
     let (server, commands) = match run.controller {
         // Only the controller switches rules.
         Some(controller) => {
-            let early =
-                remote::start_with(controller, &mut attached, &wishes, run.options.observes)?;
-            let ended = || Trouble::new("the run was ended before its rules' clock started", "");
+            let early = remote::start_with(
+                controller,
+                &mut attached,
+                &signal_requests,
+                run.options.observes,
+            )?;
+            let ended = || Error::new("the run was ended before its rules' clock started");
             (None, early.ok_or_else(ended)?)
         }
         None => (switching::serve(&mut attached, loopback, &mut status)?, Vec::new()),
     };
     // Threads that were started before have given up their privileges themselves.
-    following::limit_privileges(run);
+    node_restarts::limit_privileges(run);
     if let Some(behind) = &run.behind {
         (behind.ready)(attached.run_id());
     }
@@ -193,14 +196,14 @@ pub fn apply<T>(
         server,
         status,
         run,
-        wishes,
+        signal_requests,
         commands,
     };
     control.report_warnings();
-    if let Err(trouble) = control.go() {
+    if let Err(error) = control.go() {
         // The rules have acted until then, so the run has a result all the same.
         control.end.broken = true;
-        control.attached.warnings.push(trouble.to_string());
+        control.attached.warnings.push(error.to_string());
     }
     Ok(control.finish(finish))
 }
@@ -208,7 +211,7 @@ pub fn apply<T>(
 struct Control<'a> {
     run: &'a Run<'a>,
     attached: Attached,
-    wishes: Wishes<'a>,
+    signal_requests: SignalRequests<'a>,
     /// Commands of the controller that came before the rules' clock started.
     commands: Vec<Command>,
     /// Receives requests from clients; `None` if it could not be started.
@@ -259,16 +262,16 @@ struct Look {
     next: Nanos,
     growth: Growth,
     nodes_moved: bool,
-    absences: following::Absences,
+    absences: node_restarts::Absences,
     /// How many terminals there were at the start.
     terminals: usize,
 }
 
 impl Control<'_> {
-    fn go(&mut self) -> Result<(), Trouble> {
-        let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    fn go(&mut self) -> Result<(), Error> {
+        let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
-        poller.add(self.wishes.as_fd()).map_err(unable)?;
+        poller.add(self.signal_requests.as_fd()).map_err(unable)?;
         poller.add(self.attached.reports.bell.as_fd()).map_err(unable)?;
         if let Some(server) = &self.server {
             poller.add(server.calls.bell.as_fd()).map_err(unable)?;
@@ -281,7 +284,7 @@ impl Control<'_> {
             poller.add(calls.bell()).map_err(unable)?;
         }
         loop {
-            let now = clock::now();
+            let now = clock::now_ns();
             if self.is_over(now) {
                 return Ok(());
             }
@@ -292,18 +295,18 @@ impl Control<'_> {
                 .map_or(TICK, |at| (self.attached.start + at).saturating_sub(now));
             let wait = left.min(TICK).min(due).max(Nanos::from_millis(1));
             poller.wait(wait).map_err(unable)?;
-            while let Some(wish) = self.wishes.next() {
-                match wish {
-                    Wish::End => {
+            while let Some(signal_request) = self.signal_requests.next() {
+                match signal_request {
+                    SignalRequest::End => {
                         self.end.interrupted = true;
                         return Ok(());
                     }
-                    Wish::Reload if self.has_lost_its_terminal() => {
+                    SignalRequest::Reload if self.has_lost_its_terminal() => {
                         self.end.interrupted = true;
                         return Ok(());
                     }
-                    Wish::Reload => self.reload(),
-                    Wish::Stop => self.stop()?,
+                    SignalRequest::Reload => self.reload(),
+                    SignalRequest::Stop => self.stop()?,
                 }
             }
             let awaited = self.awaited.events(&self.attached.table, self.t());
@@ -318,7 +321,7 @@ impl Control<'_> {
             self.select_links();
             self.follow(false)?;
             self.disturb()?;
-            if self.look_after(clock::now())? {
+            if self.look_after(clock::now_ns())? {
                 return Ok(());
             }
         }
@@ -349,8 +352,8 @@ impl Control<'_> {
     }
 
     /// Starts and ends the rules and faults that the verdict loop does not handle by itself.
-    fn disturb(&mut self) -> Result<(), Trouble> {
-        let t = clock::now().saturating_sub(self.attached.start);
+    fn disturb(&mut self) -> Result<(), Error> {
+        let t = clock::now_ns().saturating_sub(self.attached.start);
         if t == Nanos::ZERO || self.attached.start == Nanos::ZERO || self.is_replaced() {
             return Ok(());
         }
@@ -374,7 +377,7 @@ impl Control<'_> {
 
     /// Reports phases when they begin and end. A phase itself does nothing, its rules do.
     fn report_phases(&mut self) {
-        let t = clock::now().saturating_sub(self.attached.start);
+        let t = clock::now_ns().saturating_sub(self.attached.start);
         for happened in phases::between(&self.attached.table, self.reported.phases, t) {
             self.status.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
             self.announce(&happened);
@@ -409,13 +412,13 @@ impl Control<'_> {
             if let Some(controller) = self.run.controller {
                 controller.warn(warning);
             }
-            self.reported.recent.note(&looking::of_raftq(t, &format!("warning: {warning}")));
+            self.reported.recent.note(&live_snapshot::of_raftq(t, &format!("warning: {warning}")));
         }
         self.reported.warnings = self.attached.warnings.len();
     }
 
     /// Does the regular checks. Returns whether the run has to end.
-    fn look_after(&mut self, now: Nanos) -> Result<bool, Trouble> {
+    fn look_after(&mut self, now: Nanos) -> Result<bool, Error> {
         if self.attached.is_broken() {
             self.end.broken = true;
             if self.attached.was_taken_away() {
@@ -481,8 +484,8 @@ impl Control<'_> {
                 if !compiled.warnings.is_empty() {
                     self.status.show(&compiled.warnings.render(status::color()));
                 }
-                if let Err(trouble) = self.reread(compiled.table) {
-                    self.keep_old(&trouble.to_string());
+                if let Err(error) = self.reread(compiled.table) {
+                    self.keep_old(&error.to_string());
                 }
             }
             Err(report) => {
@@ -503,10 +506,13 @@ impl Control<'_> {
 
     /// Reads reports until no table is pending: the counts to be read belong to the last table.
     fn settle(&mut self) {
-        let limit = clock::now() + SETTLING;
+        let limit = clock::now_ns() + SETTLING;
         loop {
             self.read_reports();
-            if self.tables.pending.is_empty() || self.attached.is_broken() || clock::now() > limit {
+            if self.tables.pending.is_empty()
+                || self.attached.is_broken()
+                || clock::now_ns() > limit
+            {
                 return;
             }
             poll::pause(Nanos::from_millis(1));
@@ -515,14 +521,14 @@ impl Control<'_> {
 
     fn finish<T>(mut self, finish: impl FnOnce(RulesEnded) -> T) -> T {
         // High priority until `detach`, which asks for it itself.
-        let hurry = Hurry::begin();
+        let hurry = RaisedPriority::begin();
         self.settle();
         self.look_at_last();
         // This closes the control socket, so no rule is switched from here on.
         self.server = None;
         self.warn_of_silence(!self.end.interrupted);
         self.status.clear();
-        let now = clock::now();
+        let now = clock::now_ns();
         let seconds = now.saturating_sub(self.attached.start).as_secs_f64();
         let mut circumstances = Circumstances::of(&self.attached, seconds);
         circumstances.growth = self.look.growth.clone();

@@ -2,12 +2,12 @@
 //! those for clients, or the traffic is encrypted.
 
 use super::Control;
-use crate::datapath::monitor::tally::Tally;
+use crate::datapath::monitor::counts::Tally;
 use crate::time::Nanos;
 
 /// After this long a message was read from any cluster that is up: heartbeats come every second at
 /// least.
-const PATIENCE: Nanos = Nanos::from_secs(5);
+const TIMEOUT: Nanos = Nanos::from_secs(5);
 
 impl Control<'_> {
     /// Whether the wire is watched for messages, and none was read so far.
@@ -28,7 +28,7 @@ impl Control<'_> {
         let Some(protocol) = table.protocol.filter(|_| !self.reported.silence) else { return };
         let needs =
             table.needs_messages() || (self.disturb.is_waiting() && !self.disturb.can_ask());
-        if !needs || !(is_over || self.t() >= PATIENCE) || !self.has_no_messages() {
+        if !needs || !(is_over || self.t() >= TIMEOUT) || !self.has_no_messages() {
             return;
         }
         self.reported.silence = true;
@@ -38,7 +38,7 @@ impl Control<'_> {
             "no Raft message of {} was seen at the addresses in `cluster.nodes`{at}: use the ports \
              at which the nodes reach each other, not those for clients; encrypted traffic cannot \
              be read",
-            protocol.word(),
+            protocol.name,
         ));
     }
 }

@@ -1,18 +1,17 @@
-//! A raftq whose rules are decided about on another host: it gets tables and orders from there, and
+//! Agent mode: raftq gets its rule tables and commands from a controller on another host, and
 //! sends reports back. It has no schedule of its own, and ends when it is asked to.
 
 use super::Control;
+use super::signal_requests::SignalRequests;
 use super::switching::Why;
-use super::wishes::Wishes;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
-use crate::kernel::clock;
 use crate::kernel::poll::Poller;
-use crate::kernel::signals::Wish;
-use crate::kernel::trouble::Trouble;
+use crate::kernel::process::signals::SignalRequest;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -53,18 +52,18 @@ pub enum Command {
 pub(super) fn start_with(
     controller: &dyn Controller,
     attached: &mut Attached,
-    wishes: &Wishes<'_>,
+    signal_requests: &SignalRequests<'_>,
     observes: bool,
-) -> Result<Option<Vec<Command>>, Trouble> {
+) -> Result<Option<Vec<Command>>, Error> {
     controller.attached(attached);
-    let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(controller.bell()).map_err(unable)?;
-    poller.add(wishes.as_fd()).map_err(unable)?;
+    poller.add(signal_requests.as_fd()).map_err(unable)?;
     let (mut origin, mut lead, mut early) = (None, (!observes).then_some(Nanos::ZERO), Vec::new());
     loop {
-        while let Some(wish) = wishes.next() {
-            if wish == Wish::End {
+        while let Some(signal_request) = signal_requests.next() {
+            if signal_request == SignalRequest::End {
                 return Ok(None);
             }
         }
@@ -78,11 +77,10 @@ pub(super) fn start_with(
                 }
                 Command::StartAfter(after) => {
                     lead = Some(after);
-                    let late = clock::now().saturating_sub(attached.start + after);
+                    let late = clock::now_ns().saturating_sub(attached.start + after);
                     if late > Nanos::ZERO {
                         let ms = late.as_secs_f64() * 1e3;
-                        let what =
-                            format!("rules acted only from {ms:.1} ms on, because it is slow");
+                        let what = format!("started its rules {ms:.1} ms late");
                         attached.warnings.push(what);
                     }
                 }
@@ -90,7 +88,7 @@ pub(super) fn start_with(
             }
         }
         let start = origin.zip(lead).map(|(origin, lead): (Nanos, _)| origin + lead);
-        let left = start.map(|at| at.saturating_sub(clock::now()));
+        let left = start.map(|at| at.saturating_sub(clock::now_ns()));
         if let (Some(at), Some(Nanos::ZERO)) = (start, left) {
             if observes {
                 attached.start_rules_after(lead)?;
@@ -105,7 +103,7 @@ pub(super) fn start_with(
 
 impl Control<'_> {
     /// Does what the controller wants.
-    pub(super) fn obey(&mut self) -> Result<(), Trouble> {
+    pub(super) fn obey(&mut self) -> Result<(), Error> {
         let Some(controller) = self.run.controller else { return Ok(()) };
         let mut early = std::mem::take(&mut self.commands).into_iter();
         while let Some(command) = early.next().or_else(|| controller.command()) {

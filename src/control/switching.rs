@@ -2,25 +2,23 @@
 //! the state of the run. Each gets its response once it is in force, with the time from which
 //! packets are judged by it. If that takes too long, `serve.rs` responds instead.
 
-use super::Control;
-use super::looking;
+use super::{Control, live_snapshot};
 use crate::attach::attached::{Attached, Pending};
 use crate::control::api::serve::{Call, Server};
 use crate::control::api::{Command, Switch, To};
 use crate::control::status::Status;
 use crate::engine::{Prepared, Silenced};
-use crate::kernel::clock;
-use crate::kernel::door::{Door, Visitor};
-use crate::kernel::http::Response;
-use crate::kernel::trouble::Trouble;
+use crate::kernel::control_socket::http::Response;
+use crate::kernel::control_socket::listener::{ControlListener, Visitor};
 use crate::nemesis::binding::parked;
 use crate::nemesis::switches::{Switched, Switches, Unable, bind};
-use crate::nemesis::{Disturb, Happened, Ordered as Done};
+use crate::nemesis::{Disturb, Happened, SwitchResult};
 use crate::results::gap::{Gap, Missing};
-use crate::rules::binding::Bound;
 use crate::rules::table::Rule;
+use crate::rules::table::binding::Bound;
 use crate::rules::{Source, Table, nearest};
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +29,7 @@ const RULES: &str = "rules";
 /// The rules in force, and tables that are not in force yet.
 pub(super) struct Tables<'a> {
     /// Tables that were ordered and not yet reported as adopted, in order.
-    pub(super) pending: VecDeque<Ordered<'a>>,
+    pub(super) pending: VecDeque<PendingTable<'a>>,
     /// The rules of the file, and which of them were switched.
     pub(super) switches: Switches,
     /// Clients that wait for the silence of a fault that they have switched on.
@@ -45,7 +43,7 @@ impl Tables<'_> {
 }
 
 /// A table that was ordered and is not in force yet.
-pub(super) struct Ordered<'a> {
+pub(super) struct PendingTable<'a> {
     pub(super) pending: Pending,
     why: Why<'a>,
 }
@@ -67,11 +65,11 @@ pub(super) enum Why<'a> {
 pub(super) struct Asked {
     id: u64,
     by: Visitor,
-    deed: Deed,
+    deed: SwitchRequest,
 }
 
 #[derive(Debug)]
-enum Deed {
+enum SwitchRequest {
     Switched(String, To, Option<Nanos>),
     Loaded(String, Value),
 }
@@ -86,11 +84,11 @@ struct Silence {
 /// that was asked for is required, and open by now.
 pub(super) fn serve(
     attached: &mut Attached,
-    loopback: Option<Door>,
+    loopback: Option<ControlListener>,
     status: &mut Status,
-) -> Result<Option<Server>, Trouble> {
+) -> Result<Option<Server>, Error> {
     let mut doors = Vec::new();
-    match Door::own(attached.run_id()) {
+    match ControlListener::own(attached.run_id()) {
         Ok(own) => doors.push(own),
         Err(e) => attached.warnings.push(format!(
             "there is no control socket, so `raftq rules` cannot reach this run ({e})"
@@ -108,7 +106,7 @@ pub(super) fn serve(
 
 impl<'a> Control<'a> {
     /// Carries out the requests that have come since the last call.
-    pub(super) fn answer_calls(&mut self) -> Result<(), Trouble> {
+    pub(super) fn answer_calls(&mut self) -> Result<(), Error> {
         let Some(server) = &self.server else { return Ok(()) };
         server.calls.open();
         // While loaded rules are not in force yet, requests wait: they are about those rules.
@@ -116,7 +114,7 @@ impl<'a> Control<'a> {
             && let Some(call) = self.server.as_ref().and_then(|server| server.calls.take())
         {
             // A request that has timed out must not take effect after its response.
-            if clock::now() < call.until {
+            if clock::now_ns() < call.until {
                 let id = call.id;
                 if let Some(answer) = self.carry_out(call)? {
                     self.answer(id, answer);
@@ -127,7 +125,7 @@ impl<'a> Control<'a> {
     }
 
     /// Carries out a request. Returns the response, or `None` if that has to wait.
-    fn carry_out(&mut self, call: Call) -> Result<Option<Response>, Trouble> {
+    fn carry_out(&mut self, call: Call) -> Result<Option<Response>, Error> {
         let Call { id, by, command, .. } = call;
         Ok(match command {
             Command::List(None) => Some(Response::json(200, &self.list())),
@@ -154,7 +152,7 @@ impl<'a> Control<'a> {
 
     /// The time on the rules' clock.
     pub(super) fn t(&self) -> Nanos {
-        clock::now().saturating_sub(self.attached.start)
+        clock::now_ns().saturating_sub(self.attached.start)
     }
 
     fn switch(
@@ -163,9 +161,9 @@ impl<'a> Control<'a> {
         by: Visitor,
         name: String,
         switch: Switch,
-    ) -> Result<Option<Response>, Trouble> {
+    ) -> Result<Option<Response>, Error> {
         let t = self.t();
-        let refused = |(why, way_out): Unable| Response::error(409, &why, way_out);
+        let refused = |(why, hint): Unable| Response::error(409, &why, hint);
         let rule = self.tables.switches.file().rules.iter().position(|rule| rule.name == name);
         if let Some(i) = rule {
             return Ok(match self.switched(t, i, switch) {
@@ -175,7 +173,7 @@ impl<'a> Control<'a> {
                         _ => None,
                     };
                     self.tables.switches.set(&name, to);
-                    let deed = Deed::Switched(name, switch.to, until);
+                    let deed = SwitchRequest::Switched(name, switch.to, until);
                     self.order_table(Why::Asked(Asked { id, by, deed }))?;
                     None
                 }
@@ -188,11 +186,13 @@ impl<'a> Control<'a> {
         };
         let done = self.disturb.switch(t, i, switch.to, switch.lasts);
         let lasts = switch.lasts.or(lasts).filter(|_| switch.to == To::On);
-        let deed = Deed::Switched(name, switch.to, lasts.map(|lasts| t + lasts));
+        let deed = SwitchRequest::Switched(name, switch.to, lasts.map(|lasts| t + lasts));
         let asked = Asked { id, by, deed };
         match done {
-            Ok(Done::Now) => self.report_done(t, asked),
-            Ok(Done::OnceSilent(fault)) => self.tables.silences.push(Silence { fault, asked }),
+            Ok(SwitchResult::Now) => self.report_done(t, asked),
+            Ok(SwitchResult::OnceSilent(fault)) => {
+                self.tables.silences.push(Silence { fault, asked });
+            }
             Err(unable) => return Ok(Some(refused(unable))),
         }
         Ok(None)
@@ -237,12 +237,12 @@ impl<'a> Control<'a> {
         let rules = file.rules.iter().map(|rule| rule.name.as_str());
         let names: Vec<&str> =
             rules.chain(self.disturb.faults().map(|(_, fault)| fault.name.as_str())).collect();
-        let way_out = match nearest(name, names.iter().copied()) {
+        let hint = match nearest(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => "there are no rules; PUT /v1/rules loads some".into(),
             None => "GET /v1/rules lists them".into(),
         };
-        Response::error(404, &format!("there is no rule `{name}`"), &way_out)
+        Response::error(404, &format!("there is no rule `{name}`"), &hint)
     }
 
     fn load(&mut self, id: u64, by: Visitor, name: String, text: String) -> Option<Response> {
@@ -261,19 +261,19 @@ impl<'a> Control<'a> {
                 return Some(Response::json(422, &value));
             }
         };
-        let deed = Deed::Loaded(name, compiled.warnings.json());
+        let deed = SwitchRequest::Loaded(name, compiled.warnings.json());
         match self.replace_rules(compiled.table, Asked { id, by, deed }) {
             Ok(()) => None,
-            Err(trouble) => Some(Response::error(409, &trouble.cause, &trouble.way_out)),
+            Err(error) => Some(Response::error(409, &error.message, &error.hint)),
         }
     }
 
     /// Replaces the rules after the file was read again.
-    pub(super) fn reread(&mut self, table: Table) -> Result<(), Trouble> {
+    pub(super) fn reread(&mut self, table: Table) -> Result<(), Error> {
         let is_bound = |rule: &Rule| rule.words.is_some();
         let bound = |table: &Table| !table.faults.is_empty() || table.rules.iter().any(is_bound);
         if self.disturb.is_meant() || bound(&table) {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "rules that depend on roles, or act on processes, are bound",
                 "load them by `raftq rules load FILE`",
             ));
@@ -284,15 +284,14 @@ impl<'a> Control<'a> {
     }
 
     /// Replaces the rules in force by rules that a client has loaded.
-    fn replace_rules(&mut self, table: Table, asked: Asked) -> Result<(), Trouble> {
+    fn replace_rules(&mut self, table: Table, asked: Asked) -> Result<(), Error> {
         let (run, t) = (self.run, self.t());
         let mut next = self.disturb.successor(&table, &self.tables.switches, t)?;
         let end = run.end_of(&table);
         let mut switches = self.tables.switches.clone();
         switches.replace(Arc::new(parked(table)));
-        rebind(&mut switches, &mut next, t).map_err(|(why, way_out)| {
-            Trouble::new(format!("{why} (it is switched on)"), way_out)
-        })?;
+        rebind(&mut switches, &mut next, t)
+            .map_err(|(why, hint)| Error::with_hint(format!("{why} (it is switched on)"), hint))?;
         let former = std::mem::replace(&mut self.tables.switches, switches);
         let ordered = self.order_table(Why::Loaded(asked, Box::new(next), end));
         ordered.inspect_err(|_| self.tables.switches = former)
@@ -304,20 +303,20 @@ impl<'a> Control<'a> {
     }
 
     /// Orders the table that results from the file and the switches.
-    pub(super) fn order_table(&mut self, why: Why<'a>) -> Result<(), Trouble> {
+    pub(super) fn order_table(&mut self, why: Why<'a>) -> Result<(), Error> {
         let table = self.tables.switches.table();
         self.select_for(&table);
         let former =
             self.tables.pending.back().map_or(&self.attached.table, |last| &last.pending.table);
         let pending = self.attached.adopt(table, former)?;
-        self.tables.pending.push_back(Ordered { pending, why });
+        self.tables.pending.push_back(PendingTable { pending, why });
         Ok(())
     }
 
     /// The first table in `pending` is in force since `at`.
     pub(super) fn adopted(&mut self, at: Nanos, active: Vec<u16>, former: &Prepared) {
         let ordered = self.tables.pending.pop_front();
-        let why = ordered.map(|Ordered { pending, why }| {
+        let why = ordered.map(|PendingTable { pending, why }| {
             self.attached.take_over(pending);
             why
         });
@@ -367,7 +366,7 @@ impl<'a> Control<'a> {
             Some(Why::Reread) => {
                 let what = format!("loaded {rules} rules");
                 self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
-                self.reported.recent.note(&looking::of_raftq(t, &what));
+                self.reported.recent.note(&live_snapshot::of_raftq(t, &what));
             }
         }
     }
@@ -405,14 +404,14 @@ impl<'a> Control<'a> {
         let since =
             json!({ "in_force_s": t.as_secs_f64(), "in_force_ns": t.0, "by": by.to_string() });
         let (rule, what, answer) = match deed {
-            Deed::Switched(name, to, until) => {
+            SwitchRequest::Switched(name, to, until) => {
                 let lasts = until
                     .map_or(String::new(), |until| format!(" until {:.3} s", until.as_secs_f64()));
                 let what = format!("switched {}{lasts} by {by}", to.word());
                 let until = until.map(Nanos::as_secs_f64);
                 (name.clone(), what, json!({ "rule": name, "switched": to, "until_s": until }))
             }
-            Deed::Loaded(file, warnings) => {
+            SwitchRequest::Loaded(file, warnings) => {
                 let rules = self.attached.table.rules.len();
                 let what = format!("replaced by {file}, {rules} rules, by {by}");
                 (RULES.to_owned(), what, json!({ "rules": rules, "warnings": warnings }))

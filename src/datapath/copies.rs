@@ -6,22 +6,23 @@
 //! watcher. Packets that are also queued have copies, too. If the kernel has no room for a copy,
 //! that is counted, and the observation is incomplete.
 
-use super::asker::Stacks;
 use super::capture::Tracer;
 use super::mailbox::{Post, Report};
-use super::monitor::Ear;
+use super::monitor::MessageReader;
 use super::senders::{Between, Entered, Senders};
+use super::socket_lookup::Stacks;
 use super::wall_clock::WallClock;
 use crate::engine::counters::Count;
 use crate::engine::{Content, Turned};
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::tap::{LATEST, SHORT_MAX, Tap};
-use crate::kernel::{clock, poll};
+use crate::kernel::packets::tap::{LATEST, SHORT_MAX, Tap};
+use crate::kernel::poll;
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
 use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -157,14 +158,14 @@ pub struct Place {
 }
 
 /// Starts reading. `elsewhere` are the nodes on other hosts, `shared` those that share a network
-/// stack, and `stacks` their stacks; `ear` is there if the cluster has a protocol, and `tracer` if
-/// all packets are captured.
+/// stack, and `stacks` their stacks; `decoding` is there if the cluster has a protocol, and
+/// `tracer` if all packets are captured.
 pub fn start(
     places: Vec<Place>,
     table: &Table,
     elsewhere: Vec<NodeId>,
     (shared, stacks): (&[NodeId], Stacks),
-    (ear, tracer): (Option<Ear>, Option<Tracer>),
+    (decoding, tracer): (Option<MessageReader>, Option<Tracer>),
     reports: Post<Report>,
 ) -> io::Result<Copies> {
     let arrived = Arc::new(Arrived::new(table.links()));
@@ -172,19 +173,19 @@ pub fn start(
     let orders = Arc::new(Orders::default());
     let leaders = Arc::new(Mutex::new(Leaders::of(table.group.as_deref())));
     let (moves, places_in) = unbounded();
-    let whole = ear.is_some() || tracer.is_some();
+    let whole = decoding.is_some() || tracer.is_some();
     let reader = Reader {
         sources: places.into_iter().enumerate().flat_map(sources).collect(),
         moved: places_in,
         missed_before: 0,
-        wall: WallClock::new(clock::now(), since_1970()),
+        wall: WallClock::new(clock::now_ns(), since_1970()),
         entered: Entered::new(watches_exits),
         senders: Senders::new(table, shared, stacks),
         elsewhere,
         leaders: Arc::clone(&leaders),
         arrived: Arc::clone(&arrived),
         orders: Arc::clone(&orders),
-        ear,
+        decoding,
         tracer,
         short: Vec::new(),
         reports,
@@ -258,7 +259,7 @@ struct Reader {
     leaders: Arc<Mutex<Leaders>>,
     arrived: Arc<Arrived>,
     orders: Arc<Orders>,
-    ear: Option<Ear>,
+    decoding: Option<MessageReader>,
     /// Captures all packets.
     tracer: Option<Tracer>,
     /// The sender and the receiver of connections of which only the first bytes are copied.
@@ -276,8 +277,8 @@ impl Reader {
         loop {
             // Another host may correct it.
             let start = Nanos(self.orders.start.load(Ordering::Acquire));
-            if let Some(ear) = self.ear.as_ref().filter(|_| start > Nanos::ZERO) {
-                ear.start(start);
+            if let Some(decoding) = self.decoding.as_ref().filter(|_| start > Nanos::ZERO) {
+                decoding.start(start);
             }
             let over = self.orders.over.load(Ordering::Acquire);
             if over {
@@ -285,7 +286,7 @@ impl Reader {
                 poll::pause(LATEST);
             }
             // Other taps may still have packets that came before the later ones.
-            let now = clock::now();
+            let now = clock::now_ns();
             let until = if over { now } else { now.saturating_sub(LATEST) };
             self.wall.update(now, since_1970());
             self.read(start, until);
@@ -306,15 +307,15 @@ impl Reader {
             }
             poll::pause(ROUND);
         }
-        if let Some(ear) = &mut self.ear {
-            ear.finish(clock::now());
+        if let Some(decoding) = &mut self.decoding {
+            decoding.finish(clock::now_ns());
         }
     }
 
     /// Reads all copies of packets that arrived by `until`, in the order of their arrival.
     fn read(&mut self, start: Nanos, until: Nanos) {
         let wall = self.wall;
-        let arrival = |stamp| wall.arrival(stamp, clock::now);
+        let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         loop {
             // The source of the earliest packet, and the time up to which no other one has any.
             let (mut first, mut next) = (None, until);
@@ -338,7 +339,7 @@ impl Reader {
     /// Reads the copies of one source up to a time.
     fn read_source(&mut self, i: usize, start: Nanos, until: Nanos) {
         let wall = self.wall;
-        let arrival = |stamp| wall.arrival(stamp, clock::now);
+        let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         let Self {
             sources,
             entered,
@@ -347,7 +348,7 @@ impl Reader {
             leaders,
             arrived,
             orders,
-            ear,
+            decoding,
             tracer,
             reports,
             ..
@@ -364,8 +365,8 @@ impl Reader {
                     && !elsewhere.is_empty()
                     && elsewhere.contains(&link.ends(senders.nodes()).1)
                 {
-                    if let Some(ear) = ear {
-                        ear.overhear(at, &view, bytes);
+                    if let Some(decoding) = decoding {
+                        decoding.read_outgoing(at, &view, bytes);
                     }
                     tap.advance();
                     continue;
@@ -374,14 +375,14 @@ impl Reader {
                 if let Some(tracer) = tracer {
                     tracer.observed(at, link, &view, bytes);
                 }
-                if let Some(ear) = ear {
-                    let (messages, entries) = ear.listen(at, &view, bytes);
+                if let Some(decoding) = decoding {
+                    let (messages, entries) = decoding.listen(at, &view, bytes);
                     if !messages.is_empty() && !orders.silent.load(Ordering::Acquire) {
                         let content = Content { payload: &[], messages, entries };
                         let mut leaders = leaders.lock().unwrap_or_else(PoisonError::into_inner);
                         report(&mut leaders, from, at.saturating_sub(start), &content, reports);
                     }
-                    ear.pass_on(at, link);
+                    decoding.pass_on(at, link);
                 }
             }
             tap.advance();
@@ -391,8 +392,10 @@ impl Reader {
     /// Has the kernel copy less of connections that cannot be read, because they are encrypted or
     /// transfer a snapshot, until they can be read again.
     fn shorten(&mut self) {
-        let Some(ear) = self.ear.as_mut().filter(|_| self.tracer.is_none()) else { return };
-        let reader = ear.reader();
+        let Some(decoding) = self.decoding.as_mut().filter(|_| self.tracer.is_none()) else {
+            return;
+        };
+        let reader = decoding.reader();
         let mut short = self.short.clone();
         short.retain(|&(from, to)| !reader.reads(from, to));
         short.extend(reader.unreadable().filter(|one| !self.short.contains(one)));
@@ -413,8 +416,8 @@ impl Reader {
         let missed = self.missed_before + lost.sum::<u64>();
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
-            if let Some(ear) = &mut self.ear {
-                ear.stood_aside(now);
+            if let Some(decoding) = &mut self.decoding {
+                decoding.mark_gap(now);
             }
         }
     }

@@ -7,29 +7,29 @@
 //! that keeps them from being queued.
 
 use super::lanes::{Info, Lanes};
-use super::parcels::Parcels;
+use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
-use crate::datapath::capture::{Fate, Own, Tracer, Went};
+use crate::datapath::capture::{Fate, Own, PacketOutcome, Tracer};
 use crate::engine::held::COPIES;
 use crate::engine::mangle::{self, COMPOSED_MAX};
 use crate::engine::{
     Changes, Content, Copies, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Question, Release,
     Rst, Token, Verdict,
 };
-use crate::kernel::clock;
-use crate::kernel::heart::Heart;
-use crate::kernel::inject::Injectors;
+use crate::kernel::packets::inject::Injectors;
+use crate::kernel::process::heartbeat::Heartbeat;
 use crate::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketQueue, PacketVerdict};
 use crate::packet::{LinkId, PacketView};
 use crate::rules::table::Mark;
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 
 /// Handles the packets of one queue.
 pub(crate) struct PacketPath<'a> {
     pub(crate) engine: &'a mut Engine,
-    pub(crate) parcels: &'a mut Parcels,
+    pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) wiring: &'a mut Wiring,
     /// When the batch was fetched. Delays count from this time.
     pub(crate) now: Nanos,
@@ -43,7 +43,7 @@ pub(crate) struct PacketPath<'a> {
 enum Bytes {
     /// Its own.
     Same,
-    /// Those in [`Parcels::written`].
+    /// Those in [`StoredPackets::written`].
     Written,
     /// Those of a parcel, since it is held.
     Stored(u16),
@@ -53,7 +53,7 @@ enum Bytes {
 #[derive(Clone, Copy)]
 enum Reply {
     Kernel(PacketVerdict<'static>),
-    /// The packet is replaced by [`Parcels::written`], with this mark.
+    /// The packet is replaced by [`StoredPackets::written`], with this mark.
     Replace(Option<u32>),
 }
 
@@ -96,12 +96,12 @@ impl PacketPath<'_> {
     fn decide(&mut self, packet: &Packet<'_>, view: &PacketView) -> Decision {
         let Self { engine, wiring, now, .. } = self;
         let payload = packet.bytes.get(usize::from(view.header_len)..).unwrap_or_default();
-        let Some(ear) = &mut wiring.ear else {
+        let Some(message_reader) = &mut wiring.message_reader else {
             return engine.decide_with(*now, view, &Content { payload, ..Content::default() });
         };
-        let (messages, entries) = ear.listen(*now, view, packet.bytes);
+        let (messages, entries) = message_reader.listen(*now, view, packet.bytes);
         let decision = engine.decide_with(*now, view, &Content { payload, messages, entries });
-        ear.pass_on(*now, decision.facts.map(|facts| facts.link));
+        message_reader.pass_on(*now, decision.facts.map(|facts| facts.link));
         decision
     }
 
@@ -177,7 +177,7 @@ impl PacketPath<'_> {
                 }
                 _ => None,
             };
-            tracer.note(self.now, token, packet, view, decision, Went { fate, instead });
+            tracer.note(self.now, token, packet, view, decision, PacketOutcome { fate, instead });
         }
         if matches!(fate, Fate::Reset | Fate::Rejected) {
             answer_sender(self.wiring, self.parcels, self.now, token, packet, view, decision);
@@ -276,7 +276,7 @@ impl PacketPath<'_> {
 #[inline(never)]
 fn answer_sender(
     wiring: &mut Wiring,
-    parcels: &Parcels,
+    parcels: &StoredPackets,
     now: Nanos,
     token: Token,
     packet: &Packet<'_>,
@@ -324,14 +324,14 @@ const OFTEN: u32 = 1_024;
 /// Releases held packets and copies.
 pub(crate) struct Leaving<'a, Q> {
     pub(crate) lanes: &'a mut Lanes<Q>,
-    pub(crate) parcels: &'a mut Parcels,
+    pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) tracer: &'a mut Option<Tracer>,
     pub(crate) injectors: &'a mut Injectors,
     /// Held packets that left in this round: link and due time.
     pub(crate) left: &'a mut Vec<(LinkId, Nanos)>,
     pub(crate) now: Nanos,
     /// Gets a heartbeat while many packets leave at once.
-    pub(crate) heart: &'a Heart,
+    pub(crate) heartbeat: &'a Heartbeat,
     /// Packets that have left so far.
     pub(crate) count: u32,
     pub(crate) result: io::Result<()>,
@@ -355,7 +355,7 @@ impl<Q: PacketQueue> Outlet for Leaving<'_, Q> {
     }
 
     fn go_on(&mut self) {
-        self.heart.beat(clock::now());
+        self.heartbeat.beat(clock::now_ns());
     }
 }
 

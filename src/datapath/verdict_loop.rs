@@ -18,22 +18,22 @@ pub use super::lanes::Lane;
 use super::lanes::Lanes;
 use super::mailbox::{KnownConnections, Order, Post, Report};
 use super::packet_path::{Leaving, PacketPath, send_rst};
-use super::parcels::Parcels;
 use super::priority::{Change, Priority};
+use super::remote_reports::RemoteReports;
 use super::spin::{STRETCH, SpinBudget};
+use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
 use crate::datapath::capture::Tracer;
-use crate::datapath::elsewhere::Elsewhere;
 use crate::engine::flows::FlowKey;
 use crate::engine::held::HELD_MAX;
 use crate::engine::{Engine, Question, Token};
-use crate::kernel::clock;
-use crate::kernel::inject::Injected;
+use crate::kernel::packets::inject::Injected;
 use crate::kernel::poll::{self, Poller, Pulse};
+use crate::kernel::process::sched::{self, Urgency};
 use crate::kernel::queue::{Faults, Packet, PacketQueue, PacketVerdict};
-use crate::kernel::sched::{self, Urgency};
 use crate::packet::{LinkId, Proto};
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::number::to_u16;
 use std::io;
 use std::os::fd::AsFd;
@@ -61,7 +61,7 @@ pub struct VerdictLoop<Q> {
     wiring: Wiring,
     /// The tracer of `wiring` while packets are only observed, since those are not recorded.
     idle_tracer: Option<Tracer>,
-    parcels: Parcels,
+    parcels: StoredPackets,
     /// Polls the bell of the orders, the pulse, and the queues in the order of their numbers.
     poller: Poller,
     /// Polls only the bell and the pulse, while no packets are read.
@@ -90,7 +90,7 @@ pub struct LoopResults {
     /// Counts of raftq's own packets.
     pub injected: Injected,
     /// What loops on other hosts reported.
-    pub elsewhere: Elsewhere,
+    pub elsewhere: RemoteReports,
 }
 
 impl<Q: PacketQueue> VerdictLoop<Q> {
@@ -121,7 +121,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             engine,
             wiring,
             idle_tracer: None,
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             poller,
             idle,
             pulse,
@@ -138,8 +138,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// with the scheduling that the loop got.
     pub fn run(mut self, urgent: bool, granted: impl FnOnce(Urgency)) -> io::Result<LoopResults> {
         // The decoder of a new connection is allocated on this thread.
-        crate::kernel::heap::reserve_for_this_thread();
-        self.wiring.heart.belongs_here();
+        crate::kernel::process::heap::reserve_for_this_thread();
+        self.wiring.heartbeat.belongs_here();
         let urgency = if urgent {
             sched::become_urgent()
         } else {
@@ -155,8 +155,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 // A flood in one queue must not starve the others, so all are polled again.
                 self.poller.wait(Nanos::ZERO)?;
             } else {
-                let now = clock::now();
-                self.wiring.heart.sleeps(now);
+                let now = clock::now_ns();
+                self.wiring.heartbeat.sleeps(now);
                 self.sleep()?;
                 sleeps = Some(now);
             }
@@ -178,16 +178,16 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             engine: self.engine,
             faults,
             injected: self.wiring.injectors.counts(),
-            elsewhere: Elsewhere::default(),
+            elsewhere: RemoteReports::default(),
         })
     }
 
     /// Runs one round, after a sleep that began at `slept`. Returns whether some queue had a full
     /// batch, so that there may be more.
     fn round(&mut self, slept: Option<Nanos>) -> io::Result<bool> {
-        let now = clock::now();
+        let now = clock::now_ns();
         self.now = now;
-        self.wiring.heart.beat(now);
+        self.wiring.heartbeat.beat(now);
         let waited = if self.reading && !self.stuck { &self.poller } else { &self.idle };
         let slept = slept.map_or(Nanos::ZERO, |since| now.saturating_sub(since));
         let pulsed = waited.is_ready(PULSED);
@@ -196,7 +196,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         }
         // After raftq was stopped, the signal ends the sleep, and not the pulse.
         if pulsed || slept > PULSE {
-            self.wiring.heart.is_well(now, slept);
+            self.wiring.heartbeat.is_well(now, slept);
         }
         // The bell may ring after its order was read, and then has to be silenced, too.
         if self.wiring.orders.may_have() || waited.is_ready(RUNG) {
@@ -217,7 +217,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         self.lanes.flush()?;
         self.stuck = self.lanes.have_unsent();
         if !self.left.is_empty() {
-            let now = clock::now();
+            let now = clock::now_ns();
             for (link, due) in self.left.drain(..) {
                 self.engine.left(link, due, now);
             }
@@ -235,7 +235,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         let mut more = false;
         for i in 0..self.lanes.len() {
             if self.poller.is_ready(QUEUES + i) {
-                more |= self.process_queue(i)? == crate::kernel::nfqueue::BATCH;
+                more |= self.process_queue(i)? == crate::kernel::queue::nfqueue::BATCH;
             }
         }
         if self.engine.has_diverted() {
@@ -250,8 +250,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         if got == 0 {
             return Ok(0);
         }
-        let now = clock::now();
-        self.wiring.heart.beat(now);
+        let now = clock::now_ns();
+        self.wiring.heartbeat.beat(now);
         self.report_silences()?;
         self.let_out(now)?;
         let Self { lanes, engine, wiring, parcels, .. } = self;
@@ -294,7 +294,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         if !self.engine.has_unreported_silence() && !self.engine.has_orphans() {
             return Ok(());
         }
-        self.let_go(clock::now(), |engine, reports, out| {
+        self.let_go(clock::now_ns(), |engine, reports, out| {
             engine.drop_orphans(out);
             let send_report = |silenced| reports.send(Report::Silenced(silenced)).is_ok();
             engine.report_silences(send_report, out);
@@ -346,10 +346,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         work: impl FnOnce(&mut Engine, &Post<Report>, &mut Leaving<'_, Q>),
     ) -> io::Result<()> {
         let Self { lanes, engine, wiring, parcels, left, .. } = self;
-        let Wiring { tracer, injectors, reports, heart, .. } = wiring;
+        let Wiring { tracer, injectors, reports, heartbeat, .. } = wiring;
         let (count, result) = (0, Ok(()));
         let mut out =
-            Leaving { lanes, parcels, tracer, injectors, left, now, heart, count, result };
+            Leaving { lanes, parcels, tracer, injectors, left, now, heartbeat, count, result };
         work(engine, reports, &mut out);
         out.result
     }
@@ -357,7 +357,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     fn read_mail(&mut self, now: Nanos) -> io::Result<()> {
         self.wiring.orders.open();
         while let Some(order) = self.wiring.orders.take() {
-            self.wiring.heart.beat(clock::now());
+            self.wiring.heartbeat.beat(clock::now_ns());
             match order {
                 Order::Start(known, since) => {
                     // While raftq's rules were out, new connections may have taken known ports.
@@ -370,10 +370,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if let Some(tracer) = &self.wiring.tracer {
                         tracer.start(start);
                     }
-                    if let Some(ear) = &mut self.wiring.ear {
-                        ear.start(start);
+                    if let Some(message_reader) = &mut self.wiring.message_reader {
+                        message_reader.start(start);
                         if has_run {
-                            ear.stood_aside(now);
+                            message_reader.mark_gap(now);
                         }
                     }
                     self.reading = true;
@@ -383,8 +383,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if self.engine.has_started() {
                         self.engine.start(start);
                     }
-                    if let Some(ear) = &self.wiring.ear {
-                        ear.start(start);
+                    if let Some(message_reader) = &self.wiring.message_reader {
+                        message_reader.start(start);
                     }
                 }
                 Order::ForgetDiallers => self.engine.forget_diallers(),
@@ -400,8 +400,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     })?;
                 }
                 Order::Listen(listening) => {
-                    let (ear, leaders) = *listening;
-                    self.wiring.ear = Some(ear);
+                    let (message_reader, leaders) = *listening;
+                    self.wiring.message_reader = Some(message_reader);
                     self.engine.know_leaders(leaders);
                 }
                 Order::QueueAll(_) | Order::StartAfter(_) => {}
@@ -479,14 +479,14 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 PacketVerdict::Accept
             };
             self.lanes.flush()?;
-            while self.lanes.queue(i)?.receive(&mut pass)? > 0 && clock::now() < limit {
+            while self.lanes.queue(i)?.receive(&mut pass)? > 0 && clock::now_ns() < limit {
                 self.lanes.flush()?;
             }
         }
         self.engine.segments_are_in();
         self.lanes.flush()?;
         while self.lanes.have_unsent() {
-            if clock::now() > limit {
+            if clock::now_ns() > limit {
                 return Err(io::Error::other(
                     "the kernel had no memory for the last verdicts: held packets are lost",
                 ));
@@ -494,10 +494,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             poll::pause(AGAIN);
             self.lanes.flush()?;
         }
-        if let Some(ear) = &mut self.wiring.ear {
-            ear.finish(now);
+        if let Some(message_reader) = &mut self.wiring.message_reader {
+            message_reader.finish(now);
         }
-        self.wiring.heart.beat(now);
+        self.wiring.heartbeat.beat(now);
         self.stopping = true;
         Ok(())
     }
@@ -522,7 +522,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             self.poller.wait(Nanos::MAX)?;
             return Ok(());
         };
-        let now = clock::now();
+        let now = clock::now_ns();
         let rest = due.saturating_sub(now);
         if rest > STRETCH {
             let early = rest.saturating_sub(STRETCH);
@@ -534,8 +534,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             return Ok(());
         }
         // Packets that come meanwhile end the spinning.
-        while self.poller.wait(Nanos::ZERO)? == 0 && clock::now() < due {}
-        let end = clock::now();
+        while self.poller.wait(Nanos::ZERO)? == 0 && clock::now_ns() < due {}
+        let end = clock::now_ns();
         self.spin.spend(end, end.saturating_sub(now));
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Attaches to the network of an experiment before its nodes start, so that raftq reads each
 //! connection from its first byte.
 
-use super::{Course, Experiment, Failure, PCAP, WIRE};
+use super::{Experiment, Failure, PCAP, RunState, WIRE};
 use crate::attach::attached::Attached;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
@@ -9,8 +9,8 @@ use crate::fleet::controller::Fleet;
 use crate::nemesis::binding::parked;
 use crate::nemesis::cluster_host::leave_out;
 use crate::packet::LinkId;
-use crate::rules::scenario::{Scenario, TopologyWord};
 use crate::rules::{Report, Table};
+use crate::scenario::{Scenario, TopologyWord};
 use raftq_harness::cluster::Cluster;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl Experiment {
     }
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     /// The options of the attached raftq, without its files.
     pub(super) fn attach_options<'a>(&self) -> Options<'a> {
         Options {
@@ -93,10 +93,10 @@ impl Course<'_> {
         for left_out in leave_out(&mut table, &run.adapter) {
             self.say(&left_out);
         }
-        let folder = self.folder.get().expect("the folder is made first");
+        let directory = self.directory.get().expect("the directory is made first");
         let [trace, pcap, wire] = [TRACE, PCAP, WIRE].map(|name| {
-            folder.fills(name);
-            run.folder.join(name)
+            directory.fills(name);
+            run.directory.join(name)
         });
         let options = Options {
             trace: run.trace.then_some(&trace),

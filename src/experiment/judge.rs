@@ -1,9 +1,9 @@
 //! Judges a history on a separate thread, so that progress is shown and Ctrl-C ends it at once.
 
 use crate::control::status::Status;
-use crate::kernel::clock;
-use crate::kernel::tone::{Line, Tone};
+use crate::kernel::terminal::color::{Line, TextStyle};
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::check::{Judgement, Progress, Watch};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -59,7 +59,7 @@ pub fn judge(
     };
     let thread = std::thread::Builder::new().name("judge".into()).spawn(judge);
     thread.map_err(|e| NotJudged::Failed(format!("cannot start a thread ({e})")))?;
-    let began = clock::now();
+    let began = clock::now_ns();
     let mut ends_at = None;
     let judged = loop {
         match result.recv_timeout(LOOK) {
@@ -69,7 +69,7 @@ pub fn judge(
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
-        let now = clock::now();
+        let now = clock::now_ns();
         if ends_at.is_none() && interrupted() {
             end.store(true, Ordering::Relaxed);
             ends_at = Some(now + ENDS_WITHIN);
@@ -90,23 +90,24 @@ pub fn judge(
 fn line(path: &Path, progress: Option<&Progress>) -> Line {
     let file = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     let Some(progress) = progress else {
-        return Line::new().piece(format!("reading {file}"), Tone::Strong, 9);
+        return Line::new().piece(format!("reading {file}"), TextStyle::Strong, 9);
     };
     let Progress { object, done, objects, used, explains } = progress;
     let what = if *explains { "violated; searching for the smallest contradiction" } else { "" };
     Line::new()
-        .piece(format!("judging {file}"), Tone::Strong, 7)
-        .piece(format!("{done} of {objects} objects done"), Tone::Plain, 6)
-        .piece(object.as_str(), Tone::Plain, 8)
-        .piece(what, Tone::Bad, 4)
-        .piece(format!("{:.0} % of its budget", used * 100.0), Tone::Plain, 5)
+        .piece(format!("judging {file}"), TextStyle::Strong, 7)
+        .piece(format!("{done} of {objects} objects done"), TextStyle::Plain, 6)
+        .piece(object.as_str(), TextStyle::Plain, 8)
+        .piece(what, TextStyle::Bad, 4)
+        .piece(format!("{:.0} % of its budget", used * 100.0), TextStyle::Plain, 5)
 }
 
 #[cfg(test)]
 mod tests {
     use super::{NotJudged, judge, line};
     use crate::control::status::Status;
-    use raftq_harness::check::{Budget, Progress, Verdict, Watch, judge_watched};
+    use raftq_harness::check::{Budget, Progress, Verdict, Watch};
+    use raftq_harness::workloads::judge_watched;
     use std::fmt::Write as _;
     use std::path::Path;
 
@@ -128,8 +129,8 @@ mod tests {
 
     #[test]
     fn an_interrupted_judgement_is_undecided_and_says_how_far_it_was() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("history.jsonl");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("history.jsonl");
         std::fs::write(&path, endless()).expect("a file");
         let budget = Budget { configurations: usize::MAX };
         let judged = |path: &Path, interrupted: bool| {
@@ -141,7 +142,7 @@ mod tests {
         let worst = judgement.worst().expect("a check");
         let Verdict::Undecided { why } = &worst.verdict else { panic!("{judgement:?}") };
         assert!(why.contains("interrupted while judging key k: 0 of 1 objects"), "{why}");
-        let missing = judged(&folder.path().join("no"), false);
+        let missing = judged(&directory.path().join("no"), false);
         assert!(matches!(missing, Err(NotJudged::Input(_))), "{missing:?}");
     }
 

@@ -2,18 +2,15 @@
 //!
 //! Its phases are: start, warm up, disturb, heal, settle, read back, judge. raftq reads the wire
 //! from before the first until the last. Each phase has its guards, so that nothing is left running
-//! after an error or Ctrl-C. What happened until then is in the run's folder.
+//! after an error or Ctrl-C. What happened until then is in the run's directory.
 
-mod aside;
 mod attaching;
-mod disturbing;
+mod data_loss;
 mod fast_clocks;
-mod gone;
+mod fault_phase;
+mod interrupt;
 pub mod judge;
-mod lateness;
-pub(crate) mod listening;
 pub(crate) mod loads;
-pub(crate) mod machines;
 pub mod partitions;
 pub(crate) mod progress;
 mod recording;
@@ -22,37 +19,42 @@ mod rejoins;
 pub mod repeat;
 pub mod replay;
 mod replicas;
+pub(crate) mod result_files;
+pub(crate) mod signal_watch;
+mod starved_host;
 pub mod verdict;
 pub mod verdict_text;
 
 use crate::control::status::Status;
 use crate::datapath::capture::{CaptureWord, Pcap};
 use crate::experiment::judge::judge;
-use crate::experiment::listening::Listening;
 use crate::experiment::loads::{LoadResults, Loads};
-use crate::experiment::progress::Standing;
+use crate::experiment::progress::ProgressLine;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{Findings, Judged, Summary};
 use crate::fleet::controller::{Fleet, Settings};
-use crate::kernel::door::{Door, Listen};
-use crate::kernel::restore::Flavour;
-use crate::kernel::signals::Signals;
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll, sched};
+use crate::kernel::control_socket::listener::{ControlListener, Listen};
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::poll;
+use crate::kernel::process::sched;
+use crate::kernel::process::signals::Signals;
 use crate::nemesis::cluster_host::{ClusterHost, check_offered};
-use crate::results::folder::{NODES, RunFolder};
+use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
-use crate::rules::scenario::{Scenario, TopologyWord};
+use crate::scenario::{Scenario, TopologyWord};
 use crate::time::Nanos;
-use aside::Hurry;
-use disturbing::Disturbed;
+use fault_phase::Disturbed;
+use interrupt::AbortCallsOnDrop;
 use raftq_common::check::CheckName;
+use raftq_common::clock;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::check::{Budget, Watch, judge_watched};
+use raftq_harness::check::{Budget, Watch};
 use raftq_harness::clients::{Probe, Sessions};
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{self, Cluster, Death, Topology};
+use raftq_harness::workloads::judge_watched;
+use signal_watch::Listening;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -76,11 +78,11 @@ const SOON: Nanos = Nanos::from_millis(100);
 const BASELINE_WRITES: usize = 20;
 const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 
-/// The phase in which the folder is made and the nodes are started.
+/// The phase in which the directory is made and the nodes are started.
 const STARTING: &str = "starting";
 
-pub use crate::results::folder::{PCAP, WIRE};
-pub use disturbing::HAPPENED_MAX;
+pub use crate::results::directory::{PCAP, WIRE};
+pub use fault_phase::HAPPENED_MAX;
 
 /// An experiment, and its options.
 #[derive(Debug)]
@@ -91,11 +93,11 @@ pub struct Experiment {
     pub adapter: Adapter,
     /// What is needed to repeat the run.
     pub recipe: Recipe,
-    /// The folder of the run, which is created.
-    pub folder: PathBuf,
+    /// The directory of the run, which is created.
+    pub directory: PathBuf,
     /// Whether only warnings and the result are printed.
     pub quiet: bool,
-    /// Whether every packet of the fault phase is written to the folder.
+    /// Whether every packet of the fault phase is written to the directory.
     pub trace: bool,
     /// Which packets of the fault phase are written with their bytes, and the largest size of the
     /// file.
@@ -123,12 +125,6 @@ impl From<raftq_harness::Error> for Failure {
     fn from(error: raftq_harness::Error) -> Self {
         let why = error.to_string();
         if error.is_interruption() { Self::Interrupted(why) } else { Self::Environment(why) }
-    }
-}
-
-impl From<Trouble> for Failure {
-    fn from(trouble: Trouble) -> Self {
-        Self::Environment(trouble.to_string())
     }
 }
 
@@ -163,12 +159,12 @@ impl Experiment {
 
     /// Runs the experiment, and judges the result.
     pub fn run(&self) -> Result<Summary, Failure> {
-        let course = Course {
+        let course = RunState {
             run: self,
             // Without iptables, nothing is started. Other hosts have their own.
             flavour: if self.fleet.is_some() { None } else { Some(Flavour::found()?) },
             epoch: raftq_harness::clock::now(),
-            folder: OnceCell::new(),
+            directory: OnceCell::new(),
             recorder: OnceCell::new(),
             status: RefCell::new(Status::new(self.quiet)),
             phase: Cell::new(STARTING),
@@ -177,10 +173,10 @@ impl Experiment {
         course.status.borrow_mut().clear();
         let phase = course.phase.get();
         let failed_start = result.is_err() && phase == STARTING;
-        let no_node = failed_start && (course.folder.get().is_none() || self.has_no_logs());
-        if let Some(folder) = course.folder.get().filter(|_| no_node) {
-            // The folder has nothing that the error does not report.
-            folder.abandon();
+        let no_node = failed_start && (course.directory.get().is_none() || self.has_no_logs());
+        if let Some(directory) = course.directory.get().filter(|_| no_node) {
+            // The directory has nothing that the error does not report.
+            directory.abandon();
         }
         let result = self.without_secrets(result).map_err(|failure| match failure {
             Failure::Interrupted(_) => Failure::Interrupted(self.interrupted_while(phase)),
@@ -190,9 +186,9 @@ impl Experiment {
             return result;
         }
         let result = self.write_for_programs(result, course.epoch);
-        if let Some(folder) = course.folder.get().filter(|_| failed_start) {
-            // If this fails, the next run needs another folder, and reports that.
-            let _ = folder.keep_failed_start();
+        if let Some(directory) = course.directory.get().filter(|_| failed_start) {
+            // If this fails, the next run needs another directory, and reports that.
+            let _ = directory.keep_failed_start();
         }
         result
     }
@@ -200,8 +196,9 @@ impl Experiment {
     fn interrupted_while(&self, phase: &str) -> String {
         let mut text =
             format!("interrupted while {phase}: everything was stopped, and nothing was judged");
-        if self.folder.join(NODES).exists() {
-            let _ = write!(text, "; what was recorded until then is in {}", self.folder.display());
+        if self.directory.join(NODES).exists() {
+            let _ =
+                write!(text, "; what was recorded until then is in {}", self.directory.display());
         }
         let paths = (0..self.scenario.loads.len()).map(|i| loads::path(self, i));
         for path in paths.filter(|path| path.exists()) {
@@ -229,30 +226,30 @@ impl Experiment {
 }
 
 /// The state of a run.
-struct Course<'a> {
+struct RunState<'a> {
     run: &'a Experiment,
     flavour: Option<Flavour>,
     epoch: Duration,
     /// Set once it is created.
-    folder: OnceCell<RunFolder>,
-    /// Once there is a folder.
+    directory: OnceCell<RunDirectory>,
+    /// Once there is a directory.
     recorder: OnceCell<Arc<Recorder>>,
     status: RefCell<Status>,
     /// The current phase, for the message after an interruption.
     phase: Cell<&'static str>,
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     fn phases(&self) -> Result<Summary, Failure> {
         let (run, epoch) = (self.run, self.epoch);
         // Checked now, although the address is only needed in the fault phase.
-        run.listen.map(Door::loopback).transpose()?;
+        run.listen.map(ControlListener::loopback).transpose()?;
         let signals = Signals::block()
             .map_err(|e| Failure::Environment(format!("cannot set up signal handling ({e})")))?;
         let signals = Arc::new(signals);
-        let folder = run.make_folder()?;
-        let folder = self.folder.get_or_init(|| folder);
-        let recorder = recording::open(folder, epoch)?;
+        let directory = run.make_directory()?;
+        let directory = self.directory.get_or_init(|| directory);
+        let recorder = recording::open(directory, epoch)?;
         let recorder = Arc::clone(self.recorder.get_or_init(|| recorder));
         self.enter(STARTING);
         let listening = Listening::start(&signals)?;
@@ -264,9 +261,9 @@ impl Course<'_> {
         cluster.start_nodes()?;
         let program = cluster.program()?;
         let host = Arc::new(ClusterHost::new(&cluster, &recorder)?);
-        let mut sampler = recording::sample(&run.folder, &cluster, &recorder)?;
+        let mut sampler = recording::sample(&run.directory, &cluster, &recorder)?;
         let sessions = loads::sessions(&cluster);
-        let marker = gone::Marker::write(&cluster, &sessions)?;
+        let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
         let loads = Loads::start(
             run,
@@ -276,7 +273,7 @@ impl Course<'_> {
         )?;
         let netns = cluster.clients().path();
         let probe = Probe::start(cluster.size(), &sessions, Some(&netns), epoch)?;
-        let hurry = Hurry(Arc::clone(&cluster));
+        let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
         drop(listening);
@@ -338,7 +335,7 @@ impl Course<'_> {
         cluster: &Cluster,
         sessions: &Sessions,
         loads: Loads,
-        marker: Option<gone::Marker>,
+        marker: Option<data_loss::Marker>,
         findings: &mut Findings,
     ) -> Result<Vec<LoadResults>, Failure> {
         self.enter("reading everything back");
@@ -349,7 +346,7 @@ impl Course<'_> {
         };
         let marker = marker.filter(|_| !findings.is_dead && findings.recovery.is_some());
         if marker.is_some() && !findings.has_recovered() {
-            gone::prepare_again(cluster)?;
+            data_loss::prepare_again(cluster)?;
         }
         let from = since(self.epoch);
         let ended = loads.end(cluster, sessions, self.epoch, limit)?;
@@ -398,7 +395,7 @@ impl Course<'_> {
     /// Creates the network of the nodes.
     fn prepare_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Failure> {
         let (run, scenario) = (self.run, &self.run.scenario);
-        let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.folder);
+        let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol()).map_err(Failure::Input)?.table;
         let loads_apart = table.clients().is_some();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
@@ -412,7 +409,7 @@ impl Course<'_> {
                 TopologyWord::Loopback => Topology::Loopback,
                 TopologyWord::Addresses127 => Topology::Addresses127,
             },
-            folder: run.folder.clone(),
+            directory: run.directory.clone(),
         };
         Ok(match fleet {
             Some(fleet) => fleet.prepare(&adapter, &options)?,
@@ -429,8 +426,8 @@ impl Course<'_> {
         // The limit for a time without a write is derived from the undisturbed system.
         let run = self.run;
         let measured = run.wants(CheckName::Available) && run.scenario.available_within.is_none();
-        let end = clock::now() + BASELINE_MAX;
-        while measured && probe.succeeded() < BASELINE_WRITES && clock::now() < end {
+        let end = clock::now_ns() + BASELINE_MAX;
+        while measured && probe.succeeded() < BASELINE_WRITES && clock::now_ns() < end {
             self.wait(Nanos::from_millis(20), "warming up", cluster, loads)?;
         }
         Ok(())
@@ -445,9 +442,9 @@ impl Course<'_> {
         cluster: &Cluster,
         loads: &Loads,
     ) -> Result<(), Failure> {
-        let end = clock::now() + time;
+        let end = clock::now_ns() + time;
         loop {
-            let now = clock::now();
+            let now = clock::now_ns();
             if interrupted() {
                 return Err(Failure::Interrupted("interrupted".into()));
             }
@@ -461,7 +458,7 @@ impl Course<'_> {
             let mut status = self.status.borrow_mut();
             if status.is_due(now) {
                 let leader = cluster.roles().leader();
-                let standing = Standing {
+                let standing = ProgressLine {
                     phase,
                     left: (time > SOON).then_some(left),
                     share: (time > SOON).then(|| 1.0 - left.as_secs_f64() / time.as_secs_f64()),

@@ -1,17 +1,18 @@
 //! The check `rejoins`: at the end each member runs, follows the leader, and has caught up.
 
-use super::lateness::weigh;
 use super::recovery::STEP;
-use super::{Course, Failure, replicas, since};
-use crate::kernel::{clock, poll};
+use super::starved_host::weigh;
+use super::{Failure, RunState, replicas, since};
+use crate::kernel::poll;
 use crate::results::run_record::Checked;
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::clock;
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, NodeState};
-use raftq_harness::system::{Answer, Extra, Operation, Promise, Request};
+use raftq_harness::system::{Extra, Operation, Promise, Request, Response};
 use std::time::Duration;
 
 /// The key that is written last, and that each node has to have.
@@ -70,7 +71,7 @@ struct Inspection<'a> {
     is_written: bool,
 }
 
-impl Course<'_> {
+impl RunState<'_> {
     /// Waits until all members are back. `cut_for` is the longest that links may have been cut.
     /// Unless the cluster `has_recovered`, only nodes that have exited are reported.
     pub(super) fn rejoins(
@@ -85,11 +86,11 @@ impl Course<'_> {
         let limit = (self.recovery_limit().max(start) + cut_for.min(BACKOFF_MAX)).0;
         let sessions = replicas::local(cluster.adapter(), sessions);
         let mut nodes =
-            Inspection { cluster, sessions, since: clock::now().into(), is_written: false };
+            Inspection { cluster, sessions, since: clock::now_ns().into(), is_written: false };
         let (mut began, mut is_announced) = (since(self.epoch), false);
         let absences = loop {
             if let Some(now) = self.mend(cluster)? {
-                (began, nodes.since) = (now, clock::now().into());
+                (began, nodes.since) = (now, clock::now_ns().into());
             }
             let is_late = self.is_late(cluster, began, limit) || !has_recovered;
             let absences = cluster.clients().inside(|| nodes.absences(has_recovered))?;
@@ -186,8 +187,8 @@ impl Inspection<'_> {
             return None;
         }
         match self.call(node, &Request::Read { key: KEY.into() }) {
-            Some(Answer::Value(Some(_))) => None,
-            Some(Answer::Value(None)) => Some(Absence::Late(format!(
+            Some(Response::Value(Some(_))) => None,
+            Some(Response::Value(None)) => Some(Absence::Late(format!(
                 "{name} has not caught up: it is missing the last write"
             ))),
             // Followers may refuse ordinary reads.
@@ -197,10 +198,10 @@ impl Inspection<'_> {
 
     fn writes(&self, node: usize) -> bool {
         let write = Request::Write { key: KEY.into(), value: "1".into() };
-        self.call(node, &write) == Some(Answer::Done)
+        self.call(node, &write) == Some(Response::Done)
     }
 
-    fn call(&self, node: usize, request: &Request) -> Option<Answer> {
+    fn call(&self, node: usize, request: &Request) -> Option<Response> {
         (self.sessions)(node).ok()?.call(request, TIMEOUT).ok()
     }
 }

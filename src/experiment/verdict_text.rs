@@ -3,11 +3,11 @@
 
 use super::verdict::Summary;
 use crate::experiment::WIRE;
-use crate::kernel::tone::{Tone, paint};
+use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::words::CheckVerdict;
+use crate::results::verdicts::CheckVerdict;
+use raftq_common::keyword::Keyword;
 use raftq_harness::clients::{Counts, Window};
-use raftq_harness::history::Workload;
 use raftq_harness::starvation::Starved;
 use raftq_harness::text::on_terminal;
 use std::collections::BTreeMap;
@@ -77,9 +77,8 @@ fn felt(text: &mut String, summary: &Summary) {
     }
 }
 
-fn calls(text: &mut String, workload: Workload, counts: &Counts) {
+fn calls(text: &mut String, name: Keyword, counts: &Counts) {
     let [ok, failed, unknown] = counts.totals();
-    let name = format!("{workload:?}").to_lowercase();
     let _ = write!(
         text,
         "  {name}: {ok} calls answered, {failed} certainly not done, {unknown} unknown"
@@ -136,7 +135,7 @@ fn checked(text: &mut String, summary: &Summary, color: bool) {
     let _ = writeln!(text, "\nChecked against what is promised ({}):", promises.join("; "));
     for finding in &summary.findings {
         let word = format!("{:9}", finding.verdict);
-        let word = paint(&word, Tone::of_verdict(finding.verdict.word()), color);
+        let word = paint(&word, TextStyle::of_verdict(finding.verdict.word()), color);
         let _ =
             writeln!(text, "  {word} {:12} {}", finding.check, on_terminal(&finding.detail, false));
     }
@@ -144,7 +143,7 @@ fn checked(text: &mut String, summary: &Summary, color: bool) {
 
 /// The verdict in a few lines, for users who read nothing else.
 fn ended(text: &mut String, summary: &Summary, color: bool) {
-    let Summary { verdict, scenario, seed, folder, exit_code, nodes, adapter, .. } = summary;
+    let Summary { verdict, scenario, seed, directory, exit_code, nodes, adapter, .. } = summary;
     let next = match *exit_code {
         HOLDS => "nothing contradicts what is promised; another seed does other things",
         VIOLATED => "the evidence is above, and in summary.json; the nodes' output is in nodes/",
@@ -154,7 +153,7 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         }
         _ => "the host did not do its part; the reason is above",
     };
-    let word = paint(verdict.word(), Tone::of_verdict(verdict.word()), color);
+    let word = paint(verdict.word(), TextStyle::of_verdict(verdict.word()), color);
     let version = summary.program.as_ref().and_then(|program| program.version.as_ref());
     let version = version.map_or(String::new(), |version| format!(" ({version})"));
     let _ = writeln!(
@@ -166,15 +165,15 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         let checks: Vec<&str> = of_word.map(|finding| finding.check.as_str()).collect();
         if !checks.is_empty() {
             let word = verdict.word();
-            let painted = paint(&format!("{word:9}"), Tone::of_verdict(word), color);
+            let painted = paint(&format!("{word:9}"), TextStyle::of_verdict(word), color);
             let _ = writeln!(text, "  {painted} {}", counted(&checks));
         }
     }
     let _ = writeln!(text, "  {next}");
-    let paths = summary.histories.iter().map(|(history, _)| format!("{folder}/{history}"));
-    let wire = summary.network.wire.is_some().then(|| format!("{folder}/{WIRE}"));
+    let paths = summary.histories.iter().map(|(history, _)| format!("{directory}/{history}"));
+    let wire = summary.network.wire.is_some().then(|| format!("{directory}/{WIRE}"));
     let judged: Vec<String> = paths.chain(wire).collect();
-    let _ = writeln!(text, "  folder    {folder}");
+    let _ = writeln!(text, "  directory {directory}");
     if !judged.is_empty() {
         let _ = writeln!(text, "  again     raftq check {}", judged.join(" "));
     }
@@ -232,7 +231,7 @@ mod tests {
         let mut counts = Counts::default();
         counts.errors.insert("no JSON".into(), 7);
         let mut text = String::new();
-        calls(&mut text, Workload::Set, &counts);
+        calls(&mut text, Keyword::new("set"), &counts);
         assert!(text.contains("no JSON (7 times)") && !text.contains("half"), "{text}");
     }
 }

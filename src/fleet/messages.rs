@@ -10,25 +10,24 @@
 //!
 //! What goes to `agent` and `run` is signed (`signed.rs`).
 
-use super::counted::Counted;
+use super::counters::Counted;
 use crate::engine::{Edge, Silenced, Turned};
-use crate::kernel::losses::Losses;
-use crate::kernel::restore::Flavour;
-use crate::kernel::round_trips::RoundTrip;
-use crate::kernel::topology::Nearness;
-use crate::kernel::trouble::Trouble;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::round_trips::RoundTrip;
+use crate::kernel::net::topology::Nearness;
+use crate::kernel::queue::losses::Losses;
 use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::results::gap::Gap;
 use crate::rules::Table;
-use crate::rules::table::Event;
-use crate::rules::table::{Node, NodeBits, ProcessAction};
+use crate::rules::host_faults::Activation;
+use crate::rules::table::{Event, Node, NodeBits, ProcessAction};
 use crate::time::Nanos;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
-use raftq_common::host_fault::Activation;
+use raftq_common::Error;
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
-use raftq_harness::system::{self, Answer, Failure, Promise};
+use raftq_harness::system::{self, Failure, Promise, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
@@ -80,7 +79,7 @@ pub(super) struct Present {
     pub(super) controller: Option<String>,
     /// Whether it starts programs.
     pub(super) programs: bool,
-    /// Its later answer to [`Asked::Find`].
+    /// Its later answer to [`RequestBody::Find`].
     #[serde(skip)]
     pub(super) nodes: Found,
 }
@@ -88,19 +87,20 @@ pub(super) struct Present {
 /// How certain it is that each node is on a host, or why it is not.
 pub(super) type Found = Vec<Result<Nearness, String>>;
 
-/// To one agent. It answers with a value or a [`Trouble`].
+/// To one agent. It answers with a value or a [`Error`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) run: String,
-    pub(super) asked: Asked,
+    pub(super) asked: RequestBody,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Asked {
+pub(super) enum RequestBody {
     /// Which of these nodes are on your host? Returns [`Found`].
     Find { challenge: String, nodes: Vec<Node> },
-    /// Take part in this run, until the controller is silent for so long. Returns its folder there.
-    Join { challenge: String, patience: Nanos },
+    /// Take part in this run, until the controller is silent for so long. Returns its directory
+    /// there.
+    Join { challenge: String, timeout: Nanos },
     /// Remove everything of this run.
     Leave,
     /// What time is it there?
@@ -114,7 +114,7 @@ pub(super) enum Asked {
     /// Do something to the process of a node that raftq did not start, or undo it.
     Act { action: ProcessAction, node: usize, undo: bool },
     /// The same for a fault of its host.
-    Impair { fault: Activation, node: usize, undo: bool },
+    Inject { fault: Activation, node: usize, undo: bool },
     /// Send the captured packets from this byte on. Returns a [`Part`].
     Capture(u64),
     /// Get ready to run one of these nodes, and clients of all.
@@ -136,7 +136,7 @@ pub(super) enum Step {
     Pause,
     Resume,
     Wipe,
-    Begin(Activation),
+    Inject(Activation),
     End(String),
     /// Send the node's log from this byte on. Returns a [`Part`], and how the node has exited.
     Log(u64),
@@ -152,7 +152,7 @@ pub(super) enum Step {
 }
 
 /// The result of a client's call.
-pub(super) type Called = (Result<Answer, Failure>, Option<Promise>);
+pub(super) type Called = (Result<Response, Failure>, Option<Promise>);
 
 /// A part of a file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -169,7 +169,8 @@ pub(super) struct Attach {
     pub(super) local: Vec<NodeId>,
     pub(super) urgent: bool,
     pub(super) inline: bool,
-    /// Whether packets are only observed from [`Asked::Start`] until [`Ordered::StartAfter`].
+    /// Whether packets are only observed from [`RequestBody::Start`] until
+    /// [`ControllerCommand::StartAfter`].
     pub(super) observes: bool,
     pub(super) flavour: Option<Flavour>,
     pub(super) capture: Option<Capture>,
@@ -200,11 +201,11 @@ pub(super) enum ToAll {
     /// The controller is there. `sent` is on its clock.
     Ping { sent: Nanos, wants_trips: bool },
     /// An order and its number, from 0.
-    Order(u64, Ordered),
+    Order(u64, ControllerCommand),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Ordered {
+pub(super) enum ControllerCommand {
     /// Put the next table into force.
     Adopt(Box<Table>),
     /// Drop all packets to and from these nodes, for a fault. `except` has done so already.
@@ -217,7 +218,7 @@ pub(super) enum Ordered {
     QueueAll(Nanos),
     /// A client has called this node, or was answered.
     Called(Event, NodeId),
-    /// Start the rules' clock so long after the time of [`Asked::Start`].
+    /// Start the rules' clock so long after the time of [`RequestBody::Start`].
     StartAfter(Nanos),
     /// End all rules, but go on reading messages.
     Observe,
@@ -228,17 +229,17 @@ pub(super) enum Ordered {
 /// To the controller, after the id of the agent.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ToController {
-    Said(Box<Said>),
+    StatusReport(Box<StatusReport>),
     Pong(Pong),
 }
 
 /// News and counters of a host.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Said {
+pub(super) struct StatusReport {
     /// The number of this message, from 0.
     pub(super) number: u64,
     /// Each with the version of the table that was in force.
-    pub(super) news: Vec<(u64, News)>,
+    pub(super) news: Vec<(u64, HostEvent)>,
     /// The version of the table that `counted` is about.
     pub(super) version: u64,
     pub(super) counted: Counted,
@@ -257,13 +258,13 @@ pub(super) struct Pong {
     pub(super) started: Nanos,
     /// How many orders have come.
     pub(super) orders: u64,
-    /// How many times [`Said`] was sent.
+    /// How many times [`StatusReport`] was sent.
     pub(super) said: u64,
 }
 
 /// What has happened on a host. Times count from the start of the rules' clock.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum News {
+pub(super) enum HostEvent {
     Edge(Edge),
     Turned(Turned),
     Silenced(Silenced),
@@ -274,7 +275,7 @@ pub(super) enum News {
         active: Vec<u16>,
     },
     Warning(String),
-    /// All rules have ended after [`Ordered::Observe`].
+    /// All rules have ended after [`ControllerCommand::Observe`].
     Observes,
     /// So many were left out, because they came too fast.
     Dropped(u64),
@@ -292,7 +293,7 @@ pub(super) struct EndedThere {
     pub(super) device_gone: bool,
     pub(super) rules_removed: bool,
     pub(super) gaps: Vec<Gap>,
-    pub(super) troubles: Vec<String>,
+    pub(super) errors: Vec<String>,
     pub(super) lateness: Vec<(usize, Vec<(u64, u32)>)>,
 }
 
@@ -301,7 +302,7 @@ pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 /// Reads a message. One that is not understood was sent by another version of raftq.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Trouble> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(&expand(bytes)?).map_err(not_understood)
 }
 
@@ -317,7 +318,7 @@ pub(super) fn compress(text: Vec<u8>) -> Vec<u8> {
 }
 
 /// The counterpart of [`compress`].
-pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Trouble> {
+pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Error> {
     if bytes.first() != Some(&ZLIB) {
         return Ok(bytes.to_vec());
     }
@@ -326,14 +327,14 @@ pub(super) fn expand(bytes: &[u8]) -> Result<Vec<u8>, Trouble> {
     Ok(text)
 }
 
-fn not_understood(why: impl std::fmt::Display) -> Trouble {
-    let way_out = "install the same version of raftq on all hosts";
-    Trouble::new(format!("a message was not understood ({why})"), way_out)
+fn not_understood(why: impl std::fmt::Display) -> Error {
+    let hint = "install the same version of raftq on all hosts";
+    Error::with_hint(format!("a message was not understood ({why})"), hint)
 }
 
 /// An error for which there is no advice.
-pub(super) fn trouble(why: impl std::fmt::Display) -> Trouble {
-    Trouble::new(why.to_string(), "")
+pub(super) fn error(why: impl std::fmt::Display) -> Error {
+    Error::new(why.to_string())
 }
 
 #[cfg(test)]
@@ -343,9 +344,9 @@ mod tests {
 
     #[test]
     fn every_action_and_condition_survives_the_way() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/rules");
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/rules");
         let mut tables = 0;
-        for file in std::fs::read_dir(folder).expect("the examples") {
+        for file in std::fs::read_dir(directory).expect("the examples") {
             let path = file.expect("an entry").path();
             if path.extension().is_none_or(|ending| ending != "yaml") {
                 continue;

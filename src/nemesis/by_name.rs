@@ -3,21 +3,21 @@
 //! A fault that is switched on is done now, and one that is switched off is undone now. Start times
 //! that pass meanwhile are skipped and not made up for.
 
+use super::allowed_faults::Reach;
 use super::{Disturb, Leads, Scheduled};
 use crate::nemesis::binding;
-use crate::nemesis::reach::Reach;
 use crate::nemesis::switches::Unable;
 use crate::packet::NodeId;
 use crate::results::facts::Fact;
 use crate::rules::Table;
-use crate::rules::binding::Bound;
+use crate::rules::table::binding::Bound;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
 use raftq_api::To;
 
 /// The result of switching a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ordered {
+pub enum SwitchResult {
     /// The switch is in force.
     Now,
     /// The fault of this index is being done, and its nodes are silenced first.
@@ -75,7 +75,7 @@ impl Disturb<'_> {
         fault: usize,
         to: To,
         lasts: Option<Nanos>,
-    ) -> Result<Ordered, Unable> {
+    ) -> Result<SwitchResult, Unable> {
         let what = Scheduled::Fault(fault);
         self.is_settled(fault)?;
         match to {
@@ -94,7 +94,7 @@ impl Disturb<'_> {
             }
         }
         self.under_way[fault].by_name = false;
-        Ok(Ordered::Now)
+        Ok(SwitchResult::Now)
     }
 
     /// Undoes a fault that a packet triggered, if it was done.
@@ -111,7 +111,12 @@ impl Disturb<'_> {
         Err((why, "ask again"))
     }
 
-    fn switch_on(&mut self, t: Nanos, i: usize, lasts: Option<Nanos>) -> Result<Ordered, Unable> {
+    fn switch_on(
+        &mut self,
+        t: Nanos,
+        i: usize,
+        lasts: Option<Nanos>,
+    ) -> Result<SwitchResult, Unable> {
         let (what, fault) = (Scheduled::Fault(i), self.faults[i].clone());
         let name = &fault.name;
         if self.schedule.is_active(what) {
@@ -126,7 +131,7 @@ impl Disturb<'_> {
         let mut asked = fault.clone();
         asked.window.lasts = lasts;
         if let Some(hosted) = self.hosted {
-            hosted.reach.check(&[asked]).map_err(|trouble| (trouble.cause, "leave `for` out"))?;
+            hosted.reach.check(&[asked]).map_err(|error| (error.message, "leave `for` out"))?;
         }
         let mut nodes = fault.nodes.clone();
         if fault.words.is_some() {
@@ -140,9 +145,9 @@ impl Disturb<'_> {
         self.waiting.retain(|waiting| *waiting != what);
         self.schedule.switched_on(what, t, lasts);
         self.under_way[i].by_name = true;
-        self.do_fault(t, i, &nodes);
+        self.inject(t, i, &nodes);
         let silences = fault.action.silences();
-        Ok(if silences { Ordered::OnceSilent(i) } else { Ordered::Now })
+        Ok(if silences { SwitchResult::OnceSilent(i) } else { SwitchResult::Now })
     }
 
     fn end_now(&mut self, t: Nanos, i: usize) -> Result<(), Unable> {

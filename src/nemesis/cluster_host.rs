@@ -5,16 +5,16 @@ use super::calls::Calls;
 use super::host::{Done, Host};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
-use crate::kernel::capabilities::Capability;
+use crate::kernel::process::capabilities::Capability;
 use crate::kernel::terminal;
-use crate::kernel::trouble::Trouble;
 use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeIs};
 use crate::results::recorder::{PROCESSES, Recorder};
 use crate::rules::Table;
+use crate::rules::host_faults::{Activation, HostFault};
 use crate::rules::table::{Fault, ProcessAction, Window};
 use crate::time::Nanos;
-use raftq_common::host_fault::{Activation, HostFault};
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) struct ClusterHost {
 impl ClusterHost {
     /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
     /// of the nodes' processes are written to the events.
-    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Trouble> {
+    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Error> {
         let deaths = Arc::clone(recorder);
         cluster.on_death(move |death| {
             let what = format!("{} exited by itself: {}", death.name, death.how);
@@ -39,8 +39,7 @@ impl ClusterHost {
         let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
-        let calls =
-            Calls::new().map_err(|e| Trouble::new(format!("cannot open a channel ({e})"), ""))?;
+        let calls = Calls::new().map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
         Ok(Self { cluster: Arc::clone(cluster), calls })
     }
 }
@@ -105,7 +104,9 @@ impl Host for ClusterHost {
             ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
             ProcessAction::Upgrade => cluster.upgrade(node, true),
             ProcessAction::Downgrade => cluster.upgrade(node, false),
-            _ => unreachable!("faults of hosts have settings, and go to `impair`"),
+            ProcessAction::Host(_) => {
+                unreachable!("faults of hosts have settings, and go to `inject`")
+            }
         };
         done.map_err(|e| e.to_string())
     }
@@ -119,10 +120,10 @@ impl Host for ClusterHost {
         done.map(|()| None).map_err(|e| e.to_string())
     }
 
-    fn impair(&self, fault: &Activation, node: usize, undo: bool) -> Done {
+    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
         let done = match (undo, &fault.fault) {
-            (false, _) => self.cluster.begin(node, fault),
-            (true, HostFault::PowerFailure { .. }) => self.cluster.restart(node).map(|()| None),
+            (false, _) => self.cluster.inject(node, fault),
+            (true, HostFault::PowerFailure(_)) => self.cluster.restart(node).map(|()| None),
             (true, _) => self.cluster.end(node, &fault.rule),
         };
         done.map_err(|e| e.to_string())
@@ -200,10 +201,9 @@ mod tests {
     use super::*;
     use crate::nemesis::schedule::Schedule;
     use crate::packet::NodeId;
-    use crate::rules::scenario::{Replacements, Scenario};
     use crate::rules::table::OpenSet;
+    use crate::scenario::{Replacements, Scenario};
     use raftq_harness::system::Operation;
-    use raftq_harness::workload;
     use std::collections::{BTreeMap, BTreeSet};
 
     fn table(action: ProcessAction, lasts: Option<Nanos>, optional: bool) -> Table {
@@ -255,19 +255,23 @@ mod tests {
     #[test]
     fn the_manual_says_what_each_shipped_scenario_needs() {
         let documented = documented();
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
         let mut seen = 0;
-        for path in std::fs::read_dir(folder).expect("scenarios").flatten().map(|one| one.path()) {
+        for path in std::fs::read_dir(directory).expect("scenarios").flatten().map(|one| one.path())
+        {
             if path.extension().is_none_or(|ending| ending != "yaml") {
                 continue;
             }
             let (scenario, _) =
                 Scenario::load(&path, &Replacements::default()).expect("it is right");
             let loads = scenario.loads.iter();
-            let operations = loads.flat_map(|load| workload::needs(load.workload, &load.mix));
+            let operations = loads.flat_map(|load| load.workload.operations(&load.mix));
             // The probe writes all the time, whatever the workload is.
             let operations = operations.chain([Operation::Write]).map(|one| one.word().to_owned());
-            let table = scenario.rehearse(Some("embedded")).expect("it compiles").table;
+            let table = scenario
+                .rehearse(Some(crate::wire::protocols::embedded::PROTOCOL))
+                .expect("it compiles")
+                .table;
             let faults = table.faults.iter().filter(|fault| !fault.optional);
             let calls = faults.flat_map(needs).map(ToString::to_string);
             let needed: BTreeSet<String> = operations.chain(calls).collect();

@@ -11,37 +11,37 @@
 //! paused one has stopped, or a crashed one was started again. Packets that came meanwhile were
 //! dropped. Packets that were held before are still delivered, except after a crash.
 
+pub mod allowed_faults;
 pub mod binding;
 mod by_name;
 pub mod calls;
 pub(crate) mod cluster_host;
-pub mod found;
+pub mod discovered;
+pub mod foreign_processes;
 pub mod host;
 mod jobs;
-pub mod reach;
+mod reload;
 pub mod schedule;
-pub mod signalled;
-mod successor;
 pub mod switches;
 
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
-use crate::kernel::trouble::Trouble;
 use crate::nemesis::host::{Host, Worker};
-use crate::nemesis::reach::Reach;
 use crate::nemesis::schedule::{Due, Schedule, Scheduled};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::Table;
-use crate::rules::binding::Draws;
+use crate::rules::table::binding::Draws;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
+use allowed_faults::Reach;
+use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
 
-pub use crate::results::happened::{Happened, ON_WIRE};
-pub use by_name::{Ordered, State};
+pub use crate::results::event::{Happened, ON_WIRE};
+pub use by_name::{State, SwitchResult};
 
 /// How often a rule or fault that waits for a leader is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);
@@ -113,14 +113,14 @@ struct Leads {
 
 impl<'a> Disturb<'a> {
     /// For a table. Refuses one that needs more of the cluster than raftq can ask or do.
-    pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Trouble> {
+    pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let mut disturb = Self::idle(table, hosted)?;
         disturb.hire()?;
         Ok(disturb)
     }
 
     /// Starts the threads that act on processes, if there are faults to do.
-    fn hire(&mut self) -> Result<(), Trouble> {
+    fn hire(&mut self) -> Result<(), Error> {
         let acting = |hosted: &&Hosted| hosted.reach != Reach::Nothing;
         if let Some(hosted) = self.hosted.filter(acting)
             && !self.faults.is_empty()
@@ -128,14 +128,14 @@ impl<'a> Disturb<'a> {
         {
             let worker = Worker::start(&hosted.host);
             let worker = worker
-                .map_err(|e| Trouble::new(format!("cannot start a thread for faults ({e})"), ""))?;
+                .map_err(|e| Error::new(format!("cannot start a thread for faults ({e})")))?;
             self.worker = Some(worker);
         }
         Ok(())
     }
 
     /// The same as [`Disturb::new`], without the threads.
-    fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Trouble> {
+    fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let schedule = Schedule::new(table);
         hosted.map_or(Reach::Nothing, |hosted| hosted.reach).check(&table.faults)?;
         let follows_client =
@@ -143,7 +143,7 @@ impl<'a> Disturb<'a> {
         if let Some(rule) =
             follows_client.filter(|_| hosted.and_then(|it| it.host.calls()).is_none())
         {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 format!("the rule `{}` waits for a client, and raftq sees only its own", rule.name),
                 "write a scenario, and let `raftq run` drive the clients",
             ));
@@ -151,7 +151,7 @@ impl<'a> Disturb<'a> {
         let is_heard = table.protocol.is_some();
         let is_known = is_heard || hosted.is_some_and(|hosted| hosted.host.knows_leader());
         if !is_known && schedule.needs_roles() {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "raftq cannot find out which node is the leader",
                 "set the protocol of its nodes: `protocol: etcd` in `cluster`; or let raftq ask \
                  them: --adapter NAME --attach http://HOST:PORT; or use a group, and set its node: \
@@ -294,7 +294,7 @@ impl<'a> Disturb<'a> {
                 let nodes = self.faults[i].bind(node, choice, all, &mut self.draws);
                 let by = leader.filter(|_| dynamic);
                 self.under_way[i].source = by.map_or(String::new(), |leader| self.source(leader));
-                self.do_fault(t, i, &nodes);
+                self.inject(t, i, &nodes);
                 None
             }
         }
@@ -306,7 +306,7 @@ impl<'a> Disturb<'a> {
     }
 
     /// Does a fault whose time has come. If it needs a silence, that is ordered first.
-    fn do_fault(&mut self, t: Nanos, i: usize, nodes: &[NodeId]) {
+    fn inject(&mut self, t: Nanos, i: usize, nodes: &[NodeId]) {
         let action = self.faults[i].action;
         let nodes: Vec<usize> = nodes.iter().map(|node| usize::from(node.0)).collect();
         if action.silences() {

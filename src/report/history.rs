@@ -1,13 +1,13 @@
 //! Reads clients' histories: the calls for the page, and a summary of each history.
 
 use super::clocks::{of_run, signed};
+use super::downsample::Downsampled;
 use super::events::Near;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
-use super::thin::Thin;
 use hdrhistogram::Histogram;
-use raftq_harness::check::call_text;
 use raftq_harness::history::{Call, Event, Function, Header, Kind};
 use raftq_harness::input::{self, Input};
+use raftq_harness::workloads::{self, Workload};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub(super) type Wanted = (usize, u64, u64);
 /// All calls of a run.
 #[derive(Debug)]
 pub(super) struct Histories {
-    thin: Thin<Row>,
+    thin: Downsampled<Row>,
     lanes: Lanes,
     functions: Names,
     keys: Names,
@@ -42,7 +42,7 @@ pub(super) struct Histories {
     /// A summary of each history.
     pub(super) loads: Vec<LoadInfo>,
     /// Errors in the files, in words.
-    pub(super) troubles: Vec<String>,
+    pub(super) errors: Vec<String>,
     /// The time of the last event.
     pub(super) last: Micros,
 }
@@ -81,13 +81,13 @@ impl Histories {
     pub(super) fn new(nodes: &[String]) -> Self {
         let place = |(i, name): (usize, &String)| (name.clone(), signed(i));
         Self {
-            thin: Thin::new(CALLS_MAX),
+            thin: Downsampled::new(CALLS_MAX),
             lanes: Lanes::default(),
             functions: Names::default(),
             keys: Names::default(),
             nodes: nodes.iter().enumerate().map(place).collect(),
             loads: Vec::new(),
-            troubles: Vec::new(),
+            errors: Vec::new(),
             last: 0,
         }
     }
@@ -95,18 +95,18 @@ impl Histories {
     /// Reads one history. `matters` selects calls that are preferred when some must be left out.
     pub(super) fn read(
         &mut self,
-        folder: &Path,
+        directory: &Path,
         name: &str,
         near: &Near,
         matters: &dyn Fn(&Wanted) -> bool,
     ) {
         // The history has an entry even if it cannot be read.
         self.loads.push(LoadInfo { history: name.to_owned(), ..LoadInfo::default() });
-        let trouble = match input::open(&folder.join(name)) {
+        let error = match input::open(&directory.join(name)) {
             Ok(file) => self.lines(BufReader::new(file), near, matters).err(),
             Err(e) => Some(e.to_string()),
         };
-        self.troubles.extend(trouble.map(|why| format!("{name}: {why}")));
+        self.errors.extend(error.map(|why| format!("{name}: {why}")));
     }
 
     fn lines(
@@ -125,7 +125,8 @@ impl Histories {
         next(&mut line)?;
         let header: Header =
             serde_json::from_str(&line).map_err(|e| format!("invalid header: {e}"))?;
-        let load = self.loads.len() - 1;
+        let load =
+            (self.loads.len() - 1, workloads::named(header.workload).map_err(|e| e.to_string())?);
         let mut open: FxHashMap<u64, Event> = FxHashMap::default();
         let mut tally = Tally::new();
         let mut wrong = Ok(());
@@ -155,16 +156,16 @@ impl Histories {
             tally.count(begun, None);
             self.call(load, begun, None, near, matters);
         }
-        let clients = self.lanes.of(load);
-        let workload = format!("{:?}", header.workload).to_lowercase();
-        let known = &mut self.loads[load];
+        let clients = self.lanes.of(load.0);
+        let workload = header.workload.to_string();
+        let known = &mut self.loads[load.0];
         *known = tally.load(workload, std::mem::take(&mut known.history), clients);
         wrong
     }
 
     fn call(
         &mut self,
-        load: usize,
+        (load, workload): (usize, &dyn Workload),
         begun: &Event,
         ended: Option<&Event>,
         near: &Near,
@@ -180,14 +181,14 @@ impl Histories {
             begin: at,
             end,
             lane,
-            f: self.functions.place(&format!("{:?}", begun.f).to_lowercase(), usize::MAX),
+            f: self.functions.place(begun.f.word(), usize::MAX),
             key: begun.key.as_ref().map_or(-1, |key| {
                 let place = self.keys.place(key, KEYS_MAX);
                 if place == usize::MAX { -1 } else { signed(place) }
             }),
             outcome,
             node: begun.node.as_ref().and_then(|node| self.nodes.get(node)).copied().unwrap_or(-1),
-            text: text(begun, ended).into(),
+            text: text(workload, begun, ended).into(),
             process: begun.process,
             load,
         };
@@ -234,13 +235,13 @@ fn outcome(ended: Option<&Event>) -> u8 {
 }
 
 /// Describes a call in words.
-fn text(begun: &Event, ended: Option<&Event>) -> String {
+fn text(workload: &dyn Workload, begun: &Event, ended: Option<&Event>) -> String {
     let is_ok = ended.is_some_and(|ended| ended.kind == Kind::Ok);
     let answer = ended.filter(|_| is_ok).map_or(Value::Null, |ended| ended.value.clone());
     let only_reads = matches!(begun.f, Function::Read | Function::List);
     let said = if only_reads && !is_ok {
         let key = begun.key.as_deref().unwrap_or_default();
-        format!("{:?} {key}", begun.f).to_lowercase().trim_end().to_owned()
+        format!("{} {key}", begun.f.word()).trim_end().to_owned()
     } else {
         let call = Call {
             process: begun.process,
@@ -256,7 +257,7 @@ fn text(begun: &Event, ended: Option<&Event>) -> String {
             node: None,
             promise: None,
         };
-        call_text(&call, true)
+        workload.describe(&call, true)
     };
     let why = ended.and_then(|ended| ended.error.as_deref());
     match (outcome(ended), why) {
@@ -386,19 +387,19 @@ mod tests {
 {"t":9600000,"process":2,"type":"o"#;
 
     fn read(text: &str) -> (HistoryData, Vec<LoadInfo>, Vec<String>) {
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::write(folder.path().join("history.jsonl"), text).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let mut all = Histories::new(&["n1".into(), "n2".into()]);
         let matters = |wanted: &Wanted| *wanted == (0, 2, 2_000);
-        all.read(folder.path(), "history.jsonl", &Near::default(), &matters);
-        let (loads, troubles) = (all.loads.clone(), all.troubles.clone());
-        (all.finish(&matters), loads, troubles)
+        all.read(directory.path(), "history.jsonl", &Near::default(), &matters);
+        let (loads, errors) = (all.loads.clone(), all.errors.clone());
+        (all.finish(&matters), loads, errors)
     }
 
     #[test]
     fn calls_are_paired_by_process_and_stand_in_lanes_by_client() {
-        let (read, loads, troubles) = read(HISTORY);
-        assert_eq!(troubles, Vec::<String>::new(), "half a line is what a killed raftq leaves");
+        let (read, loads, errors) = read(HISTORY);
+        assert_eq!(errors, Vec::<String>::new(), "half a line is what a killed raftq leaves");
         let Calls { begin, end, lane, outcome, node, .. } = &read.calls;
         assert_eq!(*begin, [1, 2, 6_000, 8_000, 9_500]);
         assert_eq!(*end, [-1, 4_000, 7_000, 9_000, -1]);
@@ -431,13 +432,13 @@ mod tests {
             writeln!(text, r#"{{"t":{begin},"type":"invoke",{call}}}"#).expect("a text grows");
             writeln!(text, r#"{{"t":{end},"type":"{kind}",{call}}}"#).expect("a text grows");
         }
-        let folder = tempfile::tempdir().expect("a folder");
-        std::fs::write(folder.path().join("history.jsonl"), text).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let read = |max| {
             let mut all = Histories::new(&["n1".into()]);
-            all.thin = Thin::new(max);
-            all.read(folder.path(), "history.jsonl", &Near::default(), &|_| false);
-            assert_eq!(all.troubles, Vec::<String>::new());
+            all.thin = Downsampled::new(max);
+            all.read(directory.path(), "history.jsonl", &Near::default(), &|_| false);
+            assert_eq!(all.errors, Vec::<String>::new());
             all.finish(&|_| false)
         };
         let whole = read(1_000);
@@ -459,8 +460,8 @@ mod tests {
     fn a_broken_line_is_reported_with_its_position_and_earlier_ones_are_shown() {
         let mut lines: Vec<&str> = HISTORY.lines().collect();
         lines[4] = "}";
-        let (read, _, troubles) = read(&lines.join("\n"));
+        let (read, _, errors) = read(&lines.join("\n"));
         assert_eq!(read.calls.begin.len(), 2);
-        assert!(troubles[0].starts_with("history.jsonl: line 5: "), "{troubles:?}");
+        assert!(errors[0].starts_with("history.jsonl: line 5: "), "{errors:?}");
     }
 }

@@ -1,7 +1,7 @@
-//! The files of a run folder: their types, readers and writers.
+//! The files of a run directory: their types, readers and writers.
 //!
 //! ```text
-//! folder                       names of files; creating and removing the folder
+//! directory                       names of files; creating and removing the directory
 //! run_record gap               what was asked for, judged and missed; the verdict from that
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
@@ -15,10 +15,10 @@
 //! ```
 
 pub mod capture;
+pub mod directory;
+pub(crate) mod event;
 pub mod facts;
-pub mod folder;
 pub mod gap;
-pub(crate) mod happened;
 pub mod hosts;
 pub mod junit;
 pub mod outcome;
@@ -31,8 +31,8 @@ pub mod statistics;
 pub mod summary;
 pub mod timeline;
 pub(crate) mod verdict_stored;
+pub mod verdicts;
 pub mod wire_outcome;
-pub mod words;
 
 /// For counts that a file leaves out while they are 0.
 fn is_zero<T: Default + PartialEq>(count: &T) -> bool {

@@ -4,11 +4,11 @@
 //! in `wire.jsonl` (0 before it). `run_ns` counts from the start of the run, as in the histories.
 //! `rule`, `what` and `nodes` are for people, `fact` has the same for programs.
 
+use super::event::Happened;
 use super::facts::Fact;
-use super::happened::Happened;
 use super::timeline::{PhaseTime, Timeline};
-use crate::kernel::clock;
 use crate::time::Nanos;
+use raftq_common::clock;
 use serde::Serialize;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Name of the file in a run's folder.
+/// Name of the file in a run's directory.
 pub const EVENTS: &str = "events.jsonl";
 
 /// The `rule` of events of the run itself.
@@ -71,8 +71,8 @@ fn is_empty(nodes: &&[String]) -> bool {
 
 impl Recorder {
     /// Creates the file in `folder`, for a run that began at `epoch` on this host's clock.
-    pub fn create(folder: &Path, epoch: Nanos) -> io::Result<Self> {
-        let path = folder.join(EVENTS);
+    pub fn create(directory: &Path, epoch: Nanos) -> io::Result<Self> {
+        let path = directory.join(EVENTS);
         let file = OpenOptions::new().create(true).append(true).open(&path)?;
         let started = clock::day_at(epoch);
         let recorder = Self {
@@ -113,7 +113,7 @@ impl Recorder {
 
     /// Records that a phase of the run begins.
     pub fn phase(&self, name: &'static str) {
-        let now = clock::now();
+        let now = clock::now_ns();
         held(&self.phases).push((name, now.saturating_sub(self.epoch)));
         let fact = Fact::Phase { phase: name.to_owned() };
         self.put(now, RUN, name, &[], Some(&fact));
@@ -122,7 +122,7 @@ impl Recorder {
     /// The clocks and phases of the run, which ends now.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
-        let length_ns = clock::now().saturating_sub(self.epoch).0;
+        let length_ns = clock::now_ns().saturating_sub(self.epoch).0;
         let phases = held(&self.phases);
         let next = phases.iter().skip(1).map(|(_, from)| from.0).chain([length_ns]);
         let one = |((name, from), to): (&(&'static str, Nanos), u64)| PhaseTime {
@@ -149,7 +149,7 @@ impl Recorder {
     /// Records an event, with its time on the rules' clock.
     pub fn note(&self, happened: &Happened) {
         let start = self.rules_start.load(Ordering::Relaxed);
-        let at = if start == u64::MAX { clock::now() } else { Nanos(start) + happened.t };
+        let at = if start == u64::MAX { clock::now_ns() } else { Nanos(start) + happened.t };
         let Happened { rule, what, nodes, fact, .. } = happened;
         self.put(at, rule, what, nodes, fact.as_ref());
     }
@@ -222,8 +222,8 @@ mod tests {
 
     #[test]
     fn a_phase_lasts_until_the_next_one_begins() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let recorder = Recorder::create(folder.path(), clock::now()).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        let recorder = Recorder::create(directory.path(), clock::now_ns()).expect("a file");
         recorder.phase("starting");
         recorder.phase("warming up");
         let Timeline { phases, length_ns, .. } = recorder.timeline();
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn lines_bear_both_clocks_and_those_before_the_rules_stand_at_zero() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let recorder = Recorder::create(folder.path(), Nanos(1_000)).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        let recorder = Recorder::create(directory.path(), Nanos(1_000)).expect("a file");
         recorder.put(Nanos(1_300), RUN, "warming up", &[], None);
         assert_eq!(recorder.rules_start_since(), None);
         recorder.rules_start(Nanos(1_500), vec!["n1".into()]);

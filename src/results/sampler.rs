@@ -6,8 +6,8 @@
 
 use super::facts::{Fact, RoleIs};
 use super::recorder::{ASKED, Recorder};
-use crate::kernel::clock;
 use crate::time::Nanos;
+use raftq_common::clock;
 use raftq_harness::cluster::View;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Name of the index of logs in a run's folder.
+/// Name of the index of logs in a run's directory.
 pub const LOGS: &str = "logs.jsonl";
 
 /// Sampling interval.
@@ -77,16 +77,21 @@ pub struct Sampler {
 impl Sampler {
     /// Starts the thread. It writes the index of logs into `folder`, and role changes to the
     /// recorder.
-    pub fn start(folder: &Path, watched: Watched, recorder: &Arc<Recorder>) -> io::Result<Self> {
+    pub fn start(directory: &Path, watched: Watched, recorder: &Arc<Recorder>) -> io::Result<Self> {
         let index = if watched.logs.is_empty() {
             None
         } else {
-            Some(Index::create(&folder.join(LOGS), watched.logs.len())?)
+            Some(Index::create(&directory.join(LOGS), watched.logs.len())?)
         };
         let nodes = watched.nodes.len();
         let recorder = Arc::clone(recorder);
-        let looking =
-            Looking { watched, index, recorder, reported: vec![None; nodes], changes: Vec::new() };
+        let looking = SamplerThread {
+            watched,
+            index,
+            recorder,
+            reported: vec![None; nodes],
+            changes: Vec::new(),
+        };
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
         let thread = std::thread::Builder::new().name("raftq-sampler".into());
@@ -109,7 +114,7 @@ impl Drop for Sampler {
     }
 }
 
-struct Looking {
+struct SamplerThread {
     watched: Watched,
     index: Option<Index>,
     recorder: Arc<Recorder>,
@@ -118,7 +123,7 @@ struct Looking {
     changes: Vec<Reported>,
 }
 
-impl Looking {
+impl SamplerThread {
     fn run(mut self, stop: &AtomicBool) -> Vec<Reported> {
         loop {
             let is_last = stop.load(Ordering::Relaxed);
@@ -131,7 +136,7 @@ impl Looking {
     }
 
     fn look(&mut self) {
-        let now = clock::now().saturating_sub(self.recorder.epoch());
+        let now = clock::now_ns().saturating_sub(self.recorder.epoch());
         if let Some(index) = &mut self.index {
             for (i, path) in self.watched.logs.iter().enumerate() {
                 let bytes = fs::metadata(path).map_or(0, |file| file.len());
@@ -230,15 +235,15 @@ mod tests {
 
     #[test]
     fn logs_are_indexed_as_they_grow_and_roles_reported_as_they_change() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let log = folder.path().join("n1.log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let log = directory.path().join("n1.log");
         fs::write(&log, "one\n").expect("a log");
         // Written as a node does: a file that is replaced is empty for a moment.
         let append = |text: &str| {
             let mut file = fs::File::options().append(true).open(&log).expect("a log");
             std::io::Write::write_all(&mut file, text.as_bytes()).expect("a log");
         };
-        let recorder = Recorder::create(folder.path(), Nanos(1)).expect("events");
+        let recorder = Recorder::create(directory.path(), Nanos(1)).expect("events");
         let recorder = Arc::new(recorder);
         let says = Arc::new(Mutex::new(view(false, 2)));
         let answers = Arc::clone(&says);
@@ -247,8 +252,8 @@ mod tests {
             logs: vec![log.clone()],
             view: Some(Box::new(move |_| answers.lock().expect("not poisoned").clone())),
         };
-        let sampler = Sampler::start(folder.path(), watched, &recorder).expect("a thread");
-        let read = |name: &str| fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+        let sampler = Sampler::start(directory.path(), watched, &recorder).expect("a thread");
+        let read = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap_or_default();
         let until = |word: &str| {
             let limit = Duration::from_secs(10);
             let step = Duration::from_millis(5);

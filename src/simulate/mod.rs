@@ -7,20 +7,19 @@
 //! applied to processes. The output reports when they would be, and which packets of a silent node
 //! are dropped meanwhile.
 //!
-//! `roles.rs` binds rules that depend on roles and follows faults. `words.rs` describes what
-//! happened to a packet. `say.rs` writes the output.
+//! `roles.rs` binds rules that depend on roles and follows faults. `outcome_text.rs` describes what
+//! happened to a packet. `output.rs` writes the output.
 
 pub mod capture;
+pub mod outcome_text;
+pub mod output;
 mod roles;
-pub mod say;
-pub mod words;
 
-use crate::datapath::parcels::Parcels;
+use crate::datapath::stored_packets::StoredPackets;
 use crate::engine::held::COPIES;
-use crate::engine::mangle;
 use crate::engine::{
     Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SocketOwner, Token,
-    Turned, Verdict,
+    Turned, Verdict, mangle,
 };
 use crate::nemesis::binding;
 use crate::nemesis::schedule::Schedule;
@@ -31,13 +30,13 @@ use crate::rules::table::Node;
 use crate::simulate::capture::{Capture, IpPacket, Recorded, Unread};
 use crate::time::Nanos;
 use crate::wire::Listener;
+use outcome_text::Fate;
+use output::{Happened, Say};
 use raftq_harness::number::{to_u16, to_u32};
-use say::{Happened, Say};
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use words::Fate;
 
 /// The engine's time of the first packet. It is not 0, since the engine's clock has no times before
 /// that.
@@ -74,7 +73,7 @@ pub struct Simulation {
     listener: Option<Listener>,
     schedule: Schedule,
     roles: roles::Binder,
-    parcels: Parcels,
+    parcels: StoredPackets,
     /// The number of each copy's original packet, by the place of the copy's bytes.
     copies: HashMap<u16, u64>,
     /// The MTU by which GSO packets are split into segments. 0 if each counts as one segment.
@@ -123,7 +122,7 @@ impl Simulation {
             listener,
             schedule,
             roles,
-            parcels: Parcels::new(),
+            parcels: StoredPackets::new(),
             copies: HashMap::new(),
             mtu,
             now: ZERO,
@@ -235,7 +234,7 @@ impl Simulation {
         let (number, link) = (recorded.number, link.map(|link| self.ends(link)));
         let at = self.now.saturating_sub(ZERO);
         let now = self.now;
-        say.packet(&say::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })?;
+        say.packet(&output::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })?;
         let mut turns = Vec::new();
         self.engine.report_turns(|turned| {
             turns.push(turned);
@@ -338,7 +337,7 @@ impl Simulation {
         let number = of.unwrap_or(u64::from(release.token.id));
         let at = self.now.saturating_sub(ZERO);
         let (dropped, trimmed) = (release.drop, release.trimmed);
-        say.left(&say::Left { number, at, link, dropped, trimmed, copy })
+        say.left(&output::Left { number, at, link, dropped, trimmed, copy })
     }
 
     fn turned(&mut self, turned: &Turned, say: &mut dyn Say) -> Result<(), Failure> {

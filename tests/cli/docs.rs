@@ -1,7 +1,7 @@
 //! The links, rule files, scenarios and commands in README and docs work.
 
-use raftq::rules::scenario::{Replacements, Scenario};
 use raftq::rules::{Inputs, Source};
+use raftq::scenario::{Replacements, Scenario};
 use std::collections::HashMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -13,9 +13,10 @@ fn root() -> &'static Path {
 }
 
 fn pages() -> Vec<(PathBuf, String)> {
-    let docs = fs::read_dir(root().join("docs")).expect("a folder of the project");
-    let docs = docs.map(|entry| entry.expect("a readable folder").path());
-    let single = ["README.md", "ARCHITECTURE.md", "SECURITY.md", "adapters/README.md"];
+    let docs = fs::read_dir(root().join("docs")).expect("a directory of the project");
+    let docs = docs.map(|entry| entry.expect("a readable directory").path());
+    let single =
+        ["README.md", "ARCHITECTURE.md", "SECURITY.md", "adapters/README.md", "bench/README.md"];
     let all = single.iter().map(|name| root().join(name)).chain(docs);
     let all = all.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
     let read = |path: PathBuf| {
@@ -51,8 +52,8 @@ fn links_lead_somewhere() {
             }
             checked += 1;
             let (file, place) = link.split_once('#').unwrap_or((link, ""));
-            let folder = path.parent().expect("a page is in a folder");
-            let target = if file.is_empty() { path.clone() } else { folder.join(file) };
+            let directory = path.parent().expect("a page is in a directory");
+            let target = if file.is_empty() { path.clone() } else { directory.join(file) };
             let exists = target.exists()
                 && (place.is_empty()
                     || fs::read_to_string(&target).is_ok_and(|text| {
@@ -69,7 +70,7 @@ fn links_lead_somewhere() {
 
 #[test]
 fn rules_and_scenarios_are_accepted() {
-    let folder = tempfile::tempdir().expect("a scratch folder");
+    let directory = tempfile::tempdir().expect("a scratch directory");
     let mut counts = HashMap::new();
     for (path, text) in pages().iter().filter(|(path, _)| !path.ends_with("adapters/README.md")) {
         for block in blocks(text, "yaml") {
@@ -80,7 +81,7 @@ fn rules_and_scenarios_are_accepted() {
             }
             if has("load:") || has("checks:") {
                 let rest = "cluster: { adapter: embedded }\nload: { workload: register }\n";
-                let file = folder.path().join("scenario.yaml");
+                let file = directory.path().join("scenario.yaml");
                 let rest = if has("load:") { "" } else { rest };
                 fs::write(&file, format!("{rest}{block}")).expect("a file is written");
                 let loaded = Scenario::load(&file, &Replacements::default());
@@ -121,9 +122,9 @@ fn commands(text: &str) -> Vec<String> {
 
 #[test]
 fn commands_are_understood() {
-    let folder = tempfile::tempdir().expect("a scratch folder");
+    let directory = tempfile::tempdir().expect("a scratch directory");
     // The only file that is read while the arguments are parsed.
-    let token = folder.path().join("token");
+    let token = directory.path().join("token");
     fs::write(&token, "0123456789abcdef").expect("a file is written");
     fs::set_permissions(&token, Permissions::from_mode(0o600)).expect("its mode is set");
     let mut checked = 0;
@@ -133,7 +134,7 @@ fn commands_are_understood() {
             // only prints what it would do.
             let (line, place) = match command.strip_prefix("raftq ") {
                 Some(arguments) => {
-                    (format!("set -f; exec \"$RAFTQ\" {arguments} --help"), folder.path())
+                    (format!("set -f; exec \"$RAFTQ\" {arguments} --help"), directory.path())
                 }
                 None => (command.replacen("make", "make --dry-run", 1), root()),
             };
@@ -149,4 +150,32 @@ fn commands_are_understood() {
         }
     }
     assert!(checked >= 25, "only {checked} commands were found");
+}
+
+#[test]
+fn every_key_of_the_schemas_is_in_the_docs() {
+    fn collect(schema: &serde_json::Value, keys: &mut Vec<String>) {
+        keys.extend(schema["properties"].as_object().into_iter().flat_map(|it| it.keys().cloned()));
+        let maps = schema.as_object().into_iter().flat_map(|it| it.values());
+        maps.chain(schema.as_array().into_iter().flatten()).for_each(|it| collect(it, keys));
+    }
+    let docs: String = pages().into_iter().map(|(_, text)| text).collect();
+    let is_named = |key: &String| {
+        [
+            format!("`{key}`"),
+            format!(".{key}`"),
+            format!(" {key}:"),
+            format!("`{key}:"),
+            format!("\n{key}:"),
+        ]
+        .iter()
+        .any(|form| docs.contains(form))
+    };
+    for file in ["tests/scenarios/schema.json", "adapters/schema.json", "rules/schema.json"] {
+        let (text, mut keys) = (fs::read(root().join(file)).expect("a schema"), Vec::new());
+        collect(&serde_json::from_slice(&text).expect("JSON"), &mut keys);
+        assert!(keys.len() > 30, "{file}: {keys:?}");
+        keys.retain(|key| !is_named(key));
+        assert!(keys.is_empty(), "{file}: no page has {keys:?}");
+    }
 }

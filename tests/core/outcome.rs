@@ -3,12 +3,12 @@
 use raftq::attach::attached::Detached;
 use raftq::attach::gaps::Growth;
 use raftq::attach::outcome::Circumstances;
-use raftq::datapath::elsewhere::Elsewhere;
+use raftq::datapath::remote_reports::RemoteReports;
 use raftq::datapath::verdict_loop::LoopResults;
 use raftq::engine::{Engine, Limits, Prepared};
-use raftq::kernel::inject::Injected;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::packets::inject::Injected;
 use raftq::kernel::queue::Faults;
+use raftq::kernel::queue::losses::Losses;
 use raftq::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED};
 use raftq::rules::{Table, compile};
 use std::sync::Arc;
@@ -52,14 +52,14 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
             engine,
             faults: Faults::default(),
             injected: Injected::default(),
-            elsewhere: Elsewhere::default(),
+            elsewhere: RemoteReports::default(),
         },
         losses: Losses::default(),
         device_gone: false,
         traced: None,
         captured: None,
         watched: None,
-        troubles: Vec::new(),
+        errors: Vec::new(),
         rules_removed: false,
         released: None,
     };
@@ -166,7 +166,7 @@ fn what_the_host_failed_at_comes_before_everything_else() {
     let outcome = outcome("", |run, detached| {
         run.counters.rules[0].matched.set(0);
         detached.losses.user_dropped = 3;
-        detached.troubles.push("rules stay behind in netns n1".into());
+        detached.errors.push("rules stay behind in netns n1".into());
     });
     must_say(&outcome, ENVIRONMENT, "rules stay behind");
     must_say(&outcome, ENVIRONMENT, "never matched");

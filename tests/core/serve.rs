@@ -3,8 +3,8 @@
 
 use raftq::control::api::Command;
 use raftq::control::api::serve::{PLACES, Server};
-use raftq::kernel::door::{Door, Listen};
-use raftq::kernel::http::Response;
+use raftq::kernel::control_socket::http::Response;
+use raftq::kernel::control_socket::listener::{ControlListener, Listen};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -18,8 +18,8 @@ fn address(text: &str) -> Listen {
 }
 
 fn start() -> (Server, SocketAddr) {
-    let door = Door::loopback(address("127.0.0.1:0")).expect("a free port");
-    let Door::Loopback(_, listen) = &door else { panic!("it is a loopback") };
+    let door = ControlListener::loopback(address("127.0.0.1:0")).expect("a free port");
+    let ControlListener::Loopback(_, listen) = &door else { panic!("it is a loopback") };
     let at = listen.at;
     (Server::start(vec![door]).expect("a thread"), at)
 }
@@ -66,20 +66,20 @@ fn answer_all(server: &Server) -> usize {
 
 /// Answers calls until their number is `wanted`.
 fn answer(server: &Server, wanted: usize) {
-    let start = raftq::kernel::clock::now();
+    let start = raftq_common::clock::now_ns();
     let mut n = 0;
     while n < wanted {
         n += answer_all(server);
-        let took = raftq::kernel::clock::now().saturating_sub(start);
+        let took = raftq_common::clock::now_ns().saturating_sub(start);
         assert!(took.0 < SOON.as_nanos() as u64, "{n} of {wanted} calls came");
         raftq::kernel::poll::pause(raftq::time::Nanos::from_millis(1));
     }
 }
 
 fn is_quick(what: impl FnOnce()) {
-    let start = raftq::kernel::clock::now();
+    let start = raftq_common::clock::now_ns();
     what();
-    let took = raftq::kernel::clock::now().saturating_sub(start);
+    let took = raftq_common::clock::now_ns().saturating_sub(start);
     assert!(took.0 < SOON.as_nanos() as u64, "it took {took:?}");
 }
 
@@ -173,11 +173,11 @@ fn a_refused_body_is_answered_although_it_is_still_being_sent() {
 #[test]
 fn no_address_but_the_loopback_is_listened_at() {
     for address in ["0.0.0.0:0", "192.0.2.1:80", "[::]:0"] {
-        let trouble = Door::loopback(self::address(address)).expect_err(address);
-        assert!(trouble.cause.contains("not a loopback address"), "{trouble}");
-        assert!(trouble.way_out.contains("127.0.0.1:"), "{trouble}");
+        let error = ControlListener::loopback(self::address(address)).expect_err(address);
+        assert!(error.message.contains("not a loopback address"), "{error}");
+        assert!(error.hint.contains("127.0.0.1:"), "{error}");
     }
     let (_server, at) = start();
-    let taken = Door::loopback(at.into()).expect_err("another program listens there");
-    assert!(taken.way_out.contains("another port"), "{taken}");
+    let taken = ControlListener::loopback(at.into()).expect_err("another program listens there");
+    assert!(taken.hint.contains("another port"), "{taken}");
 }

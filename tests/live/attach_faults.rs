@@ -1,14 +1,11 @@
 //! `--allow-process-faults`: signals to processes that raftq did not start. Only the intended node
-//! gets them, and a paused process continues, whatever happens to raftq. Needs root; run it by
-//! `make test`.
+//! gets them, and a paused process continues, whatever happens to raftq.
 
-use crate::live_lab;
-
-use live_lab::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::Probe;
+use raftq_testkit::network::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
+use raftq_testkit::probe::Probe;
 use std::fs;
 use std::process::Command;
 
@@ -46,7 +43,7 @@ fn paused(net: &Net, n1: u32, n2: u32) -> Raftq<'_> {
 fn await_no_record(raftq: &Raftq<'_>) {
     let of_run = |path: &std::path::Path| path.extension().is_some_and(|e| e != "lock");
     wait_for("raftq's records to be gone", LIMIT, STEP, || {
-        let entries = fs::read_dir(raftq.file("run")).expect("its folder").flatten();
+        let entries = fs::read_dir(raftq.file("run")).expect("its directory").flatten();
         let mut paths = entries.map(|entry| entry.path());
         (!paths.any(|path| of_run(&path))).then_some(())
     })

@@ -1,22 +1,17 @@
 //! Packets that a rule holds until an event: nothing arrives before it, everything after it, in the
-//! specified order. Needs root; run it by `make test`.
+//! specified order.
 
-use crate::api_lab;
-use crate::bulk_lab;
-use crate::fault_lab;
-use crate::live_lab;
-use crate::switch_lab;
-
-use api_lab::call;
-use fault_lab::{counters, is_silent, pair};
-use live_lab::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
 use raftq_harness::clock::wait_for;
-use raftq_harness::probe::{Probe, What, numbers};
+use raftq_testkit::api::call;
+use raftq_testkit::bulk;
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
+use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::sockets::{counters, is_silent, pair};
+use raftq_testkit::switching::{must_switch, socket};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use switch_lab::{must_switch, socket};
 
 const MANY: u32 = 60;
 
@@ -126,8 +121,8 @@ fn a_time_lets_them_go() {
     let at = net.peer(1, Family::V4);
     let mut sink = Probe::listen(net.node(1), "sink", "udp", at).expect("it listens");
     let rules = "rules: [{ name: keep, from: n1, to: n2, do: { hold: { until: 3s } } }]\n";
-    let folder = tempfile::tempdir().expect("a folder");
-    let trace = folder.path().join("trace.jsonl");
+    let directory = tempfile::tempdir().expect("a directory");
+    let trace = directory.path().join("trace.jsonl");
     let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
     let raftq = Raftq::attach(&net, rules, &args);
     // All held packets are released at once, and have to fit into the sink's buffer.
@@ -159,7 +154,7 @@ fn a_time_lets_them_go() {
 fn tcp_comes_out_of_it_whole() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 2);
-        bulk_lab::one_processor(&net, 2);
+        bulk::one_cpu(&net, 2);
         for &family in net.families() {
             for (where_, release) in [
                 ("where: { payload: \">0\" }, ", "in_order"),

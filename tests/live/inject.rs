@@ -1,21 +1,19 @@
 //! Packets that raftq injects reach a node as if they came from the network, in every shape of
-//! cluster and both families, and are not queued again. Needs root; run it by `make test`.
+//! cluster and both families, and are not queued again.
 //!
 //! The queues here are bound, but read only when a test does so: an injected packet that is queued
 //! by mistake would remain there. Reverse path filters are as strict as possible.
 
-use crate::live_lab;
-
-use live_lab::{Family, LIMIT, Net, STEP, Shape};
-use raftq::kernel::chains::Spec;
-use raftq::kernel::inject::{Injected, Injectors};
-use raftq::kernel::iptables::{self, Flavour};
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::iptables::{self, Flavour};
+use raftq::kernel::net::topology::{self, Plan};
+use raftq::kernel::packets::inject::{Injected, Injectors};
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
-use raftq::kernel::topology::{self, Plan};
 use raftq::packet::{PacketView, Proto, tcp_flags};
 use raftq::rules;
 use raftq_harness::clock::wait_for;
+use raftq_testkit::network::{Family, LIMIT, Net, STEP, Shape};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 

@@ -1,13 +1,11 @@
 //! Installing and removing rules leaves the firewall as before, whatever rules other programs have
 //! there or change meanwhile: saves and the nft ruleset are equal, with both flavours.
 
-use crate::live_site_lab;
-
-use live_site_lab::{FLAVOURS, Lab, node, tables};
-use raftq::kernel::chains::Spec;
-use raftq::kernel::iptables::{self, Flavour, Installed, Removal};
-use raftq::kernel::topology::{self, Family};
+use raftq::kernel::firewall::chains::Spec;
+use raftq::kernel::firewall::iptables::{self, Flavour, Installed, Removal};
+use raftq::kernel::net::topology::{self, Family};
 use raftq::rules::table::{Node, Place};
+use raftq_testkit::sites::{FLAVOURS, Lab, node, tables};
 
 /// Installs rules for both families in a namespace with two nodes.
 fn install(lab: &Lab, chain: &str, flavour: Flavour) -> Vec<Installed> {
@@ -18,7 +16,7 @@ fn try_install(
     lab: &Lab,
     chain: &str,
     flavour: Flavour,
-) -> Result<Vec<Installed>, raftq::kernel::trouble::Trouble> {
+) -> Result<Vec<Installed>, raftq_common::Error> {
     let nodes: Vec<Node> = vec![
         node("n1", &["127.0.0.1:2381", "[::1]:2381"], Place::Netns(lab.name.clone())),
         node("n2", &["127.0.0.1:2382", "[::1]:2382"], Place::Netns(lab.name.clone())),
@@ -150,7 +148,7 @@ fn a_chain_that_exists_is_refused_and_left_alone() {
         }
         let before = lab.firewall();
         let error = try_install(&lab, "RAFTQ-a", flavour).expect_err("refused");
-        assert!(!error.way_out.is_empty(), "{error}");
+        assert!(!error.hint.is_empty(), "{error}");
         assert_eq!(lab.firewall(), before, "{flavour}: {error}");
     }
 }

@@ -2,14 +2,13 @@
 //! continues within its election timeout plus a second, and the firewall is as before.
 //!
 //! Each kind of death is tested a few times; `make test-deaths` does it twenty times each and
-//! prints the measured gaps. Needs root; run it by `make test`.
+//! prints the measured gaps.
 
-use crate::death_lab;
-
-use death_lab::load::Load;
-use death_lab::{DELAY, Lab, Raftq, SOON, STEP, end, state};
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
+use raftq_testkit::shutdown;
+use raftq_testkit::shutdown::load::Load;
+use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP, end, state};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -56,7 +55,7 @@ impl<'p> Scene<'p> {
         self.load.await_write(since, SOON);
         let writes = self.load.take();
         let shortest =
-            writes.iter().filter(|w| w.started >= since).map(death_lab::load::Write::took);
+            writes.iter().filter(|w| w.started >= since).map(shutdown::load::Write::took);
         let shortest = shortest.min().expect("there is one");
         assert!(shortest >= Duration::from_millis(10), "a write took {shortest:?} only");
     }
@@ -106,7 +105,7 @@ fn killed() {
 fn killed_together_with_its_guardian_and_cleaned() {
     let lab = Lab::with_etcd();
     let others = Lab::new(2);
-    // The running raftq shares the run folder, as all raftqs of a host do.
+    // The running raftq shares the run directory, as all raftqs of a host do.
     let other_rules = others.rules_file(DELAY);
     let mut scene = Scene::new(&lab);
     let mut other = Raftq::start(
@@ -173,7 +172,7 @@ fn stopped_from_the_terminal_and_continued() {
         let since = now();
         let undisturbed = || {
             let writes = scene.load.take();
-            let fast = |w: &&death_lab::load::Write| {
+            let fast = |w: &&shutdown::load::Write| {
                 w.started >= since && w.took() < Duration::from_millis(10)
             };
             writes.iter().find(fast).map(drop)

@@ -1,11 +1,8 @@
 //! A rule that needs single segments does not slow down other links: bulk transfers between
-//! namespaces and over a bridge, with the whole raftq. Needs root; run it by `make test`.
+//! namespaces and over a bridge, with the whole raftq.
 
-use crate::bulk_lab;
-use crate::live_lab;
-
-use bulk_lab::{be_patient, disorder, transfer};
-use live_lab::{Family, Net, Raftq, Shape};
+use raftq_testkit::bulk::{be_patient, disorder, transfer};
+use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use serde_json::Value;
 use std::fs;
 
@@ -28,8 +25,8 @@ fn a_chance_on_one_link_leaves_the_others_their_speed() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 3);
         be_patient(&net, 3);
-        let folder = tempfile::tempdir().expect("a folder");
-        let trace = folder.path().join("trace.jsonl");
+        let directory = tempfile::tempdir().expect("a directory");
+        let trace = directory.path().join("trace.jsonl");
         let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
         let mut raftq = Raftq::attach(&net, ROLL, &args);
         raftq.await_active("roll");

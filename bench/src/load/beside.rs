@@ -7,14 +7,13 @@
 use crate::Fault;
 use clap::Args;
 use raftq::attach::{Options as Attach, QueueKind};
-use raftq::control;
-use raftq::control::Run;
-use raftq::kernel::signals::Signals;
+use raftq::control::{self, Run};
+use raftq::kernel::process::signals::Signals;
 use raftq::rules::Inputs;
 use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};
-use raftq_harness::history::{Header, VERSION, Workload};
-use raftq_harness::system::{Answer, Failure, Request, Session};
+use raftq_harness::history::{Header, VERSION};
+use raftq_harness::system::{Failure, Request, Response, Session};
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -70,7 +69,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
         attach: None,
         controller: None,
     };
-    let outcome = control::run(table, &run).map_err(|trouble| trouble.to_string())?;
+    let outcome = control::run(table, &run).map_err(|error| error.to_string())?;
     let mut answered = 0.0;
     if let Some((load, writer, start)) = clients {
         answered = load.answered() as f64 / since(start).as_secs_f64();
@@ -86,7 +85,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
 
 fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> {
     let plan = Plan {
-        workload: Workload::Register,
+        workload: &raftq_harness::workloads::register::Register,
         clients: options.clients,
         rate: Some(options.rate),
         keys: 100,
@@ -94,9 +93,8 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         mix: Vec::new(),
         think: Duration::ZERO,
         timeout: Duration::from_secs(1),
-        txn_size: 1,
         earlier: 0,
-        watchers: (0, Duration::ZERO),
+        settings: [].into(),
         sticky: false,
         per_key: 200,
         seed: 1,
@@ -104,7 +102,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         netns: None,
         nodes: vec!["map".into()],
     };
-    let workload = plan.workload;
+    let workload = plan.workload.name();
     let header = Header {
         isolation: None,
         raftq_history: VERSION,
@@ -123,24 +121,24 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
 struct Map(Arc<Mutex<HashMap<String, String>>>);
 
 impl Session for Map {
-    fn call(&mut self, request: &Request, _: Duration) -> Result<Answer, Failure> {
+    fn call(&mut self, request: &Request, _: Duration) -> Result<Response, Failure> {
         pause(ANSWER);
         let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match request {
-            Request::Read { key } => Answer::Value(map.get(key).cloned()),
+            Request::Read { key } => Response::Value(map.get(key).cloned()),
             Request::Write { key, value } => {
                 map.insert(key.clone(), value.clone());
-                Answer::Done
+                Response::Done
             }
             Request::Create { key, value } if !map.contains_key(key) => {
                 map.insert(key.clone(), value.clone());
-                Answer::Done
+                Response::Done
             }
             Request::Cas { key, from, to } if map.get(key) == Some(from) => {
                 map.insert(key.clone(), to.clone());
-                Answer::Done
+                Response::Done
             }
-            Request::Create { .. } | Request::Cas { .. } | Request::Extra(..) => Answer::Refused,
+            Request::Create { .. } | Request::Cas { .. } | Request::Extra(..) => Response::Refused,
             Request::Remove { .. } | Request::List { .. } => {
                 return Err(Failure::NotDone("this map has no such call".into()));
             }

@@ -12,8 +12,6 @@ use super::program::numbers;
 use super::template::Templates;
 use super::tree::{Form, Place, Tree};
 use super::variant;
-use crate::number::to_usize;
-use crate::slip::{self, Slip};
 use crate::{Error, Result, schema};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,13 +54,13 @@ pub(super) fn read(
     variants: &[&str],
     templates: &Templates,
 ) -> Result<Checked> {
-    let plain = Tree::read(text).map_err(|e| not_yaml(origin, text, &e))?;
+    let plain = Tree::read(text, origin)?;
     let mut checker = Checker::new(templates);
     checker.file(&plain);
     let all = plain.get("variants").map(Tree::entries).unwrap_or_default();
     let lines = |i: usize| {
         let next = all.get(i + 1).map(|(_, at, _)| *at).or_else(|| plain.key_after("variants"));
-        all[i].1..next.unwrap_or((u64::MAX, 0))
+        all[i].1..next.unwrap_or((usize::MAX, 0))
     };
     for (i, (name, _, change)) in all.iter().enumerate() {
         let mut merged = plain.clone();
@@ -91,20 +89,6 @@ pub(super) fn read(
         Error::new(format!("{origin}: it matches the schema, but cannot be read"))
     })?;
     Ok(Checked { file, tree: merged, origin: origin.to_owned() })
-}
-
-fn not_yaml(origin: &str, text: &str, error: &serde_yaml::Error) -> Error {
-    let line = to_usize(error.location().map_or(1, |at| at.line()));
-    let before = text.split_inclusive('\n').take(line.saturating_sub(1));
-    if let Some(Slip { from, wrong, help, .. }) = slip::near(text, before.map(str::len).sum()) {
-        let before = &text[..from];
-        let line = before.matches('\n').count() + 1;
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        return Error::new(format!("{origin}:{line}:{column}: {wrong}: {help}"));
-    }
-    let place = error.location().map(|at| format!(":{}:{}", at.line(), at.column()));
-    let why = error.without_snippet().to_string();
-    Error::new(format!("{origin}{}: {why}", place.unwrap_or_default()))
 }
 
 /// Collects the errors in a file, sorted by position.
@@ -301,7 +285,8 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &["members", "headers"], &members.headers);
         }
         for name in file.node.files.keys().filter(|name| !is_inside(name)) {
-            let what = format!("`{name}` is outside the node's data folder; name a file inside it");
+            let what =
+                format!("`{name}` is outside the node's data directory; name a file inside it");
             self.wrong(tree.place(&["node", "files", name]), "node.files", &what);
         }
         self.packages(tree, file);
@@ -406,7 +391,7 @@ impl<'t> Checker<'t> {
     }
 }
 
-/// Whether a relative path stays inside its folder.
+/// Whether a relative path stays inside its directory.
 fn is_inside(path: &str) -> bool {
     let path = Path::new(path);
     path.file_name().is_some() && path.components().all(|part| matches!(part, Component::Normal(_)))

@@ -32,7 +32,6 @@
 //! ```
 
 mod admin;
-mod answer;
 mod check;
 mod command;
 mod driver;
@@ -43,6 +42,7 @@ mod http;
 mod log;
 mod members;
 mod program;
+mod response;
 mod secret;
 mod session;
 mod template;
@@ -59,7 +59,9 @@ use crate::process::PWD;
 use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::{AdapterFile, Template};
-use raftq_common::host_fault::{DiskPlan, FileSystem, HostFault};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_core::rules::host_faults::{HostFault, Needs};
+use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -92,7 +94,7 @@ pub struct NodePlace {
     pub address: IpAddr,
     /// Its ports, by the names in the adapter. `peer` and `client` always exist.
     pub ports: BTreeMap<String, u16>,
-    /// Its data folder. Empty in a cluster that raftq did not start.
+    /// Its data directory. Empty in a cluster that raftq did not start.
     pub data: PathBuf,
     /// The namespace it runs in; by default the owner's namespace.
     pub netns: Option<PathBuf>,
@@ -178,15 +180,15 @@ impl Adapter {
     fn read(text: &str, origin: &Path, name: &str, variants: &[&str]) -> Result<Self> {
         let mut templates = Templates::new();
         let checked = check::read(text, &origin.display().to_string(), variants, &templates)?;
-        let folder = std::path::absolute(origin.parent().unwrap_or(Path::new("")).join("."));
-        let folder = folder.unwrap_or_default();
-        let secrets = Secrets::read(&checked.file.secrets, &folder).map_err(|wrong| {
+        let directory = std::path::absolute(origin.parent().unwrap_or(Path::new("")).join("."));
+        let directory = directory.unwrap_or_default();
+        let secrets = Secrets::read(&checked.file.secrets, &directory).map_err(|wrong| {
             let lines = wrong.iter().map(|(name, why)| checked.wrong(&["secrets", name], why));
             Error::new(lines.collect::<Vec<_>>().join("\n"))
         })?;
-        let tls = checked.file.tls.config(&folder);
+        let tls = checked.file.tls.config(&directory);
         let tls = tls.map_err(|(key, why)| Error::new(checked.wrong(&["tls", key], &why)))?;
-        templates.know(&secrets, &folder);
+        templates.know(&secrets, &directory);
         find::check_programs(text);
         let inner = Inner {
             source: Portable {
@@ -281,9 +283,9 @@ impl Adapter {
     /// Gives each node a disk of its own, if `asked`, the adapter or one of these faults needs it.
     #[must_use]
     pub fn with_disk(mut self, asked: Option<FileSystem>, faults: &[HostFault]) -> Self {
-        let needed = faults.iter().any(HostFault::needs_disk).then(FileSystem::default);
-        let layer =
-            faults.iter().any(|it| matches!(it, HostFault::Io(_) | HostFault::PowerFailure { .. }));
+        let needs = || faults.iter().map(|fault| fault.get().properties().needs);
+        let needed = needs().any(|needs| needs != Needs::Nothing).then(FileSystem::default);
+        let layer = needs().any(|needs| needs == Needs::Layer);
         self.disk =
             asked.or(self.inner.file.node.disk).or(needed).map(|kind| DiskPlan { kind, layer });
         self
@@ -295,10 +297,10 @@ impl Adapter {
         self.disk
     }
 
-    /// Sets the folder for the logs of drivers. Without it, their logs are discarded.
+    /// Sets the directory for the logs of drivers. Without it, their logs are discarded.
     #[must_use]
-    pub fn with_logs(mut self, folder: &Path) -> Self {
-        self.logs = Some(folder.to_owned());
+    pub fn with_logs(mut self, directory: &Path) -> Self {
+        self.logs = Some(directory.to_owned());
         self
     }
 
@@ -352,10 +354,10 @@ impl Adapter {
         self.inner.file.node.recovers_within.map_or(Duration::ZERO, |length| length.0)
     }
 
-    /// The Raft protocol between its nodes, by its name in rule files.
+    /// The Raft protocol between its nodes, if raftq can read it.
     #[must_use]
-    pub fn protocol(&self) -> Option<&'static str> {
-        self.inner.file.protocol.map(file::Protocol::word)
+    pub fn protocol(&self) -> Option<Protocol> {
+        self.inner.file.protocol
     }
 
     /// The names of the adapter's variants.
@@ -386,12 +388,12 @@ impl Adapter {
         &self.inner.secrets
     }
 
-    /// Removes secrets from the folder of a run. Call this after the nodes have ended. It ends idle
-    /// drivers first.
-    pub fn erase_secrets(&self, folder: &Path) -> Result<()> {
+    /// Removes secrets from the directory of a run. Call this after the nodes have ended. It ends
+    /// idle drivers first.
+    pub fn erase_secrets(&self, directory: &Path) -> Result<()> {
         *self.inner.drivers.lock().unwrap_or_else(PoisonError::into_inner) =
             session::Drivers::default();
-        self.inner.secrets.erase_in(folder)
+        self.inner.secrets.erase_in(directory)
     }
 
     /// Returns what to start for node `i`.

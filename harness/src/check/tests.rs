@@ -1,14 +1,17 @@
 //! Compares the optimized searches with brute force, and checks small histories with known
 //! verdicts.
 
-use super::operation::Operation;
+use super::budget::{Meter, Spent};
+use super::operation::{Object, Operation};
 use super::search::{decide, search};
 use super::state::{Action, Listing, State, step};
 use super::*;
 use crate::history::{Call, Function, Kind};
+use crate::workloads::{append, set};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(super) fn operation(
@@ -237,7 +240,7 @@ fn text() -> impl Strategy<Value = Action> {
 }
 
 /// The number of cases of each property. `RAFTQ_CASES` sets another number, for longer runs.
-pub(super) fn cases() -> u32 {
+pub(crate) fn cases() -> u32 {
     std::env::var("RAFTQ_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(1500)
 }
 
@@ -420,7 +423,7 @@ proptest! {
         let object =
             operation::Object { name: "it".into(), initial: initial.clone(), operations };
         let objects = [object];
-        let check = if is_set { direct::set(&objects) } else { direct::append(&objects) };
+        let check = if is_set { set::check(&objects) } else { append::check(&objects) };
         if matches!(check.verdict, Verdict::Violated { .. }) {
             prop_assert!(!brute_force(&objects[0].operations, &initial, 0), "{check:#?}");
         }

@@ -3,13 +3,13 @@
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program};
 use crate::error::Context;
-use crate::family::Family;
 use crate::helper::Helper;
 use crate::netns::Namespace;
 use crate::process::Launch;
+use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
-use raftq_common::host_fault::{Activation, Request};
 use raftq_common::process::Stat;
+use raftq_core::rules::host_faults::{Activation, Request};
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -42,7 +42,7 @@ pub trait Machine: Debug + Send {
     /// Removes its data.
     fn wipe(&mut self) -> Result<()>;
     /// Begins a fault of the host. Returns a remark on it.
-    fn begin(&mut self, fault: &Activation) -> Result<Option<String>>;
+    fn inject(&mut self, fault: &Activation) -> Result<Option<String>>;
     /// Ends the fault of this rule. Returns a remark on it.
     fn end(&mut self, rule: &str) -> Result<Option<String>>;
     /// The exit status, if the node has ended by itself since its last start. That is also known
@@ -60,7 +60,7 @@ pub struct Here {
     adapter: Adapter,
     places: Vec<NodePlace>,
     node: usize,
-    family: Option<Family>,
+    family: Option<ProcessTree>,
     /// How it has exited by itself.
     exit: Option<String>,
     /// Started for its disk, or for the first fault of its host.
@@ -112,7 +112,7 @@ impl Here {
 
     fn write(&mut self, files: Vec<(PathBuf, String)>) -> Result<()> {
         let data = self.places[self.node].data.clone();
-        fs::create_dir_all(&data).context(|| "its data folder".into())?;
+        fs::create_dir_all(&data).context(|| "its data directory".into())?;
         let Some(plan) = self.adapter.disk() else {
             return files.iter().try_for_each(|(path, text)| {
                 let made = fs::create_dir_all(path.parent().unwrap_or(&data));
@@ -158,9 +158,9 @@ impl Machine for Here {
         };
         self.exit = None;
         let Some(helper) = &mut self.helper else {
-            return Family::spawn(launch).map(|family| self.family = Some(family));
+            return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
         };
-        let family = Family::spawn(helper.gate(launch, self.is_formatted))?;
+        let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted))?;
         family.await_stop()?;
         helper.ask(&Request::Adopt(family.pids()))?;
         self.family.insert(family).resume()
@@ -190,11 +190,11 @@ impl Machine for Here {
     }
 
     fn pause(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), Family::pause)
+        self.family.as_ref().map_or(Ok(()), ProcessTree::pause)
     }
 
     fn resume(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), Family::resume)
+        self.family.as_ref().map_or(Ok(()), ProcessTree::resume)
     }
 
     fn wipe(&mut self) -> Result<()> {
@@ -221,9 +221,9 @@ impl Machine for Here {
         self.exit.clone()
     }
 
-    fn begin(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(&Request::Adopt(self.family.as_ref().map(Family::pids).unwrap_or_default()))?;
-        self.ask(&Request::Begin(fault.clone()))
+    fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
+        self.ask(&Request::Adopt(self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()))?;
+        self.ask(&Request::Inject(fault.clone()))
     }
 
     fn end(&mut self, rule: &str) -> Result<Option<String>> {
@@ -231,6 +231,6 @@ impl Machine for Here {
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {
-        self.family.as_ref().map(Family::pidfd)
+        self.family.as_ref().map(ProcessTree::pidfd)
     }
 }

@@ -1,29 +1,29 @@
 //! Starts, disturbs and ends a cluster of real processes that an adapter describes.
 //!
 //! Dropping a [`Cluster`] ends its processes and then removes its namespaces. If the owner is
-//! killed by SIGKILL, the processes end by their death signal, and `harness-clean` or `raftq clean`
+//! killed by SIGKILL, the processes end by their death signal, and `raftq clean`
 //! removes the rest. This module does not handle packets, including those of dead or paused nodes.
 //!
 //! ```text
-//! place     the address and ports of each node
-//! machine   the processes and data of a node, on this host or another
-//! node      one node with its log and state
-//! deaths    nodes that ended unexpectedly (watchman: detects them)
-//! excuses   faults that may make a correct node exit
-//! roles     queries all nodes continuously to find the leader
-//! start_errors  explains why a cluster has not come up
-//! members   adds, removes and replaces members; leadership and snapshots
+//! place           the address and ports of each node
+//! machine         the processes and data of a node, on this host or another
+//! node            one node with its log and state
+//! exits           nodes that ended unexpectedly (exit_monitor: detects them)
+//! expected_exits  faults that may make a correct node exit
+//! roles           queries all nodes continuously to find the leader
+//! start_errors    explains why a cluster has not come up
+//! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
-mod deaths;
-mod excuses;
+mod exit_monitor;
+mod exits;
+mod expected_exits;
 mod machine;
 mod members;
 mod node;
 mod place;
 mod roles;
 mod start_errors;
-mod watchman;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
@@ -31,10 +31,11 @@ use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
 use crate::{Error, Result};
-use deaths::Deaths;
+use exit_monitor::ExitMonitor;
+use exits::Deaths;
 use node::Node;
 use place::Net;
-use raftq_common::host_fault::Activation;
+use raftq_core::rules::host_faults::Activation;
 use std::fmt::Write;
 use std::fs;
 use std::net::IpAddr;
@@ -42,10 +43,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use watchman::Watchman;
 
-pub use deaths::{Change, ChangedTo, Death, Start};
-pub use excuses::Excuse;
+pub use exits::{Change, ChangedTo, Death, Start};
+pub use expected_exits::Excuse;
 pub use machine::{Here, Machine};
 pub use node::NodeState;
 pub use place::Topology;
@@ -61,8 +61,8 @@ pub struct Options {
     pub nodes: usize,
     /// How nodes are distributed over namespaces and addresses.
     pub topology: Topology,
-    /// The folder for the nodes' logs, `nodes/n1.log` and so on.
-    pub folder: PathBuf,
+    /// The directory for the nodes' logs, `nodes/n1.log` and so on.
+    pub directory: PathBuf,
 }
 
 /// Returns the machine for one of these nodes.
@@ -73,7 +73,7 @@ pub type MachineOf<'a> = &'a dyn Fn(&[NodePlace], usize) -> Result<Box<dyn Machi
 pub struct Cluster {
     // The order of dropping: threads, then processes, then the network that they run in.
     roles: Roles,
-    _watchman: Watchman,
+    _watchman: ExitMonitor,
     nodes: Arc<Vec<Mutex<Node>>>,
     deaths: Arc<Deaths>,
     given_up: AtomicBool,
@@ -97,14 +97,14 @@ impl Cluster {
     /// an address of their own, which needs [`Topology::Namespaces`].
     pub fn prepare(adapter: &Adapter, options: &Options, loads_apart: bool) -> Result<Self> {
         let net = Net::new(options.topology, options.nodes + usize::from(loads_apart))?;
-        let adapter = &adapter.clone().with_workdir(&options.folder.join("node-files"))?;
+        let adapter = &adapter.clone().with_workdir(&options.directory.join("node-files"))?;
         let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
             Ok(Box::new(Here::new(adapter, places, i)))
         };
         Self::prepare_in(net, &here, adapter, options)
     }
 
-    /// The same on other hosts. `hosts` has the address and the data folder of each node.
+    /// The same on other hosts. `hosts` has the address and the data directory of each node.
     pub fn prepare_on(
         hosts: Vec<(IpAddr, PathBuf)>,
         machine: MachineOf<'_>,
@@ -123,7 +123,7 @@ impl Cluster {
         let host = Watch::start()?;
         let data = Scratch::new("rqdata")?;
         let places = net.places(adapter.ports(), options.nodes, data.path());
-        let logs = options.folder.join("nodes");
+        let logs = options.directory.join("nodes");
         fs::create_dir_all(&logs)
             .map_err(|e| Error::new(format!("making {}: {e}", logs.display())))?;
         Net::check_distinct(&places)?;
@@ -138,7 +138,7 @@ impl Cluster {
         };
         let all = places.iter().enumerate().zip(machines);
         let nodes = Arc::new(all.map(node).collect::<Vec<_>>());
-        let watchman = Watchman::start(&deaths, &nodes, is_elsewhere)?;
+        let watchman = ExitMonitor::start(&deaths, &nodes, is_elsewhere)?;
         let roles = Roles::start(adapter, &places, &net.clients().path())?;
         let adapter = adapter.clone();
         let given_up = AtomicBool::new(false);
@@ -216,7 +216,7 @@ impl Cluster {
         self.net.shared()
     }
 
-    /// Measures, since the start, how long threads on this host waited for a processor.
+    /// Measures, since the start, how long threads on this host waited for a CPU.
     #[must_use]
     pub fn host(&self) -> &Watch {
         &self.host
@@ -298,8 +298,8 @@ impl Cluster {
     }
 
     /// Begins a fault of a node's host. Returns a remark on it.
-    pub fn begin(&self, i: usize, fault: &Activation) -> Result<Option<String>> {
-        self.node(i).begin(fault)
+    pub fn inject(&self, i: usize, fault: &Activation) -> Result<Option<String>> {
+        self.node(i).inject(fault)
     }
 
     /// Ends the fault of this rule. A node that has exited because of it is started again.

@@ -33,8 +33,8 @@ pub(super) struct Net {
 enum Made {
     Bridged(Bridged),
     Stack(Stack),
-    /// Nodes on other hosts, with their addresses and data folders. Clients run in this process's
-    /// own namespace.
+    /// Nodes on other hosts, with their addresses and data directories. Clients run in this
+    /// process's own namespace.
     Elsewhere(Namespace, Vec<(IpAddr, PathBuf)>),
 }
 
@@ -164,5 +164,22 @@ impl Net {
     fn node_space(&self, name: &str) -> Option<&Namespace> {
         let number: usize = name.trim_start_matches('n').parse().unwrap_or(1);
         self.node(number - 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_nodes_may_share_a_port_or_an_address_but_not_both() {
+        let ports = BTreeMap::from([("peer".to_owned(), 7000)]);
+        let places = |hosts: [u8; 2]| {
+            let hosts = hosts.map(|host| (IpAddr::from([10, 0, 0, host]), PathBuf::new()));
+            Net::elsewhere(hosts.into()).places(&ports, 2, Path::new(""))
+        };
+        assert_eq!(Net::check_distinct(&places([1, 2])), Ok(()));
+        let error = Net::check_distinct(&places([1, 1])).expect_err("they collide");
+        assert!(error.message.starts_with("n2: its peer port 10.0.0.1:7000"), "{error}");
     }
 }

@@ -1,6 +1,6 @@
-//! Measures when threads on this host had to wait for a processor, and for how long.
+//! Measures when threads on this host had to wait for a CPU, and for how long.
 //!
-//! On a host without a free processor, every cluster is slow. If a check finds a cluster too slow,
+//! On a host without a free CPU, every cluster is slow. If a check finds a cluster too slow,
 //! it asks this module whether the host can explain that:
 //!
 //! ```text
@@ -10,21 +10,21 @@
 //! ```
 //!
 //! Two threads of ordinary priority, like those of nodes and clients, only sleep. The time between
-//! `due` and `woken` is time in which a ready thread did not get a processor: other processes used
+//! `due` and `woken` is time in which a ready thread did not get a CPU: other processes used
 //! them all, a hypervisor had taken them away, or a control group had used up its share. Whatever
 //! delays raftq's own high-priority threads delays these threads too. The kernel's own figures
 //! ([`sources`]) are recorded as well, but decisions do not use them, since some kernels do not
 //! have them.
 
-mod course;
+mod samples;
 mod sources;
 
-pub use course::{Course, Starved};
+pub use samples::{LoadHistory, Starved};
 
 use crate::Result;
 use crate::clock::{now, pause};
 use crate::error::Context;
-use course::WATCHERS;
+use samples::WATCHERS;
 use sources::Sources;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,7 +43,7 @@ const STACK: usize = 128 << 10;
 /// Measures the host until it is dropped.
 #[derive(Debug)]
 pub struct Watch {
-    course: Arc<Mutex<Course>>,
+    course: Arc<Mutex<LoadHistory>>,
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -51,7 +51,7 @@ pub struct Watch {
 impl Watch {
     /// Starts measuring.
     pub fn start() -> Result<Self> {
-        let course = Arc::new(Mutex::new(Course::starting_at(now())));
+        let course = Arc::new(Mutex::new(LoadHistory::starting_at(now())));
         let mut watch = Self { course, stop: Arc::default(), threads: Vec::new() };
         for i in 0..WATCHERS {
             let (course, stop) = (Arc::clone(&watch.course), Arc::clone(&watch.stop));
@@ -64,7 +64,7 @@ impl Watch {
 
     /// The measurements so far.
     #[must_use]
-    pub fn course(&self) -> Course {
+    pub fn course(&self) -> LoadHistory {
         lock(&self.course).clone()
     }
 
@@ -84,11 +84,11 @@ impl Drop for Watch {
     }
 }
 
-fn lock(course: &Mutex<Course>) -> std::sync::MutexGuard<'_, Course> {
+fn lock(course: &Mutex<LoadHistory>) -> std::sync::MutexGuard<'_, LoadHistory> {
     course.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn sleep_and_compare(i: usize, course: &Mutex<Course>, stop: &AtomicBool) {
+fn sleep_and_compare(i: usize, course: &Mutex<LoadHistory>, stop: &AtomicBool) {
     // One of the threads also reads the kernel's figures.
     let mut sources = (i == 0).then(Sources::open);
     let mut read_at = Duration::ZERO;

@@ -1,53 +1,52 @@
 //! An attached raftq, and the operations on it.
 //!
 //! Made by `attach.rs`. Dropping it detaches, in the reverse order of attaching
-//! (`attached/undoing.rs`). Whether this process or the guardian removes the rules is decided once,
+//! (`attached/detach.rs`). Whether this process or the guardian removes the rules is decided once,
 //! by the phase on the shared page.
 
+mod detach;
 mod observing;
-mod undoing;
 
-pub(crate) mod following;
+pub(crate) mod address_changes;
 
 use super::guardian::Guardian;
 use crate::attach::QueueKind;
-use crate::datapath::asker;
 use crate::datapath::capture::{Names, TraceWriter};
 use crate::datapath::copies::{Arrived, Copies};
-use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
-use crate::datapath::monitor::tally::Tally;
-use crate::datapath::monitor::{Births, Watcher};
+use crate::datapath::monitor::counts::Tally;
+use crate::datapath::monitor::{RestartNotifier, Watcher};
+use crate::datapath::remote_reports::Live;
+use crate::datapath::socket_lookup;
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::Prepared;
 use crate::engine::counters::Counters;
-use crate::kernel::chains::Spec;
-use crate::kernel::clock;
-use crate::kernel::container::Proxy;
-use crate::kernel::heart::{Heart, Phase};
-use crate::kernel::iptables;
-use crate::kernel::losses::{LossReader, Losses};
-use crate::kernel::pidfd::Paused;
+use crate::kernel::firewall::bypass_check::{BypassCheck, Gap};
+use crate::kernel::firewall::chains::Spec;
+use crate::kernel::firewall::iptables;
+use crate::kernel::firewall::restore::Flavour;
+use crate::kernel::net::container::Proxy;
+use crate::kernel::net::topology::{self, Plan, Site};
 use crate::kernel::poll::Poller;
-use crate::kernel::record::{self, Lock, Record};
-use crate::kernel::restore::Flavour;
-use crate::kernel::sched::Urgency;
-use crate::kernel::standing::{Gap, Standing};
-use crate::kernel::topology::{self, Plan, Site};
-use crate::kernel::trouble::Trouble;
+use crate::kernel::process::heartbeat::{Heartbeat, Phase};
+use crate::kernel::process::sched::Urgency;
+use crate::kernel::queue::losses::{LossReader, Losses};
+use crate::kernel::recovery::paused::Paused;
+use crate::kernel::recovery::record::{self, Lock, Record};
 use crate::observe::Invariant;
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::affected::Links;
+use crate::rules::table::affected::Links;
 use crate::time::Nanos;
-use following::Following;
+use address_changes::Following;
+pub use detach::Detached;
+use raftq_common::{Error, clock};
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Add;
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-pub use undoing::Detached;
 
 /// The longest that the verdict loop of this host may take to respond to an order.
 pub(crate) const ANSWER: Nanos = Nanos::from_secs(2);
@@ -77,13 +76,13 @@ pub struct Attached {
     pub(crate) early: Vec<Report>,
     pub(crate) queue: QueueKind,
     /// Why raftq cannot send packets of its own, if it cannot.
-    pub(crate) no_injection: Option<Trouble>,
+    pub(crate) no_injection: Option<Error>,
     pub(crate) orders: Post<Order>,
-    pub(crate) heart: Arc<Heart>,
+    pub(crate) heartbeat: Arc<Heartbeat>,
     pub(crate) record: Record,
     pub(crate) guardian: Option<Guardian>,
     /// Detects what other programs do to raftq's rules.
-    pub(crate) standing: Vec<Standing>,
+    pub(crate) standing: Vec<BypassCheck>,
     /// Whether raftq's rules are in the firewall, or may be.
     pub(crate) in_place: bool,
     /// Whether all rules were put in. A rule that is missing after that was removed by another
@@ -112,7 +111,7 @@ pub struct Attached {
     /// The state of other hosts, if the nodes are there.
     pub(crate) elsewhere: Option<Live>,
     /// The longest that the verdict loop may take to respond to an order.
-    pub(crate) patience: Nanos,
+    pub(crate) timeout: Nanos,
     pub(crate) thread: Option<JoinHandle<io::Result<LoopResults>>>,
     pub(crate) _asker: Option<JoinHandle<()>>,
 }
@@ -131,10 +130,10 @@ impl Attached {
         &mut self,
         prepared: &[iptables::Prepared],
         lock: &Lock,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Error> {
         self.record.save()?;
-        self.heart.beat(clock::now());
-        self.heart.change(Phase::Detached, Phase::Attached);
+        self.heartbeat.beat(clock::now_ns());
+        self.heartbeat.change(Phase::Detached, Phase::Attached);
         self.in_place = true;
         iptables::install_all_under(lock.as_fd(), prepared)?;
         self.complete = true;
@@ -143,17 +142,17 @@ impl Attached {
 
     /// Starts the rules' clock. On a shared stack packets wait in the queue until the existing
     /// connections are known.
-    pub(crate) fn start_clock(&mut self) -> Result<(), Trouble> {
+    pub(crate) fn start_clock(&mut self) -> Result<(), Error> {
         self.start_clock_with(|_| None)
     }
 
     /// Starts the rules' clock with a time that has just passed.
-    pub(crate) fn start_clock_at(&mut self, start: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn start_clock_at(&mut self, start: Nanos) -> Result<(), Error> {
         self.start_clock_with(|_| Some(start))
     }
 
     /// Corrects the start of the rules' clock, which another host has set.
-    pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Trouble> {
+    pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Error> {
         self.start = start;
         if let Some(copies) = &self.copies {
             copies.start_clock(start);
@@ -165,7 +164,7 @@ impl Attached {
     fn start_clock_with(
         &mut self,
         since: impl FnOnce(&mut Self) -> Option<Nanos>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Error> {
         let known = self.known_connections()?;
         self.warn_of_unclear_nodes()?;
         let since = since(self);
@@ -181,23 +180,23 @@ impl Attached {
     }
 
     /// The connections between nodes that share a network stack.
-    pub(crate) fn known_connections(&self) -> Result<KnownConnections, Trouble> {
-        let mut known = KnownConnections { at: clock::now(), all: Vec::new() };
+    pub(crate) fn known_connections(&self) -> Result<KnownConnections, Error> {
+        let mut known = KnownConnections { at: clock::now_ns(), all: Vec::new() };
         for site in self.plan.sites.iter().filter(|site| site.shared) {
-            let found = asker::open_owners(&self.table, site)
-                .and_then(|mut owners| asker::known_connections(&mut owners));
-            known.all.extend(found.map_err(|e| asker::unasked(site, &e))?);
+            let found = socket_lookup::open_owners(&self.table, site)
+                .and_then(|mut owners| socket_lookup::known_connections(&mut owners));
+            known.all.extend(found.map_err(|e| socket_lookup::unasked(site, &e))?);
         }
         Ok(known)
     }
 
     /// Warns about nodes on a shared network stack whose packets cannot be recognized.
-    fn warn_of_unclear_nodes(&mut self) -> Result<(), Trouble> {
+    fn warn_of_unclear_nodes(&mut self) -> Result<(), Error> {
         for site in self.plan.sites.iter().filter(|site| site.shared) {
-            let found = asker::open_owners(&self.table, site)
+            let found = socket_lookup::open_owners(&self.table, site)
                 .and_then(|mut owners| owners.refresh())
-                .map_err(|e| asker::unasked(site, &e))?;
-            let names = |set: crate::kernel::owners::NodeSet| {
+                .map_err(|e| socket_lookup::unasked(site, &e))?;
+            let names = |set: crate::kernel::net::owners::NodeSet| {
                 let name = |id: NodeId| self.table.nodes[usize::from(id.0)].name.clone();
                 set.iter().map(name).collect::<Vec<_>>().join(", ")
             };
@@ -207,7 +206,7 @@ impl Attached {
                         "{proxy}, listens at the address of {}, and packets between the nodes do \
                          not pass there: {}",
                         self.table.nodes[usize::from(id.0)].name,
-                        proxy.way_out()
+                        proxy.hint()
                     )));
                 }
             }
@@ -230,15 +229,15 @@ impl Attached {
     /// Orders the verdict loop to adopt another table after `former`, the last one ordered. Call
     /// [`Attached::take_over`] when the loop reports [`Report::Adopted`]. Refuses a table for
     /// another cluster, or one that needs what this queue cannot do.
-    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Trouble> {
+    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Error> {
         if table.nodes != former.nodes {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "the nodes are not those that raftq is attached to",
                 "end this raftq and start another for the new cluster",
             ));
         }
         if (table.protocol, &table.group) != (former.protocol, &former.group) {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "`cluster.protocol` and `cluster.group` differ from those that raftq reads",
                 "attach again: connections have to be read from their start",
             ));
@@ -246,16 +245,16 @@ impl Attached {
         let cut = |table: &Table| (table.needs_segments(), table.needs().bytes);
         let recut = cut(&table) != cut(former);
         if self.queue == QueueKind::Nfq && recut {
-            return Err(Trouble::new(
+            return Err(Error::with_hint(
                 "`chance`, `what: data` and rules about messages need packets split into segments, \
                  which --queue nfq can only set at the start",
                 "attach again, or without --queue nfq",
             ));
         }
-        if let Some(trouble) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
-            return Err(trouble.clone());
+        if let Some(error) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
+            return Err(error.clone());
         }
-        let shared = asker::shared_nodes(&self.plan);
+        let shared = socket_lookup::shared_nodes(&self.plan);
         let prepared = Prepared::new(Arc::clone(&table), Some(former), |n| shared.contains(&n));
         let counters = Arc::clone(prepared.counters());
         if let Some(names) = &self.names {
@@ -286,7 +285,7 @@ impl Attached {
         if !self.complete || self.is_broken() {
             return Vec::new();
         }
-        let look = |standing: &mut Standing| {
+        let look = |standing: &mut BypassCheck| {
             let place = standing.place().to_owned();
             standing.look().into_iter().map(move |gap| (place.clone(), gap))
         };
@@ -318,26 +317,27 @@ impl Attached {
     /// Whether the loop has ended by itself, or the guardian has removed the rules.
     #[must_use]
     pub fn is_broken(&self) -> bool {
-        self.heart.phase() == Phase::TakenAway
+        self.heartbeat.phase() == Phase::TakenAway
             || self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
     /// Whether the guardian has removed the rules because the loop was stuck.
     #[must_use]
     pub fn was_taken_away(&self) -> bool {
-        self.heart.phase() == Phase::TakenAway
+        self.heartbeat.phase() == Phase::TakenAway
     }
 
     /// Starts a guardian if none is running. Returns whether it started one.
-    pub fn keep_guarded(&mut self) -> Result<bool, Trouble> {
+    pub fn keep_guarded(&mut self) -> Result<bool, Error> {
         if self.is_elsewhere() {
             return Ok(false);
         }
         if self.guardian.as_mut().is_some_and(|guardian| !guardian.is_gone()) {
             return Ok(false);
         }
-        let guardian = Guardian::start(&self.heart, &self.record.run_id, &self.record.installed)
-            .map_err(|e| Trouble::new(format!("cannot start the guardian process ({e})"), ""))?;
+        let guardian =
+            Guardian::start(&self.heartbeat, &self.record.run_id, &self.record.installed)
+                .map_err(|e| Error::new(format!("cannot start the guardian process ({e})")))?;
         self.record.guardian = Some(guardian.pid());
         self.guardian = Some(guardian);
         self.record.save()?;
@@ -346,10 +346,10 @@ impl Attached {
 
     /// Removes the rules and releases all held packets, but stays ready to come back. Returns false
     /// if the guardian has removed the rules first.
-    pub fn step_aside(&mut self) -> Result<bool, Trouble> {
-        self.paused.close().map_err(|e| {
-            Trouble::new(format!("stopped processes could not be resumed ({e})"), "")
-        })?;
+    pub fn step_aside(&mut self) -> Result<bool, Error> {
+        self.paused
+            .close()
+            .map_err(|e| Error::new(format!("stopped processes could not be resumed ({e})")))?;
         self.order(Order::Drain)?;
         self.await_report(|report| matches!(report, Report::Drained(_)))?;
         self.complete = false;
@@ -357,7 +357,7 @@ impl Attached {
             result?;
         }
         // Not earlier: if raftq is stopped half-way, its guardian still has to remove the rules.
-        if !self.heart.change(Phase::Attached, Phase::Detached) {
+        if !self.heartbeat.change(Phase::Attached, Phase::Detached) {
             return Ok(false);
         }
         self.in_place = false;
@@ -365,7 +365,7 @@ impl Attached {
     }
 
     /// Puts the rules in again after [`Attached::step_aside`]. The rules' clock has kept running.
-    pub fn come_back(&mut self) -> Result<(), Trouble> {
+    pub fn come_back(&mut self) -> Result<(), Error> {
         let lock = record::lock()?;
         self.record.installed.clear();
         let others = record::installed();
@@ -375,16 +375,16 @@ impl Attached {
         for (site, &queue) in self.plan.sites.iter().zip(&self.record.queues) {
             let spec = Spec { site, nodes: &self.table.nodes, chain: &chain, queue };
             let ready = iptables::prepare(&spec, self.flavour)?;
-            self.standing.extend(ready.iter().map(|p| Standing::new(&spec, &p.installed).0));
+            self.standing.extend(ready.iter().map(|p| BypassCheck::new(&spec, &p.installed).0));
             prepared.extend(ready);
         }
         self.record.intend(&mut prepared, &others);
         // The former guardian's list is outdated: what has to be tidied up besides the rules may
         // differ.
         if let Some(guardian) = self.guardian.take() {
-            self.heart.change(Phase::Detached, Phase::Finished);
+            self.heartbeat.change(Phase::Detached, Phase::Finished);
             guardian.dismiss();
-            self.heart.change(Phase::Finished, Phase::Detached);
+            self.heartbeat.change(Phase::Finished, Phase::Detached);
         }
         self.keep_guarded()?;
         self.install(&prepared, &lock)?;
@@ -401,7 +401,7 @@ impl Attached {
 
     /// Where to report restarts of the cluster's processes, if the wire is watched.
     #[must_use]
-    pub fn births(&self) -> Option<Births> {
+    pub fn births(&self) -> Option<RestartNotifier> {
         self.watcher.as_ref().map(Watcher::births)
     }
 
@@ -418,17 +418,17 @@ impl Attached {
     }
 
     /// Sends an order to the loop.
-    pub(crate) fn order(&self, order: Order) -> Result<(), Trouble> {
+    pub(crate) fn order(&self, order: Order) -> Result<(), Error> {
         let ended = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         self.orders.send(order).map_err(|_| untaken(ended()))
     }
 
     /// Waits for a certain report. Others that come before it are kept in `early`.
-    fn await_report(&mut self, wanted: impl Fn(&Report) -> bool) -> Result<Report, Trouble> {
-        let unable = |e: io::Error| Trouble::new(format!("cannot wait ({e})"), "");
+    fn await_report(&mut self, wanted: impl Fn(&Report) -> bool) -> Result<Report, Error> {
+        let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = Poller::new().map_err(unable)?;
         poller.add(self.reports.bell.as_fd()).map_err(unable)?;
-        let limit = clock::now() + self.patience;
+        let limit = clock::now_ns() + self.timeout;
         loop {
             self.reports.open();
             while let Some(report) = self.reports.take() {
@@ -437,19 +437,19 @@ impl Attached {
                 }
                 self.early.push(report);
             }
-            let left = limit.saturating_sub(clock::now());
+            let left = limit.saturating_sub(clock::now_ns());
             if self.thread.as_ref().is_some_and(JoinHandle::is_finished) {
-                return Err(Trouble::new("the verdict loop has ended", ""));
+                return Err(Error::new("the verdict loop has ended"));
             }
             if left == Nanos::ZERO {
-                return Err(Trouble::new(
-                    format!("the verdict loop does not answer: {}", self.heart.why()),
+                return Err(Error::with_hint(
+                    format!("the verdict loop does not answer: {}", self.heartbeat.why()),
                     "",
                 ));
             }
             if self.thread.is_none() {
                 // raftq is detaching, so packets wait for the loop to release them.
-                self.heart.hasten();
+                self.heartbeat.hasten();
             }
             // Short enough to notice a loop that has ended without a report.
             poller.wait(left.min(Nanos::from_millis(50))).map_err(unable)?;
@@ -458,13 +458,13 @@ impl Attached {
 }
 
 /// Why an order was not accepted: the loop's mailbox is full, or the loop has ended.
-fn untaken(ended: bool) -> Trouble {
+fn untaken(ended: bool) -> Error {
     if ended {
-        return Trouble::new("the verdict loop has ended", "");
+        return Error::new("the verdict loop has ended");
     }
-    Trouble::new(
+    Error::with_hint(
         "the verdict loop is too slow: its mailbox is full",
-        "try again in a moment, and give raftq more processor time",
+        "try again in a moment, and give raftq more CPU time",
     )
 }
 
@@ -474,7 +474,7 @@ mod tests {
 
     #[test]
     fn a_full_mailbox_is_not_taken_for_a_loop_that_has_ended() {
-        assert!(untaken(false).cause.contains("mailbox is full"));
-        assert!(untaken(true).cause.contains("has ended"));
+        assert!(untaken(false).message.contains("mailbox is full"));
+        assert!(untaken(true).message.contains("has ended"));
     }
 }

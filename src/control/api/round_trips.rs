@@ -1,12 +1,12 @@
 //! The thread that reads round-trip times from the kernel, about once a second. It starts with the
 //! first request for them, and ends when there was none for a while.
 
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
-use crate::kernel::round_trips::{RoundTrip, Stacks};
-use crate::kernel::topology::Plan;
+use crate::kernel::net::round_trips::{RoundTrip, Stacks};
+use crate::kernel::net::topology::Plan;
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::rules::table::Node;
 use crate::time::Nanos;
+use raftq_common::clock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -27,7 +27,7 @@ pub struct Looked {
     /// Round trips by sender and receiver.
     pub trips: Vec<RoundTrip>,
     /// Why some are missing.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 /// The main thread's handle of the measuring thread. Dropping it ends the thread.
@@ -48,7 +48,7 @@ struct Shared {
 impl RoundTrips {
     /// Returns the last measurement, and starts the thread if it does not run.
     pub fn look(&mut self, nodes: &[Node], plan: &Plan) -> Looked {
-        self.shared.wanted.store(clock::now().0, Ordering::Release);
+        self.shared.wanted.store(clock::now_ns().0, Ordering::Release);
         if self.thread.as_ref().is_none_or(JoinHandle::is_finished) {
             let (shared, nodes, plan) = (Arc::clone(&self.shared), nodes.to_vec(), plan.clone());
             let thread = std::thread::Builder::new().name("raftq-trips".into());
@@ -59,7 +59,7 @@ impl RoundTrips {
             match thread.spawn(look) {
                 Ok(thread) => self.thread = Some(thread),
                 Err(e) => self.shared.put(Looked {
-                    trouble: Some(format!("cannot start a thread for round trips ({e})")),
+                    error: Some(format!("cannot start a thread for round trips ({e})")),
                     ..Looked::default()
                 }),
             }
@@ -80,21 +80,21 @@ impl Drop for RoundTrips {
 
 impl Shared {
     fn keep_looking(&self, nodes: &[Node], plan: &Plan) {
-        let (mut stacks, mut troubles) = Stacks::open(nodes, plan);
-        let mut next_search = clock::now() + SEARCH_EVERY;
+        let (mut stacks, mut errors) = Stacks::open(nodes, plan);
+        let mut next_search = clock::now_ns() + SEARCH_EVERY;
         while !self.end.load(Ordering::Acquire) {
-            let now = clock::now();
+            let now = clock::now_ns();
             if now.saturating_sub(Nanos(self.wanted.load(Ordering::Acquire))) > ALONE {
                 break;
             }
-            if !troubles.is_empty() && now >= next_search {
-                (stacks, troubles) = Stacks::open(nodes, plan);
+            if !errors.is_empty() && now >= next_search {
+                (stacks, errors) = Stacks::open(nodes, plan);
                 next_search = now + SEARCH_EVERY;
             }
-            let trouble = troubles.first().map(ToString::to_string);
+            let error = errors.first().map(ToString::to_string);
             self.put(match stacks.look() {
-                Ok(trips) => Looked { trips, trouble },
-                Err(e) => Looked { trips: Vec::new(), trouble: trouble.or(Some(e.to_string())) },
+                Ok(trips) => Looked { trips, error },
+                Err(e) => Looked { trips: Vec::new(), error: error.or(Some(e.to_string())) },
             });
             std::thread::park_timeout(EVERY);
         }

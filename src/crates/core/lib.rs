@@ -1,6 +1,6 @@
 //! What raftq decides, without I/O and without a clock.
 //!
-//! The folders, from the top. Each imports only from those below it.
+//! The directories, from the top. Each imports only from those below it.
 //!
 //! ```text
 //! engine       what happens to a packet
@@ -16,5 +16,7 @@ pub mod engine;
 pub mod observe;
 pub mod packet;
 pub mod rules;
-pub mod time;
 pub mod wire;
+pub mod yaml;
+
+pub use raftq_common::time;

@@ -9,8 +9,8 @@ use raftq_common::clock::Deadline;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::Script;
 use raftq_common::process;
-use raftq_kernel::netns::NetNs;
-use raftq_kernel::undo::{Change, Known, Network, Recorded, Undo};
+use raftq_kernel::net::netns::NetNs;
+use raftq_kernel::recovery::undo::{Change, Known, Network, Recorded, Undo};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, PipeReader, Read};
@@ -42,7 +42,7 @@ struct Started(Child);
 
 impl Commands {
     pub(crate) fn new(net: &Path) -> Self {
-        let net = NetNs::named(&net.to_string_lossy()).map_err(|e| Error::new(e.cause));
+        let net = NetNs::named(&net.to_string_lossy()).map_err(|e| Error::new(e.message));
         Self { net, active: BTreeMap::new() }
     }
 

@@ -1,9 +1,9 @@
 //! `raftq host`: a helper process for one node, which applies faults of power, disk, clock and
 //! resources to it.
 //!
-//! raftq writes requests to its standard input (`common/host_fault.rs`). When that is closed, also
-//! because raftq was killed, the helper undoes everything. Its mounts are in a namespace of its
-//! own, so the kernel removes them even if the helper is killed, too. Its other changes are
+//! raftq writes requests to its standard input (`host_faults/request.rs`). When that is closed,
+//! also because raftq was killed, the helper undoes everything. Its mounts are in a namespace of
+//! its own, so the kernel removes them even if the helper is killed, too. Its other changes are
 //! recorded, and undone by the raftq that has started it, or else by `raftq clean`.
 //!
 //! ```text
@@ -11,7 +11,7 @@
 //! enter.rs      starts a program in the node's namespaces
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! clock/        wrong clocks
-//! pressure.rs   limits of processor time, memory and files (cgroup/)
+//! pressure.rs   limits of CPU time, memory and files (cgroup/)
 //! command.rs    programs of the user
 //! undo.rs       undoes a change of a killed helper
 //! ```
@@ -27,8 +27,8 @@ mod undo;
 
 use nix::sys::signal::{SigSet, Signal};
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::host_fault::Response;
-use raftq_kernel::undo::{Change, Content, Recorded};
+use raftq_core::rules::host_faults::Response;
+use raftq_kernel::recovery::undo::{Change, Content, Recorded};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -76,8 +76,10 @@ fn serve(net: &std::path::Path) -> Result<()> {
 
 fn clean() -> Result<()> {
     block_signals()?;
-    let failed: Vec<_> =
-        raftq_kernel::undo::all().into_iter().filter_map(std::result::Result::err).collect();
+    let failed: Vec<_> = raftq_kernel::recovery::undo::all()
+        .into_iter()
+        .filter_map(std::result::Result::err)
+        .collect();
     if failed.is_empty() { Ok(()) } else { Err(Error::new(failed.join("; "))) }
 }
 
@@ -103,7 +105,7 @@ fn respond(result: Result<Option<String>>) {
 
 /// Records a change before it is made.
 fn record(change: &Change) -> Result<Recorded> {
-    Recorded::new(change).map_err(|trouble| Error::new(trouble.to_string()))
+    Recorded::new(change)
 }
 
 /// Ignores lock poisoning: after a panic, faults still have to be undone.

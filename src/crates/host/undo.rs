@@ -1,8 +1,8 @@
-//! Undoes a change that a killed helper has recorded (`kernel/undo.rs`).
+//! Undoes a change that a killed helper has recorded (`kernel/recovery/undo.rs`).
 
 use crate::{cgroup, clock, command, pressure};
 use raftq_common::error::{Context, Result};
-use raftq_kernel::undo::{Change, put_back};
+use raftq_kernel::recovery::undo::{Change, put_back};
 
 /// Returns what was done, if anything was left to do.
 pub(crate) fn undo(change: Change) -> Result<Option<String>> {

@@ -85,8 +85,8 @@ fn file(records: &[Record], all: bool, max: u64) -> (Vec<u8>, Captured) {
 
 /// The output of tshark for a file, a line for each packet.
 fn tshark(file: &[u8], fields: &[&str]) -> Vec<String> {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("wire.pcapng");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("wire.pcapng");
     std::fs::write(&path, file).expect("it can be written");
     let mut command = Command::new("tshark");
     command.args(["-n", "-T", "fields", "-E", "separator=|", "-r"]).arg(&path);
@@ -351,7 +351,7 @@ fn rings_that_are_full_count_what_they_do_not_take() {
         let verdict = if fate == Fate::Accepted { Verdict::Accept } else { Verdict::Drop };
         let decision = Decision { verdict, facts: None, rule: None, extras: Extras::default() };
         for _ in 0..times {
-            let went = Went { fate, instead: None };
+            let went = PacketOutcome { fate, instead: None };
             tracer.note(Nanos(1), token, &packet, &view, &decision, went);
         }
     };

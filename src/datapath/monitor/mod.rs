@@ -1,18 +1,17 @@
 //! Messages on the wire: read by the verdict loop, checked on a thread of ordinary priority.
 //!
-//! The loop's end ([`Ear`]) reads each packet once and keeps the messages that it completes for the
-//! engine. Then it puts fixed-size notes into a bounded ring. The other end ([`Watcher`]) passes
-//! them to the [`Observer`] and, if requested, writes them to a file, one JSON line each, so that
-//! they can be checked again. If it cannot keep up, messages are only counted. That reduces the
-//! coverage, but makes nothing else wrong, because each message is evidence by itself.
+//! The loop's end ([`MessageReader`]) reads each packet once and keeps the messages that it
+//! completes for the engine. Then it puts fixed-size notes into a bounded ring. The other end
+//! ([`Watcher`]) passes them to the [`Observer`] and, if requested, writes them to a file, one JSON
+//! line each, so that they can be checked again. If it cannot keep up, messages are only counted.
+//! That reduces the coverage, but makes nothing else wrong, because each message is evidence by
+//! itself.
 
-mod origin;
+pub mod counts;
 mod sink;
-pub mod tally;
+mod time_origin;
 pub mod wire_check;
-use crate::datapath::monitor::tally::{Tally, TallyWriter};
-use crate::kernel::capabilities::{self, limit_thread};
-use crate::kernel::clock;
+use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::file::Header;
 use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
 use crate::packet::{LinkId, NodeId, PacketView};
@@ -20,8 +19,9 @@ use crate::results::wire_outcome::WireOutcome;
 use crate::rules::Table;
 use crate::time::Nanos;
 use crate::wire::{Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
+use counts::{Tally, TallyWriter};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
-pub use origin::TimeOrigin;
+use raftq_common::clock;
 use raftq_harness::number::to_u32;
 use sink::Sink;
 use std::io;
@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
+pub use time_origin::TimeOrigin;
 
 /// Largest number of notes in the ring.
 const RING: usize = 65_536;
@@ -65,9 +66,9 @@ pub struct Restarted {
 
 /// Reports to a watcher that a process is started again, before the new one exists.
 #[derive(Clone, Debug)]
-pub struct Births(Sender<Event>);
+pub struct RestartNotifier(Sender<Event>);
 
-impl Births {
+impl RestartNotifier {
     /// Reports a restart. Does nothing if the watcher has ended.
     pub fn report(&self, Restarted { at, node, wiped }: Restarted) {
         let wiped = wiped.then_some(Event::Wiped { at, node });
@@ -88,7 +89,7 @@ impl Births {
 
 /// The verdict loop's end.
 #[derive(Debug)]
-pub struct Ear {
+pub struct MessageReader {
     listener: Listener,
     ring: Sender<Note>,
     missed: u64,
@@ -96,7 +97,7 @@ pub struct Ear {
     origin: Arc<TimeOrigin>,
 }
 
-impl Ear {
+impl MessageReader {
     /// An end that only returns messages. Another one reads them for the watcher.
     #[must_use]
     pub fn alone(table: &Table, protocol: Protocol) -> Self {
@@ -110,8 +111,8 @@ impl Ear {
     }
 
     /// Records that packets have passed unread, so that missing data will not come.
-    pub fn stood_aside(&mut self, now: Nanos) {
-        self.listener.reader().stood_aside(now);
+    pub fn mark_gap(&mut self, now: Nanos) {
+        self.listener.reader().mark_gap(now);
     }
 
     /// Reads a packet. Returns the messages that it completes, and their entries.
@@ -126,7 +127,7 @@ impl Ear {
     }
 
     /// Reads a packet whose messages another host reports. They explain what comes back.
-    pub fn overhear(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
+    pub fn read_outgoing(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
         self.listener.listen(now, view, bytes);
         self.listener.take_missed();
         self.listener.forget();
@@ -184,8 +185,8 @@ pub struct WatcherResults {
     pub alarms: Vec<(Alarm, Vec<String>)>,
     /// What came close to a violation.
     pub warnings: Vec<(Alarm, Vec<String>)>,
-    /// The protocol of the messages.
-    pub protocol: Protocol,
+    /// The protocol of the messages, by name.
+    pub protocol: String,
     /// Why the file is incomplete, if it is.
     pub unwritten: Option<String>,
 }
@@ -193,12 +194,12 @@ pub struct WatcherResults {
 impl WatcherResults {
     /// Collects the results of an observer.
     #[must_use]
-    pub fn of(observer: &Observer, protocol: Protocol, unwritten: Option<String>) -> Self {
+    pub fn of(observer: &Observer, protocol: &str, unwritten: Option<String>) -> Self {
         let with_evidence = |alarm: &Alarm| (alarm.clone(), observer.evidence(alarm));
         let alarms = observer.alarms().iter().map(with_evidence).collect();
         let watched = observer.finish();
         let warnings = watched.warnings.iter().map(with_evidence).collect();
-        Self { watched, alarms, warnings, protocol, unwritten }
+        Self { watched, alarms, warnings, protocol: protocol.into(), unwritten }
     }
 
     /// The same for the summary, with the names of these nodes.
@@ -206,7 +207,7 @@ impl WatcherResults {
     pub fn outcome(&self, nodes: &[String]) -> WireOutcome {
         let Self { watched, alarms, warnings, protocol, unwritten } = self;
         let both = [alarms.as_slice(), warnings];
-        WireOutcome::new(protocol.word(), nodes, watched, both, unwritten.clone())
+        WireOutcome::new(protocol, nodes, watched, both, unwritten.clone())
     }
 }
 
@@ -245,24 +246,27 @@ impl std::fmt::Debug for Copy<'_> {
 }
 
 /// A watcher of messages that were read on other hosts. `None` if the table names no protocol.
-/// The [`Ear`] only takes the start of the rules' clock.
+/// The [`MessageReader`] only takes the start of the rules' clock.
 pub fn follow(
     table: &Table,
     file: Option<&Path>,
-) -> io::Result<Option<(Ear, Sender<Event>, Watcher)>> {
+) -> io::Result<Option<(MessageReader, Sender<Event>, Watcher)>> {
     let copy = file.map(Copy::File);
-    let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
+    let Some((message_reader, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
     let (sender, heard) = bounded(RING);
-    Ok(Some((ear, sender, watcher.start(move || watch.follow(&heard))?)))
+    Ok(Some((message_reader, sender, watcher.start(move || watch.follow(&heard))?)))
 }
 
 /// Opens both ends for a table that names a protocol. `None` if it does not.
-pub fn open(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Watcher)>> {
-    let Some((ear, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
-    Ok(Some((ear, watcher.start(move || watch.run())?)))
+pub fn open(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(MessageReader, Watcher)>> {
+    let Some((message_reader, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
+    Ok(Some((message_reader, watcher.start(move || watch.run())?)))
 }
 
-fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Watch, Watcher)>> {
+fn prepare(
+    table: &Table,
+    copy: Option<Copy<'_>>,
+) -> io::Result<Option<(MessageReader, Watch, Watcher)>> {
     let Some(protocol) = table.protocol else { return Ok(None) };
     let (ring, notes) = bounded(RING);
     let (births, born) = unbounded();
@@ -271,7 +275,7 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
     let origin = Arc::<TimeOrigin>::default();
     let finished = Arc::new(AtomicBool::new(false));
     let names = table.members().iter().map(|node| node.name.clone()).collect();
-    let header = Header::new(protocol.word(), names);
+    let header = Header::of(protocol, names);
     let sink = match copy {
         Some(Copy::File(path)) => Some(Sink::create(path, &header)?),
         Some(Copy::Host(send)) => Some(Sink::to_host(send)),
@@ -285,7 +289,7 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
         origin: Arc::clone(&origin),
         lead: Nanos::ZERO,
         nodes: table.nodes.len(),
-        observer: Observer::new().named(header.nodes.clone()).speaking(protocol),
+        observer: Observer::new().named(header.nodes.clone()).with_quirks(protocol.quirks),
         protocol,
         sink,
         reported: 0,
@@ -293,14 +297,18 @@ fn prepare(table: &Table, copy: Option<Copy<'_>>) -> io::Result<Option<(Ear, Wat
         writer: TallyWriter::new(table),
     };
     let tally = watch.writer.tally();
-    let ear = Ear {
+    let message_reader = MessageReader {
         listener: listener(table, protocol),
         ring,
         missed: 0,
         end,
         origin: Arc::clone(&origin),
     };
-    Ok(Some((ear, watch, Watcher { finished, thread: None, births, alarms, tally, origin })))
+    Ok(Some((
+        message_reader,
+        watch,
+        Watcher { finished, thread: None, births, alarms, tally, origin },
+    )))
 }
 
 fn listener(table: &Table, protocol: Protocol) -> Listener {
@@ -320,8 +328,8 @@ impl Watcher {
 
     /// For the code that starts processes.
     #[must_use]
-    pub fn births(&self) -> Births {
-        Births(self.births.clone())
+    pub fn births(&self) -> RestartNotifier {
+        RestartNotifier(self.births.clone())
     }
 
     /// The time from which the times of messages count.
@@ -401,9 +409,9 @@ impl Watch {
     fn results(mut self) -> WatcherResults {
         // If the rules never started, all messages came before them.
         let lead = Some(self.origin.lead()).filter(|lead| *lead < Nanos::MAX);
-        self.set_lead(lead.unwrap_or_else(|| self.since(clock::now())));
+        self.set_lead(lead.unwrap_or_else(|| self.since(clock::now_ns())));
         let unwritten = self.sink.and_then(Sink::finish);
-        WatcherResults::of(&self.observer, self.protocol, unwritten)
+        WatcherResults::of(&self.observer, self.protocol.name, unwritten)
     }
 
     fn run(mut self) -> WatcherResults {
@@ -504,7 +512,7 @@ impl Watch {
 
     /// Sends what was written to another host, if it is time to.
     fn pass_on(&mut self) {
-        let now = clock::now();
+        let now = clock::now_ns();
         let t = self.since(now);
         if let Some(sink) = &mut self.sink {
             sink.pass_on(now, t);

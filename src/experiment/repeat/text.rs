@@ -1,9 +1,9 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
-use crate::kernel::tone::{Tone, paint};
+use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::repeat_stored::{One, Repeat};
-use crate::results::words::RunVerdict;
+use crate::results::verdicts::RunVerdict;
 use raftq_harness::number::to_u32;
 use std::fmt::Write;
 
@@ -28,16 +28,20 @@ pub fn line(so_far: &Repeat, color: bool) -> String {
 }
 
 fn painted(one: &One, result: &str, color: bool) -> String {
-    paint(result, one.verdict.map_or(Tone::Bad, |verdict| Tone::of_verdict(verdict.word())), color)
+    paint(
+        result,
+        one.verdict.map_or(TextStyle::Bad, |verdict| TextStyle::of_verdict(verdict.word())),
+        color,
+    )
 }
 
 fn duration(seconds: f64) -> String {
     if seconds < 90.0 { format!("{seconds:.0} s") } else { format!("{:.0} min", seconds / 60.0) }
 }
 
-/// The overall result. `folder` is the folder of all runs.
+/// The overall result. `folder` is the directory of all runs.
 #[must_use]
-pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
+pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
     let Repeat { scenario, adapter, nodes, seed, runs, asked, counts, .. } = repeat;
     let mut text = String::new();
     let made = match to_u32(runs.len()) {
@@ -61,7 +65,7 @@ pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
     if let Some(why) = &repeat.stopped {
         let _ = writeln!(text, "  stopped    {why}");
     }
-    failing(&mut text, repeat, folder, color);
+    failing(&mut text, repeat, directory, color);
     let verdict = RunVerdict::of(repeat.exit_code).unwrap_or(RunVerdict::Failed);
     let next = match repeat.exit_code {
         HOLDS => "nothing contradicts what is promised; more runs narrow the interval",
@@ -71,14 +75,14 @@ pub fn text(repeat: &Repeat, folder: &str, color: bool) -> String {
         ENVIRONMENT => "the host did not do its part; the reason is above",
         _ => "the input is invalid; the reason is above",
     };
-    let word = paint(verdict.word(), Tone::of_verdict(verdict.word()), color);
+    let word = paint(verdict.word(), TextStyle::of_verdict(verdict.word()), color);
     let _ = writeln!(text, "\n{word}: {next}");
-    let _ = writeln!(text, "  folder    {folder}");
-    let _ = writeln!(text, "  compare   raftq report {folder}");
+    let _ = writeln!(text, "  directory {directory}");
+    let _ = writeln!(text, "  compare   raftq report {directory}");
     text
 }
 
-fn failing(text: &mut String, repeat: &Repeat, folder: &str, color: bool) {
+fn failing(text: &mut String, repeat: &Repeat, directory: &str, color: bool) {
     let failing = || repeat.runs.iter().filter(|one| one.exit_code != HOLDS);
     if failing().next().is_none() {
         return;
@@ -86,9 +90,9 @@ fn failing(text: &mut String, repeat: &Repeat, folder: &str, color: bool) {
     text.push('\n');
     for one in failing().take(LISTED_MAX) {
         let result = painted(one, &one.describe(), color);
-        let _ = writeln!(text, "  {}, seed {}: {result}", one.folder, one.seed);
+        let _ = writeln!(text, "  {}, seed {}: {result}", one.directory, one.seed);
         if one.verdict == Some(RunVerdict::Violated) {
-            let _ = writeln!(text, "    raftq replay {folder}/{}", one.folder);
+            let _ = writeln!(text, "    raftq replay {directory}/{}", one.directory);
         }
     }
     if let Some(more) = failing().count().checked_sub(LISTED_MAX).filter(|more| *more > 0) {

@@ -21,15 +21,15 @@ use crate::results::outcome::{Outcome, VIOLATED};
 use crate::results::run_record::{Checked, RUN, RunRecord};
 use crate::results::sampler::Reported;
 use crate::results::timeline::Timeline;
-use crate::results::words::{CheckVerdict, RunVerdict};
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Program;
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
 use raftq_harness::cluster::{Death, Excuse};
-use raftq_harness::history::Workload;
-use raftq_harness::starvation::Course;
+use raftq_harness::starvation::LoadHistory;
+use raftq_harness::workloads::Workload;
 
 pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VERSION, schema};
 
@@ -37,10 +37,10 @@ pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VE
 #[derive(Debug)]
 pub struct Judged {
     /// The workload.
-    pub workload: Workload,
+    pub workload: &'static dyn Workload,
     /// The results of their calls.
     pub counts: Counts,
-    /// The history's name in the run's folder.
+    /// The history's name in the run's directory.
     pub history: String,
     /// Its checks.
     pub judgement: Judgement,
@@ -66,7 +66,7 @@ pub struct Findings {
     /// Whether all members came back, if that was checked.
     pub rejoined: Option<Rejoined>,
     /// How starved the host was, and when.
-    pub host: Course,
+    pub host: LoadHistory,
     /// Nodes that exited by themselves.
     pub died: Vec<Death>,
     /// Each change of the role or term that a node reported, if all are known.
@@ -147,11 +147,15 @@ impl Summary {
             probed: (found.availability.tried, found.availability.succeeded),
             unprobed: found.availability.unsent,
             done: found.done,
-            calls: found.loads.iter().map(|one| (one.workload, one.counts.clone())).collect(),
+            calls: found
+                .loads
+                .iter()
+                .map(|one| (one.workload.name(), one.counts.clone()))
+                .collect(),
             unmatched: run.adapter.unmatched(),
             network,
             histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
-            folder: run.folder.display().to_string(),
+            directory: run.directory.display().to_string(),
         }
     }
 

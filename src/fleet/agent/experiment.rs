@@ -1,10 +1,10 @@
 //! The node and the clients that an experiment has on this host.
 
 use super::{answer, invalid, left, part};
-use crate::fleet::messages::{Called, Step, trouble};
-use crate::fleet::{lock, valid};
-use crate::kernel::trouble::Trouble;
+use crate::fleet::messages::{Called, Step, error};
+use crate::fleet::{lock, validate};
 use raftq_bus::Reply;
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::cluster::{Here, Machine};
 use raftq_harness::system::Session;
@@ -29,19 +29,19 @@ impl Experiment {
         adapter: Adapter,
         places: Vec<NodePlace>,
         node: usize,
-        folder: &Path,
+        directory: &Path,
     ) -> Self {
         let node = Mutex::new(Some(Here::new(&adapter, &places, node)));
-        Self { adapter, places, node, log: folder.join("node.log"), sessions: Mutex::default() }
+        Self { adapter, places, node, log: directory.join("node.log"), sessions: Mutex::default() }
     }
 
-    pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Trouble> {
+    pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Error> {
         let nodes = match &step {
             Step::Path(joining) | Step::Start(joining) => joining.members.as_slice(),
             Step::Call { node, .. } => std::slice::from_ref(node),
             _ => &[],
         };
-        valid::must(nodes.iter().all(|i| *i < self.places.len()), "a node").map_err(invalid)?;
+        validate::must(nodes.iter().all(|i| *i < self.places.len()), "a node").map_err(invalid)?;
         match step {
             Step::Path(joining) => answer(reply, &self.node(|node| node.path(&joining))),
             Step::Program => answer(reply, &self.node(|node| node.program())),
@@ -53,7 +53,7 @@ impl Experiment {
             Step::Pause => answer(reply, &self.node(Here::pause)),
             Step::Resume => answer(reply, &self.node(Here::resume)),
             Step::Wipe => answer(reply, &self.node(Here::wipe)),
-            Step::Begin(fault) => answer(reply, &self.node(|node| node.begin(&fault))),
+            Step::Inject(fault) => answer(reply, &self.node(|node| node.inject(&fault))),
             Step::End(rule) => answer(reply, &self.node(|node| node.end(&rule))),
             Step::Log(from) => {
                 // First, so that the log of a node that has exited is complete.
@@ -84,15 +84,15 @@ impl Experiment {
     fn node<T>(
         &self,
         work: impl FnOnce(&mut Here) -> raftq_harness::Result<T>,
-    ) -> Result<T, Trouble> {
-        work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(trouble)
+    ) -> Result<T, Error> {
+        work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(error)
     }
 
-    fn session(&self, number: u64, node: usize) -> Result<Connection, Trouble> {
+    fn session(&self, number: u64, node: usize) -> Result<Connection, Error> {
         Ok(match lock(&self.sessions).entry(number) {
             Entry::Occupied(open) => Arc::clone(open.get()),
             Entry::Vacant(place) => {
-                let session = self.adapter.session(&self.places, node).map_err(trouble)?;
+                let session = self.adapter.session(&self.places, node).map_err(error)?;
                 Arc::clone(place.insert(Arc::new(Mutex::new(session))))
             }
         })

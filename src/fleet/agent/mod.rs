@@ -4,38 +4,40 @@
 //! rules are removed, paused processes continue, and nodes of an experiment are ended.
 //!
 //! ```text
-//! gate.rs         lets only signed messages in, and each only once (replays.rs)
-//! allowed.rs      the limits that the host sets
-//! joined.rs       the requests of one run
-//! uplink.rs       its connection to the controller: pings, orders, news
-//! led.rs          an ordinary attached raftq (`control/`) that follows these orders
-//! experiment.rs   the node and the clients of `raftq run`
+//! admission.rs       lets only signed messages in, and each only once (replays.rs)
+//! limits.rs          the limits that the host sets
+//! current_run.rs     the requests of one run
+//! uplink.rs          its connection to the controller: pings, orders, news
+//! remote_session.rs  an ordinary attached raftq (`control/`) that follows these orders
+//! experiment.rs      the node and the clients of `raftq run`
 //! ```
 
-mod allowed;
+mod admission;
+mod current_run;
 mod experiment;
-mod gate;
-mod joined;
-mod led;
+mod limits;
+mod remote_session;
 mod replays;
 mod uplink;
 
-pub use allowed::Allowed;
+pub use limits::Allowed;
 
-use super::messages::{Asked, Found, HELLO, Part, Present, Request, encode, trouble};
-use super::{NO_LOGIN, host_name, lock, no_key, signed, valid};
+use super::messages::{Found, HELLO, Part, Present, Request, RequestBody, encode, error};
+use super::{NO_LOGIN, host_name, lock, no_key, signed, validate};
 use crate::control::status;
 use crate::datapath::mailbox::{self, Post};
+use crate::kernel::doctor;
+use crate::kernel::net::topology;
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::signals::{Signals, Wish};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clean, clock, doctor, topology};
+use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::recovery::clean;
 use crate::rules::table::Node;
 use crate::time::Nanos;
+use admission::Gate;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use gate::Gate;
-use joined::Joined;
+use current_run::Joined;
 use raftq_bus::{Access, Bus, PublicKey, Received, Reply};
+use raftq_common::{Error, clock};
 use serde::Serialize;
 use std::fs::File;
 use std::io;
@@ -106,9 +108,9 @@ struct Agent<'a> {
 }
 
 /// Serves controllers until a signal comes.
-pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Result<(), Trouble> {
+pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Result<(), Error> {
     doctor::privileged()?;
-    let unable = |e: io::Error| trouble(format!("cannot wait ({e})"));
+    let unable = |e: io::Error| error(format!("cannot wait ({e})"));
     let signals = Signals::block().map_err(unable)?;
     let name = options.name.clone().unwrap_or_else(host_name);
     clean_up();
@@ -125,18 +127,21 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
     let (bus, gate) = (Arc::new(bus), Arc::new(Gate::new(key)));
     let agent = Agent { id, name, options, bus, gate, current: Current::default() };
     let (tasks, inbox) = mailbox::post(1_024).map_err(unable)?;
-    agent.listen(tasks).map_err(trouble)?;
+    agent.listen(tasks).map_err(error)?;
     say(&format!("{} {READY} at {access}", agent.name));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(signals.as_fd()).map_err(unable)?;
     poller.add(inbox.bell.as_fd()).map_err(unable)?;
     loop {
         poller.wait(LOOK).map_err(unable)?;
-        if std::iter::from_fn(|| signals.next()).any(|wish| wish == Wish::End) {
+        if std::iter::from_fn(|| signals.next())
+            .any(|signal_request| signal_request == SignalRequest::End)
+        {
             agent.leave("the agent exits");
             return Ok(());
         }
-        let silent = lock(&agent.current).as_ref().and_then(|run| run.uplink.overdue(clock::now()));
+        let silent =
+            lock(&agent.current).as_ref().and_then(|run| run.uplink.overdue(clock::now_ns()));
         if let Some(seconds) = silent.map(Nanos::as_secs_f64) {
             agent.leave(&format!("its controller was out of reach for {seconds:.1} s"));
         }
@@ -152,7 +157,7 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
 fn clean_up() {
     match clean::clean_all() {
         Ok(report) => report.to_string().lines().for_each(|line| say(&format!("clean: {line}"))),
-        Err(trouble) => say(&format!("warning: cannot clean: {trouble}")),
+        Err(error) => say(&format!("warning: cannot clean: {error}")),
     }
     match raftq_harness::clean() {
         Ok(left) => left.iter().for_each(|what| say(&format!("clean: removed {what}"))),
@@ -173,9 +178,9 @@ fn connect(access: &Access, name: &str, signals: &Signals) -> Option<Bus> {
             }
             Err(_) => {}
         }
-        let until = clock::now() + AGAIN;
-        while clock::now() < until {
-            if signals.next() == Some(Wish::End) {
+        let until = clock::now_ns() + AGAIN;
+        while clock::now_ns() < until {
+            if signals.next() == Some(SignalRequest::End) {
                 return None;
             }
             poll::pause(LOOK);
@@ -190,14 +195,13 @@ impl Agent<'_> {
         let (gate, allowed) = (Arc::clone(&self.gate), self.options.allowed.clone());
         self.bus.listen(&format!("agent.{}", self.id), move |message| {
             let request = admit(&gate, &allowed, &message);
-            if let Err(trouble) = request.and_then(|it| route(it, message.reply(), &post, &current))
-            {
-                answer::<()>(message.reply(), &Err(trouble));
+            if let Err(error) = request.and_then(|it| route(it, message.reply(), &post, &current)) {
+                answer::<()>(message.reply(), &Err(error));
             }
         })?;
         let (gate, current) = (Arc::clone(&self.gate), Arc::clone(&self.current));
         self.bus.listen("run.*", move |message| {
-            let came = clock::now();
+            let came = clock::now_ns();
             if let Some(run) = joined(&current, message.subject.trim_start_matches("run."))
                 // After this host was frozen, the messages that have waited are too old.
                 && run.uplink.overdue(came).is_none()
@@ -218,14 +222,15 @@ impl Agent<'_> {
                 (Err(e), _) => log::warn!("cannot create a challenge ({e})"),
             },
             Task::Find(nodes) => answer(reply, &look_for(&nodes)),
-            Task::Join(run, patience) => {
+            Task::Join(run, timeout) => {
                 self.leave("another controller has taken over");
                 say(&format!("joining run {run}"));
                 let allowed = self.options.allowed.clone();
-                let joined = Joined::new(&self.bus, &self.id, run, patience, allowed);
-                let folder = joined
-                    .map(|joined| lock(&self.current).insert(Arc::new(joined)).folder().to_owned());
-                answer(reply, &folder.map_err(trouble));
+                let joined = Joined::new(&self.bus, &self.id, run, timeout, allowed);
+                let directory = joined.map(|joined| {
+                    lock(&self.current).insert(Arc::new(joined)).directory().to_owned()
+                });
+                answer(reply, &directory.map_err(error));
             }
             Task::Leave(run) => {
                 if joined(&self.current, &run).is_some() {
@@ -257,16 +262,16 @@ impl Agent<'_> {
     }
 }
 
-fn look_for(nodes: &[Node]) -> Result<Found, Trouble> {
-    Ok(topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.cause)).collect())
+fn look_for(nodes: &[Node]) -> Result<Found, Error> {
+    Ok(topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.message)).collect())
 }
 
 /// Reads a request that is signed, new, valid and allowed.
-fn admit(gate: &Gate, allowed: &Allowed, message: &Received) -> Result<Request, Trouble> {
+fn admit(gate: &Gate, allowed: &Allowed, message: &Received) -> Result<Request, Error> {
     let request = gate.request(message)?;
-    let checked = valid::request(&request.asked).map_err(invalid);
+    let checked = validate::request(&request.asked).map_err(invalid);
     checked.and_then(|()| allowed.request(&request.asked)).inspect_err(|why| {
-        gate.refuse(&why.cause);
+        gate.refuse(&why.message);
     })?;
     Ok(request)
 }
@@ -277,48 +282,48 @@ fn route(
     reply: Option<Reply>,
     tasks: &Tasks,
     current: &Current,
-) -> Result<(), Trouble> {
+) -> Result<(), Error> {
     let task = match asked {
-        Asked::Find { nodes, .. } => Task::Find(nodes),
-        Asked::Join { patience, .. } => Task::Join(run, patience),
-        Asked::Leave => Task::Leave(run),
+        RequestBody::Find { nodes, .. } => Task::Find(nodes),
+        RequestBody::Join { timeout, .. } => Task::Join(run, timeout),
+        RequestBody::Leave => Task::Leave(run),
         asked => return joined(current, &run).ok_or_else(left)?.handle(asked, reply),
     };
     tasks.send((task, reply)).map_err(|_| busy())
 }
 
-fn busy() -> Trouble {
-    trouble("its agent has too many requests")
+fn busy() -> Error {
+    error("its agent has too many requests")
 }
 
-/// The refusal of a value that `valid.rs` has named.
-fn invalid(what: impl std::fmt::Display) -> Trouble {
-    trouble(format!("its agent finds that {what} is not valid"))
+/// The refusal of a value that `validate.rs` has named.
+fn invalid(what: impl std::fmt::Display) -> Error {
+    error(format!("its agent finds that {what} is not valid"))
 }
 
 fn joined(current: &Current, run: &str) -> Option<Arc<Joined>> {
     lock(current).clone().filter(|joined| joined.uplink.run == run)
 }
 
-fn left() -> Trouble {
-    Trouble::new("its agent has left this run", "see the log of `raftq agent` there")
+fn left() -> Error {
+    Error::with_hint("its agent has left this run", "see the log of `raftq agent` there")
 }
 
-fn answer<T: Serialize>(reply: Option<Reply>, result: &Result<T, Trouble>) {
+fn answer<T: Serialize>(reply: Option<Reply>, result: &Result<T, Error>) {
     if let Some(reply) = reply {
         reply.send(encode(result));
     }
 }
 
 /// Reads a part of a file.
-fn part(path: &Path, from: u64) -> Result<Part, Trouble> {
+fn part(path: &Path, from: u64) -> Result<Part, Error> {
     let read = || -> io::Result<Part> {
         let file = File::open(path)?;
         let mut bytes = vec![0; PART];
         let len = file.read_at(&mut bytes, from)?;
         Ok(Part { size: file.metadata()?.len(), base64: BASE64_STANDARD.encode(&bytes[..len]) })
     };
-    read().map_err(|e| trouble(format!("cannot read {} ({e})", path.display())))
+    read().map_err(|e| error(format!("cannot read {} ({e})", path.display())))
 }
 
 fn say(line: &str) {

@@ -1,37 +1,38 @@
 //! An agent's connection to the controller of a run: answers pings, takes orders, sends news.
 
-use super::allowed::Allowed;
+use super::limits::Allowed;
 use super::{invalid, say};
 use crate::control::remote::Command;
 use crate::datapath::mailbox::{self, Inbox, Order, Post};
-use crate::fleet::messages::{Ordered, Pong, Said, ToAll, ToController, encode, trouble};
-use crate::fleet::sent::Sent;
-use crate::fleet::{lock, valid};
-use crate::kernel::clock;
-use crate::kernel::signals::Wish;
-use crate::kernel::trouble::Trouble;
+use crate::fleet::messages::{
+    ControllerCommand, Pong, StatusReport, ToAll, ToController, encode, error,
+};
+use crate::fleet::retransmit::Sent;
+use crate::fleet::{lock, validate};
+use crate::kernel::process::signals::SignalRequest;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
 use raftq_bus::{Bus, Reply};
+use raftq_common::{Error, clock};
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// Where the attached raftq gets commands, and the wish to end.
-pub(super) type Inboxes = (Inbox<Command>, Inbox<Wish>);
+pub(super) type Inboxes = (Inbox<Command>, Inbox<SignalRequest>);
 
 pub(super) struct Uplink {
     pub(super) bus: Arc<Bus>,
     pub(super) agent: String,
     pub(super) run: String,
-    patience: Nanos,
+    timeout: Nanos,
     allowed: Allowed,
     /// The number of nodes, and those of this host. Set when raftq attaches.
     nodes: OnceLock<(usize, Vec<NodeId>)>,
     /// Why an order was refused, which ends the run on this host.
-    pub(super) refusal: OnceLock<Trouble>,
+    pub(super) refusal: OnceLock<Error>,
     commands: Post<Command>,
-    wishes: Post<Wish>,
+    signal_requests: Post<SignalRequest>,
     /// The thread of the NATS client needs this, so it is never held while a message is sent.
     state: Mutex<State>,
 }
@@ -51,39 +52,50 @@ impl Uplink {
         bus: &Arc<Bus>,
         agent: &str,
         run: String,
-        patience: Nanos,
+        timeout: Nanos,
         allowed: Allowed,
     ) -> io::Result<(Self, Inboxes)> {
         let (commands, commands_in) = mailbox::post(8_192)?;
-        let (wishes, wishes_in) = mailbox::post(16)?;
-        let state = Mutex::new(State { heard: clock::now(), ..State::default() });
+        let (signal_requests, wishes_in) = mailbox::post(16)?;
+        let state = Mutex::new(State { heard: clock::now_ns(), ..State::default() });
         let (bus, agent) = (Arc::clone(bus), agent.to_owned());
         let (nodes, refusal) = (OnceLock::new(), OnceLock::new());
-        let uplink =
-            Self { bus, agent, run, patience, allowed, nodes, refusal, commands, wishes, state };
+        let uplink = Self {
+            bus,
+            agent,
+            run,
+            timeout,
+            allowed,
+            nodes,
+            refusal,
+            commands,
+            signal_requests,
+            state,
+        };
         Ok((uplink, (commands_in, wishes_in)))
     }
 
     /// Checks the first table and the nodes of this host. Later orders are checked against them.
-    pub(super) fn begin(&self, table: &Table, local: &[NodeId]) -> Result<(), Trouble> {
+    pub(super) fn begin(&self, table: &Table, local: &[NodeId]) -> Result<(), Error> {
         let count = table.nodes.len();
-        valid::table(table).map_err(invalid)?;
-        valid::must(!local.is_empty(), "the list of its nodes").map_err(invalid)?;
-        local.iter().try_for_each(|id| valid::node(*id, count)).map_err(invalid)?;
+        validate::table(table).map_err(invalid)?;
+        validate::must(!local.is_empty(), "the list of its nodes").map_err(invalid)?;
+        local.iter().try_for_each(|id| validate::node(*id, count)).map_err(invalid)?;
         self.allowed.table(table)?;
         self.nodes.get_or_init(|| (count, local.to_vec()));
         Ok(())
     }
 
     /// Fails unless this is a node of this host.
-    pub(super) fn has_here(&self, node: usize) -> Result<(), Trouble> {
-        let (_, local) = self.nodes.get().ok_or_else(|| trouble("raftq is not attached"))?;
-        valid::must(local.iter().any(|id| usize::from(id.0) == node), "the node").map_err(invalid)
+    pub(super) fn has_here(&self, node: usize) -> Result<(), Error> {
+        let (_, local) = self.nodes.get().ok_or_else(|| error("raftq is not attached"))?;
+        validate::must(local.iter().any(|id| usize::from(id.0) == node), "the node")
+            .map_err(invalid)
     }
 
     /// How long the controller has been silent, if that is too long.
     pub(super) fn overdue(&self, now: Nanos) -> Option<Nanos> {
-        Some(now.saturating_sub(lock(&self.state).heard)).filter(|silent| *silent > self.patience)
+        Some(now.saturating_sub(lock(&self.state).heard)).filter(|silent| *silent > self.timeout)
     }
 
     /// Whether a live view shows round trips.
@@ -111,42 +123,45 @@ impl Uplink {
     }
 
     /// Returns false if it is too early for the order, or there is no room. Then it comes again.
-    fn pass_on(&self, order: Ordered) -> bool {
+    fn pass_on(&self, order: ControllerCommand) -> bool {
         let Some((count, _)) = self.nodes.get() else { return false };
-        let checked = valid::order(&order, *count).map_err(invalid);
+        let checked = validate::order(&order, *count).map_err(invalid);
         if let Err(why) = checked.and_then(|()| self.allowed.order(&order)) {
             self.refusal.get_or_init(|| {
-                say(&format!("refused an order, and detaches: {}", why.cause));
+                say(&format!("refused an order, and detaches: {}", why.message));
                 why
             });
             self.end();
             return true;
         }
         let order = match order {
-            Ordered::Silence { except: Some(by), .. } | Ordered::Hear { by, .. }
+            ControllerCommand::Silence { except: Some(by), .. }
+            | ControllerCommand::Hear { by, .. }
                 if by == self.agent =>
             {
                 return true;
             }
-            Ordered::EndSilence { only: Some(only), .. } if only != self.agent => return true,
-            Ordered::End => {
+            ControllerCommand::EndSilence { only: Some(only), .. } if only != self.agent => {
+                return true;
+            }
+            ControllerCommand::End => {
                 self.end();
                 return true;
             }
-            Ordered::Adopt(table) => {
+            ControllerCommand::Adopt(table) => {
                 return self.commands.send(Command::Adopt(table.into())).is_ok();
             }
-            Ordered::StartAfter(lead) => {
+            ControllerCommand::StartAfter(lead) => {
                 return self.commands.send(Command::StartAfter(lead)).is_ok();
             }
-            Ordered::Observe => Order::Observe,
-            Ordered::Silence { fault, nodes, drops_held, .. } => {
+            ControllerCommand::Observe => Order::Observe,
+            ControllerCommand::Silence { fault, nodes, drops_held, .. } => {
                 Order::Silence(fault, nodes, drops_held)
             }
-            Ordered::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
-            Ordered::Called(event, node) => Order::Called(event, node),
-            Ordered::QueueAll(until) => Order::QueueAll(until),
-            Ordered::Hear { turned, .. } => Order::Hear(turned),
+            ControllerCommand::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
+            ControllerCommand::Called(event, node) => Order::Called(event, node),
+            ControllerCommand::QueueAll(until) => Order::QueueAll(until),
+            ControllerCommand::Hear { turned, .. } => Order::Hear(turned),
         };
         self.commands.send(Command::Order(order)).is_ok()
     }
@@ -160,13 +175,13 @@ impl Uplink {
 
     /// Makes the attached raftq detach.
     pub(super) fn end(&self) {
-        let _ = self.wishes.send(Wish::End);
+        let _ = self.signal_requests.send(SignalRequest::End);
     }
 
     /// Sends news. `said` gets their number. Only one thread calls this.
-    pub(super) fn send(&self, said: impl FnOnce(u64) -> Said) {
+    pub(super) fn send(&self, said: impl FnOnce(u64) -> StatusReport) {
         let number = lock(&self.state).sent.count();
-        let message = encode(&(&self.agent, ToController::Said(Box::new(said(number)))));
+        let message = encode(&(&self.agent, ToController::StatusReport(Box::new(said(number)))));
         self.bus.send(&format!("control.{}", self.run), message.clone());
         lock(&self.state).sent.keep(&message);
     }

@@ -5,24 +5,24 @@ use super::host::Host;
 use super::hosts::{Agents, Wiring};
 use super::link::{ACT, ANSWER, ask_each};
 use crate::attach::attached::Attached;
-use crate::attach::{Options, elsewhere};
+use crate::attach::{Options, remote_hosts};
 use crate::datapath::capture::Pcap;
 use crate::datapath::copies::Arrived;
 use crate::datapath::{mailbox, monitor};
 use crate::engine::Prepared;
-use crate::fleet::apart::check;
+use crate::fleet::clock_offset::Exchange;
 use crate::fleet::messages::{
-    Asked, Attach, AttachedThere, Capture, TABLE, Versioned, encode, trouble,
+    Attach, AttachedThere, Capture, RequestBody, TABLE, Versioned, encode, error,
 };
-use crate::fleet::offset::Exchange;
+use crate::fleet::self_check::check;
 use crate::fleet::signed::digest;
 use crate::fleet::wire::Merged;
-use crate::kernel::sched::Urgency;
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
+use crate::kernel::poll;
+use crate::kernel::process::sched::Urgency;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
+use raftq_common::{Error, clock};
 use std::fs::{File, OpenOptions};
 use std::sync::Arc;
 
@@ -37,14 +37,14 @@ const DETACH: Nanos = Nanos::from_secs(10);
 
 impl Fleet {
     /// Has all agents attach to their nodes. Called once.
-    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Trouble> {
+    pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
         check(&table, &self.settings.access, Some(self.bus.is_clustered()))?;
         let mut hosts = self.hosts(&table)?;
         let capture = options.pcap.map(open).transpose()?;
         let first = Versioned { run: self.run.clone(), version: 0, table: Table::clone(&table) };
         let first = encode(&first);
         let signed = digest(&first);
-        self.bucket.put(TABLE, first).map_err(trouble)?;
+        self.bucket.put(TABLE, first).map_err(error)?;
         let there = attach_all(&mut hosts, options, signed)?;
         let described =
             |host: &Host| format!("{} on {}", host.nodes(&table).join(" and "), host.link.host);
@@ -52,28 +52,31 @@ impl Fleet {
         let prepared = Prepared::new(Arc::clone(&table), None, |_| false);
         let counters = Arc::clone(prepared.counters());
         let arrived = Arc::new(Arrived::new(table.links()));
-        let (orders, orders_in) = mailbox::post(8_192).map_err(trouble)?;
-        let (reports_out, reports) = mailbox::post(65_536).map_err(trouble)?;
+        let (orders, orders_in) = mailbox::post(8_192).map_err(error)?;
+        let (reports_out, reports) = mailbox::post(65_536).map_err(error)?;
         let path = match options.wire {
             Some(monitor::Copy::File(path)) => Some(path),
             _ => None,
         };
         let followed = monitor::follow(&table, path).map_err(|e| {
-            Trouble::new(format!("cannot log Raft messages ({e})"), "name another file with --wire")
+            Error::with_hint(
+                format!("cannot log Raft messages ({e})"),
+                "name another file with --wire",
+            )
         })?;
         // Not earlier: memory for the channels above can take seconds in a virtual machine.
         let (start, warnings) = start_clocks(&mut hosts)?;
         // A host that begins to observe late misses nothing: the nodes start after it.
         let warnings = if options.observes { Vec::new() } else { warnings };
         self.capture.set(capture.map(|(file, max)| (file, max, start + clock::since_1970())));
-        let followed = followed.inspect(|(ear, ..)| ear.start(start));
+        let followed = followed.inspect(|(message_reader, ..)| message_reader.start(start));
         let (to, watcher) = followed.map(|(_, to, watcher)| (to, watcher)).unzip();
         let wiring = Wiring {
             bus: Arc::clone(&self.bus),
             signer: Arc::clone(&self.signer),
             bucket: self.bucket.clone(),
             run: self.run.clone(),
-            patience: self.settings.patience,
+            timeout: self.settings.timeout,
             orders: orders_in,
             incoming: self.incoming.take().expect("a fleet is attached once"),
             reports: reports_out,
@@ -86,9 +89,9 @@ impl Fleet {
         };
         let agents = Agents::new(wiring, hosts, prepared);
         let thread = std::thread::Builder::new().name("raftq-fleet".into());
-        let thread = thread.spawn(move || agents.run()).map_err(trouble)?;
+        let thread = thread.spawn(move || agents.run()).map_err(error)?;
         let all_urgent = there.iter().all(|there| there.is_urgent);
-        let mut attached = Attached::to_others(elsewhere::Remote {
+        let mut attached = Attached::to_others(remote_hosts::Remote {
             table,
             counters,
             arrived,
@@ -99,7 +102,7 @@ impl Fleet {
             warnings,
             queues_all: there.iter().find_map(|there| there.queues_all.clone()),
             live: self.live.clone(),
-            patience: self.settings.patience + DETACH,
+            timeout: self.settings.timeout + DETACH,
             orders,
             reports,
             watcher,
@@ -112,7 +115,7 @@ impl Fleet {
     }
 
     /// The hosts of the nodes. Those of an experiment have joined already, one for each node.
-    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Trouble> {
+    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Error> {
         let nodes = (0..table.nodes.len()).map(NodeId::at);
         let mut locals: Vec<_> = nodes.clone().map(|node| vec![node]).collect();
         if self.joined.borrow().is_empty() {
@@ -130,10 +133,10 @@ impl Fleet {
 }
 
 /// Opens the file for captured packets. What is in it stays until there are new ones.
-fn open(Pcap { path, max, .. }: Pcap<'_>) -> Result<(File, u64), Trouble> {
+fn open(Pcap { path, max, .. }: Pcap<'_>) -> Result<(File, u64), Error> {
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
     file.map(|file| (file, max)).map_err(|e| {
-        Trouble::new(
+        Error::with_hint(
             format!("cannot write {} ({e})", path.display()),
             "name another file with --pcap",
         )
@@ -144,7 +147,7 @@ fn attach_all(
     hosts: &mut [Host],
     options: &Options<'_>,
     table: [u8; 32],
-) -> Result<Vec<AttachedThere>, Trouble> {
+) -> Result<Vec<AttachedThere>, Error> {
     let capture = |Pcap { all, max, title, .. }| Capture { all, max, title: title.to_owned() };
     let attach = |host: &Host| Attach {
         table,
@@ -155,7 +158,7 @@ fn attach_all(
         flavour: options.flavour,
         capture: options.pcap.map(capture),
     };
-    let asked = hosts.iter().map(|host| (&host.link, Asked::Attach(Box::new(attach(host)))));
+    let asked = hosts.iter().map(|host| (&host.link, RequestBody::Attach(Box::new(attach(host)))));
     let all: Vec<AttachedThere> = ask_each(asked, ACT)?.into_iter().map(|(one, _)| one).collect();
     for (host, there) in hosts.iter_mut().zip(&all) {
         log::info!("{}: {}", host.link.host, there.reason);
@@ -165,30 +168,30 @@ fn attach_all(
 }
 
 /// Returns at the start, with its time, and with warnings about hosts that were late.
-fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Trouble> {
+fn start_clocks(hosts: &mut [Host]) -> Result<(Nanos, Vec<String>), Error> {
     let mut slowest = Nanos::ZERO;
     for _ in 0..READINGS {
-        let asked = clock::now();
-        let answers = ask_each(hosts.iter().map(|host| (&host.link, Asked::Time)), ANSWER)?;
+        let asked = clock::now_ns();
+        let answers = ask_each(hosts.iter().map(|host| (&host.link, RequestBody::Time)), ANSWER)?;
         for (host, (there, came)) in hosts.iter_mut().zip(answers) {
             host.offsets.add(&Exchange { here: (asked, came), there });
             slowest = slowest.max(came.saturating_sub(asked));
         }
     }
-    let now = clock::now();
+    let now = clock::now_ns();
     let start = now + AHEAD + slowest;
     for host in hosts.iter_mut() {
         let offset = host.offsets.at(now).expect("its clock was read");
         host.starts.insert(Nanos::ZERO, offset.there(start));
         host.heard = start;
     }
-    let asked = hosts.iter().map(|host| (&host.link, Asked::Start(host.started())));
+    let asked = hosts.iter().map(|host| (&host.link, RequestBody::Start(host.started())));
     let answers = hosts.iter().zip(ask_each::<Nanos>(asked, ANSWER)?);
     let warnings =
         answers.filter(|(host, (came, _))| *came > host.started()).map(|(host, (came, _))| {
             let late = came.saturating_sub(host.started()).as_secs_f64() * 1e3;
-            format!("{}: rules acted only from {late:.1} ms on, because it is slow", host.link.host)
+            format!("{}: started its rules {late:.1} ms late", host.link.host)
         });
-    poll::pause(start.saturating_sub(clock::now()));
+    poll::pause(start.saturating_sub(clock::now_ns()));
     Ok((start, warnings.collect()))
 }

@@ -3,12 +3,12 @@
 //! An agent makes each call. Its times are taken here, before the request goes to the agent and
 //! after the answer has come. So the history has one clock, and each interval in it contains the
 //! real one. It is wider by a round trip to the agent, which is as much as times from that host's
-//! clock would have to be widened (`offset.rs`).
+//! clock would have to be widened (`clock_offset.rs`).
 
 use super::link::Link;
-use crate::fleet::messages::{Asked, Called, Step};
+use crate::fleet::messages::{Called, RequestBody, Step};
 use raftq_harness::clients::Sessions;
-use raftq_harness::system::{Answer, Failure, Promise, Request, Session};
+use raftq_harness::system::{Failure, Promise, Request, Response, Session};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -34,15 +34,15 @@ struct RemoteSession {
 }
 
 impl Session for RemoteSession {
-    fn call(&mut self, request: &Request, limit: Duration) -> Result<Answer, Failure> {
+    fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure> {
         self.promise = None;
         if self.link.is_lost() {
             return Err(Failure::NotDone(format!("{} was lost", self.link.host)));
         }
         let call =
             Step::Call { session: self.number, node: self.node, request: request.clone(), limit };
-        let called = self.link.ask::<Called>(Asked::Experiment(call), limit + WAY);
-        let (result, promise) = called.map_err(|e| Failure::Unknown(e.cause))?;
+        let called = self.link.ask::<Called>(RequestBody::Experiment(call), limit + WAY);
+        let (result, promise) = called.map_err(|e| Failure::Unknown(e.message))?;
         self.promise = promise;
         result
     }
@@ -54,6 +54,6 @@ impl Session for RemoteSession {
 
 impl Drop for RemoteSession {
     fn drop(&mut self) {
-        self.link.send(Asked::Experiment(Step::Close(self.number)));
+        self.link.send(RequestBody::Experiment(Step::Close(self.number)));
     }
 }

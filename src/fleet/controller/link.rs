@@ -1,11 +1,11 @@
 //! Requests of the controller to single agents.
 
-use crate::fleet::messages::{Asked, Part, Request, decode, encode, trouble};
+use crate::fleet::messages::{Part, Request, RequestBody, decode, encode, error};
 use crate::fleet::signed::Signer;
-use crate::kernel::trouble::Trouble;
 use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use raftq_bus::{Answered, Bus, Unanswered};
+use raftq_common::Error;
 use serde::de::DeserializeOwned;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -42,38 +42,38 @@ impl Link {
     /// Sends a request, and waits for its answer. Errors name the host.
     pub(super) fn ask<T: DeserializeOwned>(
         &self,
-        asked: Asked,
+        asked: RequestBody,
         limit: Duration,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, Error> {
         if self.is_lost() {
-            return Err(trouble(format!("{} was lost", self.host)));
+            return Err(error(format!("{} was lost", self.host)));
         }
         let (to, request) = self.request(asked);
         read(self.bus.ask(&to, request, limit)).map_err(|e| self.named(e))
     }
 
     /// Sends a request that needs no answer.
-    pub(super) fn send(&self, asked: Asked) {
+    pub(super) fn send(&self, asked: RequestBody) {
         let (to, request) = self.request(asked);
         self.bus.send(&to, request);
     }
 
-    fn request(&self, asked: Asked) -> (String, Vec<u8>) {
+    fn request(&self, asked: RequestBody) -> (String, Vec<u8>) {
         let to = format!("agent.{}", self.agent);
         let sealed = self.signer.seal(&to, &encode(&Request { run: self.run.clone(), asked }));
         (to, sealed)
     }
 
-    fn named(&self, trouble: Trouble) -> Trouble {
-        Trouble::new(format!("{}: {}", self.host, trouble.cause), trouble.way_out)
+    fn named(&self, error: Error) -> Error {
+        Error::with_hint(format!("{}: {}", self.host, error.message), error.hint)
     }
 }
 
 /// Asks several agents at once. Returns each answer with the time when it came, or the first error.
 pub(super) fn ask_each<'a, T: DeserializeOwned>(
-    all: impl Iterator<Item = (&'a Link, Asked)>,
+    all: impl Iterator<Item = (&'a Link, RequestBody)>,
     limit: Duration,
-) -> Result<Vec<(T, Nanos)>, Trouble> {
+) -> Result<Vec<(T, Nanos)>, Error> {
     let (links, asked): (Vec<_>, Vec<_>) = all.unzip();
     let answers = links.iter().zip(ask_all(links.iter().copied().zip(asked), limit));
     answers.map(|(link, (answer, came))| Ok((answer.map_err(|e| link.named(e))?, came))).collect()
@@ -81,9 +81,9 @@ pub(super) fn ask_each<'a, T: DeserializeOwned>(
 
 /// The same with all errors, which do not name their hosts.
 pub(super) fn ask_all<'a, T: DeserializeOwned>(
-    all: impl Iterator<Item = (&'a Link, Asked)>,
+    all: impl Iterator<Item = (&'a Link, RequestBody)>,
     limit: Duration,
-) -> Vec<(Result<T, Trouble>, Nanos)> {
+) -> Vec<(Result<T, Error>, Nanos)> {
     let (links, requests): (Vec<_>, Vec<_>) =
         all.map(|(link, asked)| (link, link.request(asked))).unzip();
     let Some(first) = links.first() else { return Vec::new() };
@@ -91,14 +91,14 @@ pub(super) fn ask_all<'a, T: DeserializeOwned>(
     answers.map(|(answer, came)| (read(answer), Nanos(came))).collect()
 }
 
-fn read<T: DeserializeOwned>(answer: Answered) -> Result<T, Trouble> {
+fn read<T: DeserializeOwned>(answer: Answered) -> Result<T, Error> {
     let unanswered =
-        |e: Unanswered| Trouble::new(e.to_string(), "see the log of `raftq agent` there");
+        |e: Unanswered| Error::with_hint(e.to_string(), "see the log of `raftq agent` there");
     decode(&answer.map_err(unanswered)?)?
 }
 
 impl Part {
-    pub(super) fn bytes(&self) -> Result<Vec<u8>, Trouble> {
-        BASE64_STANDARD.decode(&self.base64).map_err(trouble)
+    pub(super) fn bytes(&self) -> Result<Vec<u8>, Error> {
+        BASE64_STANDARD.decode(&self.base64).map_err(error)
     }
 }

@@ -2,49 +2,49 @@
 //! verdict loop for everything above.
 //!
 //! ```text
-//! owner.rs      one controller at a time
-//! greeting.rs   finds the agents
-//! place.rs      which node is on which host
-//! link.rs       requests to one agent
-//! attaching.rs  attaches all hosts, and starts their clocks together
-//! hosts/        the thread that speaks to the agents from then on (host.rs: one of them)
-//! merged.rs     rules that are active on several hosts, as one
-//! acting.rs     faults of processes that raftq did not start
-//! machine.rs    nodes of an experiment
-//! clients.rs    its clients
-//! captures.rs   captured packets of all hosts (copying.rs: a progress bar)
+//! owner.rs           one controller at a time
+//! discovery.rs       finds the agents
+//! placement.rs       which node is on which host
+//! link.rs            requests to one agent
+//! attaching.rs       attaches all hosts, and starts their clocks together
+//! hosts/             the thread that speaks to the agents from then on (host.rs: one of them)
+//! merged_rules.rs    rules that are active on several hosts, as one
+//! process_faults.rs  faults of processes that raftq did not start
+//! machine.rs         nodes of an experiment
+//! clients.rs         its clients
+//! captures.rs        captured packets of all hosts (progress_bar.rs: a progress bar)
 //! ```
 
-mod acting;
 mod attaching;
 mod captures;
 mod clients;
-mod copying;
-mod greeting;
+mod discovery;
 mod host;
 mod hosts;
 mod link;
 mod machine;
-mod merged;
+mod merged_rules;
 mod owner;
-mod place;
+mod placement;
+mod process_faults;
+mod progress_bar;
 
-use super::messages::{Asked, CONTROLLER, Present, ToAll, decode, encode, trouble};
+use super::messages::{CONTROLLER, Present, RequestBody, ToAll, decode, encode, error};
 use super::signed::{Signer, new_id};
-use super::valid;
+use super::validate;
 use crate::attach::outcome::uncaptured;
-use crate::datapath::elsewhere::Live;
 use crate::datapath::mailbox::{self, Inbox};
-use crate::kernel::trouble::Trouble;
-use crate::kernel::{clock, poll};
-use crate::nemesis::found::Found;
+use crate::datapath::remote_reports::Live;
+use crate::kernel::poll;
+use crate::nemesis::discovered::Found;
 use crate::results::outcome::Outcome;
 use crate::time::Nanos;
-use acting::Acting;
 use host::Host;
 use hosts::Incoming;
 use link::{ACT, ANSWER, Link, ask_each};
+use process_faults::Acting;
 use raftq_bus::{Access, Bucket, Bus};
+use raftq_common::{Error, clock};
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, Machine};
@@ -65,7 +65,7 @@ pub struct Settings {
     /// Its server.
     pub access: Access,
     /// After this long out of reach, a host removes its rules.
-    pub patience: Nanos,
+    pub timeout: Nanos,
     /// Whether the clients of an experiment call from the hosts.
     pub spreads_clients: bool,
 }
@@ -91,22 +91,23 @@ pub struct Fleet {
 
 impl Fleet {
     /// Connects to the fleet's server, and becomes the fleet's only controller.
-    pub fn connect(settings: Settings) -> Result<Self, Trouble> {
-        let run = new_id().map_err(trouble)?;
-        let signer = Arc::new(Signer::new(settings.access.signer().map_err(trouble)?));
+    pub fn connect(settings: Settings) -> Result<Self, Error> {
+        let run = new_id().map_err(error)?;
+        let signer = Arc::new(Signer::new(settings.access.signer().map_err(error)?));
         let bus = Bus::connect(&settings.access, "raftq").map_err(|e| {
-            Trouble::new(e.to_string(), "check --fleet and the login, and that the server runs")
+            Error::with_hint(e.to_string(), "check --fleet and the login, and that the server runs")
         })?;
-        let bucket = bus.bucket().map_err(trouble)?;
+        let bucket = bus.bucket().map_err(error)?;
         let incoming = listen(&bus, &run)?;
         let claim = owner::claim(&bus, &bucket, &run)?;
         let live = Live::default();
         let gauges = live.clone();
-        let period = PING.min(Nanos(settings.patience.0 / 6)).into();
+        let period = PING.min(Nanos(settings.timeout.0 / 6)).into();
         let (own, to) = (Arc::clone(&signer), format!("run.{run}"));
         bus.send_every(period, &format!("run.{run}"), &format!("control.{run}"), move || {
-            let wants_trips = gauges.lock().watched.is_some_and(|at| clock::now() < at + WATCHED);
-            own.seal(&to, &encode(&ToAll::Ping { sent: clock::now(), wants_trips }))
+            let wants_trips =
+                gauges.lock().watched.is_some_and(|at| clock::now_ns() < at + WATCHED);
+            own.seal(&to, &encode(&ToAll::Ping { sent: clock::now_ns(), wants_trips }))
         });
         Ok(Self {
             settings,
@@ -135,22 +136,22 @@ impl Fleet {
         adapter: &Adapter,
         options: &cluster::Options,
     ) -> raftq_harness::Result<Cluster> {
-        let failed = |trouble: Trouble| raftq_harness::Error::new(trouble.to_string());
-        let present = self.greet(options.nodes).map_err(failed)?;
-        let hosts = place::for_nodes(present, options.nodes).map_err(failed)?;
-        let folders = self.join(hosts.iter().map(|(agent, _)| agent)).map_err(failed)?;
-        for ((agent, _), folder) in hosts.iter().zip(&folders) {
-            valid::directory(folder).map_err(|_| {
-                let (host, folder) = (&agent.host, folder.display());
-                let way_out = "give its agent a TMPDIR without spaces or special characters";
-                failed(Trouble::new(format!("{host}: {folder} cannot be used for a node"), way_out))
+        let present = self.greet(options.nodes)?;
+        let hosts = placement::for_nodes(present, options.nodes)?;
+        let directories = self.join(hosts.iter().map(|(agent, _)| agent))?;
+        for ((agent, _), directory) in hosts.iter().zip(&directories) {
+            validate::directory(directory).map_err(|_| {
+                let (host, directory) = (&agent.host, directory.display());
+                let hint = "give its agent a TMPDIR without spaces or special characters";
+                Error::with_hint(format!("{host}: {directory} cannot be used for a node"), hint)
             })?;
         }
-        let homes = hosts.iter().zip(folders).map(|((_, ip), folder)| (*ip, folder.join("data")));
+        let homes =
+            hosts.iter().zip(directories).map(|((_, ip), directory)| (*ip, directory.join("data")));
         let machine = |places: &[NodePlace], node: usize| {
             let link = self.joined.borrow()[node].clone();
             let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
-            link.ask::<()>(Asked::Prepare { adapter, places, node }, ACT).map_err(failed)?;
+            link.ask::<()>(RequestBody::Prepare { adapter, places, node }, ACT)?;
             Ok(Box::new(machine::Remote::new(link)?) as Box<dyn Machine>)
         };
         Cluster::prepare_on(homes.collect(), &machine, adapter, options)
@@ -163,14 +164,14 @@ impl Fleet {
 
     /// Asks each agent whether it still takes part. Returns why the first one does not.
     pub fn lost(&self) -> Option<String> {
-        let limit = clock::now() + self.settings.patience;
+        let limit = clock::now_ns() + self.settings.timeout;
         let joined = self.joined.borrow();
         for link in joined.iter() {
             while !link.is_lost()
-                && let Err(trouble) = link.ask::<Nanos>(Asked::Time, ANSWER)
+                && let Err(error) = link.ask::<Nanos>(RequestBody::Time, ANSWER)
             {
-                if clock::now() > limit {
-                    let _ = link.lost.set(format!("a host was lost: {trouble}"));
+                if clock::now_ns() > limit {
+                    let _ = link.lost.set(format!("a host was lost: {error}"));
                 }
                 poll::pause(Nanos::from_millis(100));
             }
@@ -189,16 +190,17 @@ impl Fleet {
         }
     }
 
-    /// Has these agents join the run. Returns their folders.
-    fn join<'a>(&self, agents: impl Iterator<Item = &'a Present>) -> Result<Vec<PathBuf>, Trouble> {
+    /// Has these agents join the run. Returns their directories.
+    fn join<'a>(&self, agents: impl Iterator<Item = &'a Present>) -> Result<Vec<PathBuf>, Error> {
         let agents: Vec<&Present> = agents.collect();
         self.warn_of_missing_keys(&agents);
         let mut joined = self.joined.borrow_mut();
         *joined = agents.iter().map(|agent| self.link(agent)).collect();
-        let patience = self.settings.patience;
-        let join = |agent: &&Present| Asked::Join { challenge: agent.challenge.clone(), patience };
+        let timeout = self.settings.timeout;
+        let join =
+            |agent: &&Present| RequestBody::Join { challenge: agent.challenge.clone(), timeout };
         let asked = joined.iter().zip(agents.iter().map(join));
-        Ok(ask_each(asked, ACT)?.into_iter().map(|(folder, _)| folder).collect())
+        Ok(ask_each(asked, ACT)?.into_iter().map(|(directory, _)| directory).collect())
     }
 
     fn link(&self, agent: &Present) -> Link {
@@ -218,7 +220,7 @@ impl Drop for Fleet {
     /// gone.
     fn drop(&mut self) {
         let reached = self.joined.get_mut().iter().filter(|link| !link.is_lost());
-        if let Err(e) = ask_each::<()>(reached.map(|link| (link, Asked::Leave)), ANSWER) {
+        if let Err(e) = ask_each::<()>(reached.map(|link| (link, RequestBody::Leave)), ANSWER) {
             log::info!("{e}");
         }
         if let Err(e) = self.bucket.remove(CONTROLLER, self.claim) {
@@ -228,11 +230,11 @@ impl Drop for Fleet {
 }
 
 /// Subscribes to what agents send. What finds no room is noticed by its number.
-fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Trouble> {
-    let (post, incoming) = mailbox::post(16_384).map_err(trouble)?;
+fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Error> {
+    let (post, incoming) = mailbox::post(16_384).map_err(error)?;
     let of_wire = post.clone();
     let control = bus.listen(&format!("control.{run}"), move |message| {
-        let came = clock::now();
+        let came = clock::now_ns();
         // Another raftq asks whether this one is still there.
         if let Some(reply) = message.reply() {
             return reply.send(Vec::new());
@@ -248,5 +250,5 @@ fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Trouble> {
         let agent = part.subject.rsplit('.').next().unwrap_or_default().to_owned();
         let _ = of_wire.send((agent, Incoming::Wire(part.body)));
     });
-    control.and(wire).map(|()| incoming).map_err(trouble)
+    control.and(wire).map(|()| incoming).map_err(error)
 }

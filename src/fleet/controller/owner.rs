@@ -2,10 +2,10 @@
 
 use super::link::ANSWER;
 use crate::fleet::host_name;
-use crate::fleet::messages::{CONTROLLER, decode, encode, trouble};
+use crate::fleet::messages::{CONTROLLER, decode, encode, error};
 use crate::fleet::signed::is_id;
-use crate::kernel::trouble::Trouble;
 use raftq_bus::{Bucket, Bus, Unanswered, Written};
+use raftq_common::Error;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -17,16 +17,16 @@ struct Owner {
 
 /// Becomes the controller, in place of one that is no longer connected. Returns the revision of the
 /// entry.
-pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Trouble> {
+pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Error> {
     let own = encode(&Owner { run: run.to_owned(), host: host_name(), pid: std::process::id() });
-    let written = match bucket.get(CONTROLLER).map_err(trouble)? {
+    let written = match bucket.get(CONTROLLER).map_err(error)? {
         None => bucket.create(CONTROLLER, own),
         Some(entry) => {
             if let Ok(Owner { run, host, pid }) = decode(&entry.value)
                 && is_id(&run)
                 && bus.ask(&format!("control.{run}"), Vec::new(), ANSWER) != Err(Unanswered::Absent)
             {
-                return Err(Trouble::new(
+                return Err(Error::with_hint(
                     format!("another raftq (pid {pid} on {host}) controls this fleet"),
                     "end it first, or use another --fleet-prefix for other hosts",
                 ));
@@ -34,10 +34,10 @@ pub(super) fn claim(bus: &Bus, bucket: &Bucket, run: &str) -> Result<u64, Troubl
             bucket.update(CONTROLLER, own, entry.revision)
         }
     };
-    match written.map_err(trouble)? {
+    match written.map_err(error)? {
         Written::At(revision) => Ok(revision),
         Written::Overtaken => {
-            Err(Trouble::new("another raftq has just taken this fleet", "end it first"))
+            Err(Error::with_hint("another raftq has just taken this fleet", "end it first"))
         }
     }
 }

@@ -8,9 +8,9 @@ use crate::experiment::HAPPENED_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{CUT_SHORT, Summary};
 use crate::results::statistics::percentile;
-use crate::results::words::{CheckVerdict, RunVerdict};
-use raftq_harness::history::{self, Kind};
-use raftq_harness::input;
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_harness::history::Kind;
+use raftq_harness::{input, workloads};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,8 +18,9 @@ use std::path::Path;
 /// One run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
-    /// Its folder, as the user named it.
-    pub folder: String,
+    /// Its directory, as the user named it.
+    #[serde(rename = "folder")]
+    pub directory: String,
     /// What was run.
     #[serde(flatten)]
     pub kind: RunKind,
@@ -32,7 +33,7 @@ pub struct Measured {
     /// Its measures by key, without those that could not be measured.
     pub measures: BTreeMap<&'static str, Reading>,
     /// What its rules did.
-    pub rules: Vec<Did>,
+    pub rules: Vec<RuleEffect>,
     /// What is missing for the comparison, in words.
     #[serde(rename = "lacks", skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
@@ -59,7 +60,7 @@ pub struct RunKind {
 
 /// What one rule did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Did {
+pub struct RuleEffect {
     /// Its name.
     pub rule: String,
     /// How often it became active, or acted on a node.
@@ -80,13 +81,13 @@ pub(super) struct Called {
 }
 
 impl Measured {
-    /// Reads a run's folder. The error is for the user, and explains what to do.
-    pub fn read(folder: &Path) -> Result<Self, String> {
-        let summary = Summary::read(folder)?;
+    /// Reads a run's directory. The error is for the user, and explains what to do.
+    pub fn read(directory: &Path) -> Result<Self, String> {
+        let summary = Summary::read(directory)?;
         let (mut calls, mut missing) = (Vec::new(), Vec::new());
         for (name, _) in &summary.histories {
-            match history::read(&folder.join(name)) {
-                Ok((read, _)) => {
+            match workloads::read_history(&directory.join(name)) {
+                Ok(read) => {
                     let called = read.calls.iter().filter(|call| !call.is_final);
                     calls.extend(called.map(|call| Called {
                         begin: call.begin,
@@ -99,7 +100,7 @@ impl Measured {
         // If a workload is missing, the remaining calls do not represent the run.
         let calls = missing.is_empty().then_some(calls);
         let mut measured = Self::of(&summary, calls);
-        measured.folder = folder.display().to_string();
+        measured.directory = directory.display().to_string();
         if let Some(why) = says_nothing(&summary) {
             measured.measures.clear();
             missing.push(format!("no measures: {why}"));
@@ -111,8 +112,8 @@ impl Measured {
         }
         measured.missing = missing;
         measured.texts =
-            ["scenario.yaml", "rules.yaml"].map(|name| input::document(&folder.join(name)).ok());
-        measured.raftq = Recipe::read(folder).ok().map(|recipe| recipe.raftq);
+            ["scenario.yaml", "rules.yaml"].map(|name| input::document(&directory.join(name)).ok());
+        measured.raftq = Recipe::read(directory).ok().map(|recipe| recipe.raftq);
         Ok(measured)
     }
 
@@ -133,7 +134,7 @@ impl Measured {
             *worst = worse(*worst, finding.verdict);
         }
         Self {
-            folder: String::new(),
+            directory: String::new(),
             kind: RunKind {
                 scenario: summary.scenario.clone(),
                 adapter: summary.adapter.clone(),
@@ -233,12 +234,12 @@ fn of_calls(
 }
 
 /// What rules did to packets, followed by what rules did to processes.
-fn rules(summary: &Summary) -> Vec<Did> {
-    let mut all: Vec<Did> = summary
+fn rules(summary: &Summary) -> Vec<RuleEffect> {
+    let mut all: Vec<RuleEffect> = summary
         .network
         .rules
         .iter()
-        .map(|rule| Did {
+        .map(|rule| RuleEffect {
             rule: rule.name.clone(),
             activations: rule.activations,
             matched: Some(rule.matched),
@@ -253,7 +254,7 @@ fn rules(summary: &Summary) -> Vec<Did> {
         match all[of_packets..].iter_mut().find(|did| did.rule == one.rule) {
             Some(did) => did.activations += 1,
             None => {
-                all.push(Did {
+                all.push(RuleEffect {
                     rule: one.rule.clone(),
                     activations: 1,
                     matched: None,
@@ -274,10 +275,10 @@ mod tests {
 
     /// The stored summary of a real run that held: a cut, a kill, three elections.
     fn summary() -> Summary {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
-        std::fs::copy(stored, folder.path().join(SUMMARY)).expect("a summary");
-        Summary::read(folder.path()).expect("a summary")
+        std::fs::copy(stored, directory.path().join(SUMMARY)).expect("a summary");
+        Summary::read(directory.path()).expect("a summary")
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Users' files, parsed by the functions that open them, including encodings and compression.
 
-use raftq::rules::scenario::{Replacements, Scenario};
+use raftq::scenario::{Replacements, Scenario};
 use raftq::simulate::capture::Capture;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::history;
+use raftq_harness::workloads;
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,12 +24,13 @@ fn with_file<T>(ending: &str, data: &[u8], open: impl FnOnce(&Path) -> T) -> T {
         let Input(path) = input.get_or_insert_with(|| {
             let thread = std::thread::current().id();
             let name = format!("raftq-fuzz-{}-{thread:?}.{ending}", std::process::id());
-            let folder = Path::new("/dev/shm");
-            let folder = if folder.is_dir() { folder.into() } else { std::env::temp_dir() };
-            Input(folder.join(name))
+            let directory = Path::new("/dev/shm");
+            let directory =
+                if directory.is_dir() { directory.into() } else { std::env::temp_dir() };
+            Input(directory.join(name))
         });
         path.set_extension(ending);
-        fs::write(&*path, data).expect("the folder for temporary files can be written");
+        fs::write(&*path, data).expect("the directory for temporary files can be written");
         let opened = open(path);
         let _ = fs::remove_file(&*path);
         opened
@@ -55,7 +56,7 @@ pub fn adapter(data: &[u8]) {
 
 /// Parses a history, in any of the formats that `raftq check` reads.
 pub fn history(data: &[u8]) {
-    if let Err(error) = with_file("jsonl", data, history::read) {
+    if let Err(error) = with_file("jsonl", data, workloads::read_history) {
         let said = error.to_string();
         assert!(!said.is_empty() && !said.contains('\x1b'), "{said:?}");
     }

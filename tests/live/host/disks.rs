@@ -1,19 +1,17 @@
 //! Bad disks. `power.rs` has power failures.
 
-#[path = "power.rs"]
-mod power;
-
 use super::{Dialogue, Host, request};
-use crate::live_lab::{LIMIT, RAFTQ, STEP};
-use raftq_common::host_fault::{Activation, DiskPlan, FileSystem, HostFault, Request};
+use raftq::rules::host_faults::{Activation, HostFault, Request};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_harness::clock::{pause, wait_for};
+use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::json;
 use std::process::Command;
 use std::time::Duration;
 
 const BYTE: &str = "append('a.wal', b'x')";
 
-fn each_disk() -> impl Iterator<Item = Host> {
+pub(super) fn each_disk() -> impl Iterator<Item = Host> {
     let plans = [FileSystem::Ext4, FileSystem::Xfs]
         .map(|kind| [false, true].map(|layer| DiskPlan { kind, layer }));
     plans.into_iter().flatten().map(|plan| Host::new(Some(plan)))
@@ -179,7 +177,7 @@ fn the_buffers_of_the_layer_take_little_memory_after_a_power_failure() {
 }
 
 /// Kilobytes of the helper.
-fn memory(host: &mut Host, key: &str) -> f64 {
+pub(super) fn memory(host: &mut Host, key: &str) -> f64 {
     let status = format!("read('/proc/{}/status').split(b'{key}:')[1]", host.helper.0.id());
     host.node.number(&format!("int({status}.split()[0])"))
 }
@@ -190,17 +188,19 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     let script = "mount -t tmpfs none $1 && mkdir $1/dev $1/data && \
                   cp -a /dev/null /dev/loop-control $1/dev && mount --bind $1/dev /dev && \
                   exec $0 host serve /proc/self/ns/net";
-    let folder = tempfile::tempdir().expect("a directory outside /dev");
+    let directory = tempfile::tempdir().expect("a directory outside /dev");
     let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", script, RAFTQ]).arg(folder.path());
+    command.args(["--mount", "sh", "-c", script, RAFTQ]).arg(directory.path());
     let mut helper = Dialogue::start(&mut command);
     let plan = DiskPlan { kind: FileSystem::Own, layer: true };
-    request(&mut helper, &Request::Format(folder.path().join("data"), plan)).expect("a disk");
-    let fault = HostFault::PowerFailure { torn: false };
+    request(&mut helper, &Request::Format(directory.path().join("data"), plan)).expect("a disk");
+    let fault = HostFault::PowerFailure(raftq::rules::host_faults::power_failure::PowerFailure {
+        torn: false,
+    });
     let power = Activation { rule: "it".into(), fault, seed: 1, optional: false };
-    let why = request(&mut helper, &Request::Begin(power.clone())).expect_err("it acts in part");
+    let why = request(&mut helper, &Request::Inject(power.clone())).expect_err("it acts in part");
     assert!(why.contains("only the page cache was lost") && why.contains("FUSE"), "{why}");
-    let allowed = request(&mut helper, &Request::Begin(Activation { optional: true, ..power }));
+    let allowed = request(&mut helper, &Request::Inject(Activation { optional: true, ..power }));
     assert!(why.starts_with(&allowed.expect("it is optional").expect("a remark")), "{why}");
     helper.0.wait().expect("it ends");
 }

@@ -6,15 +6,16 @@ mod clocks;
 mod disks;
 mod killed;
 mod limits;
-mod runs;
+mod power;
 
-use crate::live_lab::{LIMIT, RAFTQ, STEP};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_common::host_fault::{Activation, DiskPlan, FileSystem, Request, Response};
+use raftq::rules::host_faults::{Activation, Request, Response};
+use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_common::process::Stat;
 use raftq_harness::clock::wait_for;
 use raftq_harness::owner::Scratch;
+use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -56,22 +57,24 @@ impl Dialogue {
 struct Host {
     helper: Dialogue,
     node: Dialogue,
-    folder: Scratch,
+    directory: Scratch,
     records: Scratch,
     seed: u64,
+    has_layer: bool,
 }
 
 impl Host {
     fn new(disk: Option<DiskPlan>) -> Self {
-        let folder = Scratch::new("rqunit").expect("a folder");
-        let records = Scratch::new("rqunit").expect("a folder");
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let records = Scratch::new("rqunit").expect("a directory");
         let mut serve = Command::new(RAFTQ);
         serve.args(["host", "serve", "/proc/self/ns/net"]);
         let mut helper = Dialogue::start(serve.env("RAFTQ_RUN_DIR", records.path()));
         if let Some(plan) = disk {
-            request(&mut helper, &Request::Format(folder.path().into(), plan)).expect("a disk");
+            request(&mut helper, &Request::Format(directory.path().into(), plan)).expect("a disk");
         }
-        Self { node: start(&mut helper, &folder), helper, folder, records, seed: 1 }
+        let (node, has_layer) = (start(&mut helper, &directory), disk.is_some_and(|it| it.layer));
+        Self { node, helper, directory, records, seed: 1, has_layer }
     }
 
     fn with_layer() -> Self {
@@ -101,9 +104,12 @@ impl Host {
         request(&mut self.helper, &Request::Release).expect("it is released");
         self.node.0.wait().expect("it ends");
         if let Some(action) = action {
-            self.begin(action);
+            let Request::Inject(fault) = begin("it", action, self.seed) else { unreachable!() };
+            // Without the layer a power failure acts only in part, which the rule has to allow.
+            let fault = Activation { optional: !self.has_layer, ..fault };
+            request(&mut self.helper, &Request::Inject(fault)).expect(action);
         }
-        self.node = start(&mut self.helper, &self.folder);
+        self.node = start(&mut self.helper, &self.directory);
     }
 }
 
@@ -120,7 +126,7 @@ fn begin(rule: &str, action: &str, seed: u64) -> Request {
     let compiled = raftq::rules::compile("rules", &text, &[]);
     let mut table = compiled.unwrap_or_else(|report| panic!("{}", report.render(false))).table;
     let fault = table.faults.remove(0).host.expect("a fault of a host");
-    Request::Begin(Activation { rule: rule.into(), fault, seed, optional: false })
+    Request::Inject(Activation { rule: rule.into(), fault, seed, optional: false })
 }
 
 fn request(helper: &mut Dialogue, request: &Request) -> Response {
@@ -128,13 +134,13 @@ fn request(helper: &mut Dialogue, request: &Request) -> Response {
 }
 
 /// Starts the program as raftq starts a node.
-fn start(helper: &mut Dialogue, folder: &Scratch) -> Dialogue {
+fn start(helper: &mut Dialogue, directory: &Scratch) -> Dialogue {
     // Refused without a disk.
     let _ = request(helper, &Request::Write(Vec::new()));
     let mounts = format!("--namespace=/proc/{}/ns/mnt", helper.0.id());
     let words =
         ["host", "enter", "--stop", &mounts, "--", "python3", "-c", include_str!("node.py")];
-    let mut node = Dialogue::start(Command::new(RAFTQ).args(words).current_dir(folder.path()));
+    let mut node = Dialogue::start(Command::new(RAFTQ).args(words).current_dir(directory.path()));
     let pid = node.0.id();
     wait_for("its stop", LIMIT, STEP, || Stat::of(pid).filter(|it| it.is_stopped()))
         .expect("it stops");

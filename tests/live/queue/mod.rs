@@ -9,18 +9,22 @@ mod marks;
 mod second;
 mod segments;
 
-use crate::queue_lab;
-
-use queue_lab::{QUEUE, Tested};
-use raftq::kernel::nfq_twin::NfqTwin;
-use raftq::kernel::nfqueue::NfQueue;
 use raftq::kernel::queue::QueueOptions;
+use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq::kernel::queue::nfqueue::NfQueue;
+use raftq_testkit::queue;
+use raftq_testkit::queue::{QUEUE, Tested};
 
-impl queue_lab::Lab {
+/// Opens the queue of a laboratory.
+trait Open {
+    fn open_with<Q: Tested>(&self, options: QueueOptions) -> Q;
+
     fn open<Q: Tested>(&self, gso: bool) -> Q {
         self.open_with(QueueOptions::new(QUEUE, gso))
     }
+}
 
+impl Open for queue::Lab {
     fn open_with<Q: Tested>(&self, options: QueueOptions) -> Q {
         self.inside(|| Q::bind(options)).expect("no other program is bound")
     }
@@ -29,7 +33,7 @@ impl queue_lab::Lab {
 macro_rules! both {
     ($($suite:ident::$test:ident),* $(,)?) => {
         mod ours { $(#[test] fn $test() { super::$suite::$test::<super::NfQueue>(); })* }
-        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqTwin>(); })* }
+        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqCrateQueue>(); })* }
     };
 }
 

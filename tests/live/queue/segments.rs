@@ -1,11 +1,11 @@
 //! TCP: connections, trimmed and replaced segments, and the effects of GSO. The tests of the second
 //! queue, which splits GSO packets, are in `second.rs`.
 
-use super::Tested;
-use super::queue_lab::{Lab, QUEUE, pump, rewritten, view};
+use super::queue::{Lab, QUEUE, pump, rewritten, view};
+use super::{Open, Tested};
 use pnet_packet::tcp::{MutableTcpPacket, ipv4_checksum};
 use raftq::engine::mangle;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::{LateVerdict, Packet, PacketVerdict};
 use raftq::packet::{PacketView, tcp_flags};
 use std::cell::{Cell, RefCell};

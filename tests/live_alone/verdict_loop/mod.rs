@@ -7,30 +7,29 @@ mod packets;
 mod segments;
 mod short;
 
-use crate::queue_lab;
-
-use queue_lab::{LIMIT, Lab, QUEUE, Tested, until};
 use raftq::datapath::capture::Tracer;
-use raftq::datapath::mailbox;
-use raftq::datapath::mailbox::{Inbox, KnownConnections, Order, Post, Report};
-use raftq::datapath::monitor::Ear;
+use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
+use raftq::datapath::monitor::MessageReader;
 use raftq::datapath::verdict_loop::{Lane, LoopResults, VerdictLoop};
 use raftq::datapath::wiring::Wiring;
 use raftq::engine::counters::Counters;
 use raftq::engine::{Engine, Limits, Prepared, Question};
-use raftq::kernel::clock;
-use raftq::kernel::heart::Heart;
-use raftq::kernel::inject::Injectors;
-use raftq::kernel::nfq_twin::NfqTwin;
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::packets::inject::Injectors;
 use raftq::kernel::poll::Poller;
+use raftq::kernel::process::heartbeat::Heartbeat;
 use raftq::kernel::queue::QueueOptions;
+use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::rules::{self, Table};
 use raftq::time::Nanos;
+use raftq_common::clock;
+use raftq_testkit::allocator;
+use raftq_testkit::queue::{self, LIMIT, Lab, QUEUE, Tested, until};
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::thread::JoinHandle;
 
 /// Peer addresses; packets from n1 arrive in the second queue, those from n2 in the first.
@@ -57,13 +56,20 @@ struct Setup {
     reports: usize,
     questions: usize,
     tracer: Option<Tracer>,
-    ear: Option<Ear>,
+    message_reader: Option<MessageReader>,
 }
 
 impl Setup {
     fn new(table: &Arc<Table>) -> Self {
         let table = Arc::clone(table);
-        Self { table, shared: false, reports: 1_024, questions: 1_024, tracer: None, ear: None }
+        Self {
+            table,
+            shared: false,
+            reports: 1_024,
+            questions: 1_024,
+            tracer: None,
+            message_reader: None,
+        }
     }
 }
 
@@ -78,10 +84,10 @@ struct Running {
     reports: Inbox<Report>,
     questions: Inbox<Question>,
     counters: Arc<Counters>,
-    heart: Arc<Heart>,
+    heartbeat: Arc<Heartbeat>,
     table: Arc<Table>,
     shared: bool,
-    calls: memory::Calls,
+    calls: &'static AtomicU64,
     thread: JoinHandle<io::Result<LoopResults>>,
 }
 
@@ -120,23 +126,23 @@ impl<Q: Tested> Ready<Q> {
         let (orders, orders_in) = mailbox::post(1_024).expect("descriptors are left");
         let (reports_out, reports) = mailbox::post(setup.reports).expect("descriptors are left");
         let (ask, questions) = mailbox::post(setup.questions).expect("descriptors are left");
-        let heart = Arc::new(Heart::new().expect("memory is left"));
+        let heartbeat = Arc::new(Heartbeat::new().expect("memory is left"));
         let wiring = Wiring {
             orders: orders_in,
             reports: reports_out,
             questions: ask,
             tracer: setup.tracer,
-            ear: setup.ear,
+            message_reader: setup.message_reader,
             injectors: Injectors::none(),
-            heart: Arc::clone(&heart),
+            heartbeat: Arc::clone(&heartbeat),
         };
         let lanes = self.lanes;
-        let calls = memory::calls();
+        let calls = allocator::counter();
         let thread = std::thread::spawn(move || {
-            memory::watch_this_thread(calls);
+            allocator::watch_this_thread(calls);
             VerdictLoop::new(lanes, engine, wiring, false)?.run(false, |_| ())
         });
-        Running { orders, reports, questions, counters, heart, table, shared, calls, thread }
+        Running { orders, reports, questions, counters, heartbeat, table, shared, calls, thread }
     }
 
     /// The same, and starts the clock of the rules.
@@ -170,7 +176,7 @@ impl Running {
     fn await_report(&self, wanted: impl Fn(&Report) -> bool) -> Report {
         let mut poller = Poller::new().expect("polling works");
         poller.add(self.reports.bell.as_fd()).expect("polling works");
-        let limit = clock::now() + LIMIT;
+        let limit = clock::now_ns() + LIMIT;
         loop {
             self.reports.open();
             while let Some(report) = self.reports.take() {
@@ -178,7 +184,7 @@ impl Running {
                     return report;
                 }
             }
-            assert!(clock::now() < limit && !self.thread.is_finished(), "the loop says nothing");
+            assert!(clock::now_ns() < limit && !self.thread.is_finished(), "the loop says nothing");
             poller.wait(Nanos::from_millis(50)).expect("polling works");
         }
     }
@@ -206,7 +212,7 @@ fn peers(lab: &Lab) -> (UdpSocket, UdpSocket) {
 macro_rules! both {
     ($($suite:ident::$test:ident),* $(,)?) => {
         mod ours { $(#[test] fn $test() { super::$suite::$test::<super::NfQueue>(); })* }
-        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqTwin>(); })* }
+        mod twin { $(#[test] fn $test() { super::$suite::$test::<super::NfqCrateQueue>(); })* }
     };
 }
 

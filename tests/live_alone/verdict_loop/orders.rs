@@ -1,14 +1,14 @@
 //! Orders for the loop: new tables, draining, stopping.
 
-use super::queue_lab::{Lab, NONE, QUEUE, arrived, send, until};
+use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
 use raftq::datapath::mailbox::{KnownConnections, Order};
 use raftq::datapath::monitor;
 use raftq::engine::Turned;
-use raftq::kernel::clock;
-use raftq::kernel::losses::Losses;
+use raftq::kernel::queue::losses::Losses;
 use raftq::observe::Turn;
 use raftq::time::Nanos;
+use raftq_common::clock;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -148,8 +148,8 @@ pub(crate) fn stopping_does_not_wait_for_a_flood_to_end<Q: Tested>() {
         }
         until("the flood is on", || running.counters.totals.packets.get() > 1_000);
         running.give_order(Order::Stop);
-        let start = clock::now();
-        while !running.thread.is_finished() && clock::now() < start + Nanos::from_secs(10) {
+        let start = clock::now_ns();
+        while !running.thread.is_finished() && clock::now_ns() < start + Nanos::from_secs(10) {
             std::thread::yield_now();
         }
         stop.store(true, Ordering::Relaxed);
@@ -160,7 +160,7 @@ pub(crate) fn stopping_does_not_wait_for_a_flood_to_end<Q: Tested>() {
 pub(crate) fn mail_wakes_a_loop_without_packets<Q: Tested>() {
     let lab = Lab::new();
     let mut running = Ready::<Q>::new(&lab).run(Setup::new(&table(PASS)));
-    let start = clock::now();
+    let start = clock::now_ns();
     running.give_order(Order::Start(KnownConnections::default(), None));
     running.await_report(|report| matches!(report, Report::Started(_)));
     for _ in 0..40 {
@@ -168,7 +168,7 @@ pub(crate) fn mail_wakes_a_loop_without_packets<Q: Tested>() {
         running.await_adopted();
     }
     // Without orders it wakes every 100 ms.
-    let took = clock::now().saturating_sub(start);
+    let took = clock::now_ns().saturating_sub(start);
     assert!(took < Nanos::from_secs(2), "41 orders took {} s", took.as_secs_f64());
     running.stop();
 }
@@ -185,9 +185,9 @@ pub(crate) fn an_event_is_reported_before_the_rule_that_it_starts<Q: Tested>() {
     let (mut client, _server) = lab.tcp(N2);
     lab.queue("-p tcp --dport 7002", QUEUE);
     let opened = monitor::open(&table, None).expect("a thread can be started");
-    let (ear, _watcher) = opened.expect("the cluster names a protocol");
+    let (message_reader, _watcher) = opened.expect("the cluster names a protocol");
     // The loop does not read packets before the clock starts.
-    let running = ready.run(Setup { ear: Some(ear), ..Setup::new(&table) });
+    let running = ready.run(Setup { message_reader: Some(message_reader), ..Setup::new(&table) });
     // A frame of the embedded node: MsgHeartbeat from 1 to 2.
     let heartbeat = |term| [0, 0, 0, 8, 8, 8, 16, 2, 24, 1, 32, term];
     client.write_all(&[1, 2].map(heartbeat).concat()).expect("written");

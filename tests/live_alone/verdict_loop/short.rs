@@ -1,8 +1,8 @@
 //! The kernel has no memory for verdicts for a while.
 
-use super::queue_lab::{Lab, arrived, send, until};
+use super::queue::{Lab, arrived, send, until};
 use super::{N2, Ready, Setup, Tested, peers, table};
-use raftq::kernel::nfqueue::NfQueue;
+use raftq::kernel::queue::nfqueue::NfQueue;
 use raftq::kernel::queue::{Faults, LateVerdict, PacketHandler, PacketQueue, QueueOptions};
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -62,10 +62,10 @@ fn a_loop_whose_answers_are_not_taken_makes_no_more_and_lives() {
     let (a, b) = peers(&lab);
     SHORT.store(true, Ordering::Relaxed);
     send(&a, N2, 0..5_000, 64);
-    let mut beat = running.heart.last_beat();
+    let mut beat = running.heartbeat.last_beat();
     for _ in 0..5 {
-        until("its heart beats", || running.heart.last_beat() > beat);
-        beat = running.heart.last_beat();
+        until("its heart beats", || running.heartbeat.last_beat() > beat);
+        beat = running.heartbeat.last_beat();
     }
     let judged = running.counters.totals.packets.get();
     assert!((1..=64).contains(&judged), "{judged} packets were judged");

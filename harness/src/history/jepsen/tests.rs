@@ -1,12 +1,13 @@
 //! Small histories of Jepsen, and the calls that they are converted to.
 
-use super::super::{Calls, Function, Kind, Model, Workload};
+use super::super::{Calls, Function, Kind};
 use super::{Read, read_edn, read_lines, value};
 use proptest::prelude::*;
+use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 
 fn edn(text: &str) -> Calls {
-    read_edn(text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}")).0
+    read_edn(text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}"))
 }
 
 /// Operations of process 0, each with its invocation and completion. The arguments are function,
@@ -30,7 +31,7 @@ fn the_same_operations_are_the_same_calls_in_every_form() {
     let maps = done(&[("write", "1", "1"), ("cas", "[1 2]", "[1 2]"), ("read", "nil", "2")]);
     let nemesis = "{:process :nemesis, :type :info, :f :start, :value nil}\n";
     let whole = edn(&maps);
-    assert_eq!(whole.header.workload, Workload::Register);
+    assert_eq!(whole.header.workload, Keyword::new("register"));
     assert_eq!(whole.calls.len(), 3);
     assert_eq!(whole.calls[1].asked, json!([1, 2]));
     assert_eq!(whole.calls[2].answer, json!(2));
@@ -52,25 +53,28 @@ fn the_same_operations_are_the_same_calls_in_every_form() {
     for before in before {
         let log = bare.lines().map(|line| format!("{before}{line}\n")).collect::<Vec<_>>().concat();
         let others = if before.is_empty() { "" } else { "INFO jepsen.core - 3 nodes are :ok\n\n" };
-        let (calls, _) = read_lines(&(others.to_owned() + &log)).expect(&log);
+        let calls = read_lines(&(others.to_owned() + &log)).expect(&log);
         assert_eq!(shape(&calls), shape(&whole), "{log}");
     }
     let logged = |line: &str| json!({ "@timestamp": "2026", "message": line, "level": "INFO" });
     let log = bare.lines().map(|line| format!("{}\n", logged(line))).collect::<Vec<_>>().concat();
-    assert_eq!(shape(&read_lines(&log).expect(&log).0), shape(&whole));
+    assert_eq!(shape(&read_lines(&log).expect(&log)), shape(&whole));
 }
 
 #[test]
 fn functions_and_reads_decide_about_the_workload() {
     let workload = |operations: &[(&str, &str, &str)]| edn(&done(operations)).header.workload;
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "#{1}")]), Workload::Set);
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "[1]")]), Workload::Set);
-    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "1")]), Workload::Counter);
-    assert_eq!(workload(&[("append", "1", "1"), ("read", "nil", "[1]")]), Workload::Append);
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "#{1}")]), Keyword::new("set"));
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "[1]")]), Keyword::new("set"));
+    assert_eq!(workload(&[("add", "1", "1"), ("read", "nil", "1")]), Keyword::new("counter"));
+    assert_eq!(workload(&[("append", "1", "1"), ("read", "nil", "[1]")]), Keyword::new("append"));
     let lists =
         [("txn", "[[:append 3 1]]", "[[:append 3 1]]"), ("txn", "[[:r 3 nil]]", "[[:r 3 [1]]]")];
-    assert_eq!(workload(&lists), Workload::Txn);
-    assert_eq!(workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]), Workload::Txn);
+    assert_eq!(workload(&lists), Keyword::new("txn"));
+    assert_eq!(
+        workload(&[("txn", "[[:w 3 1] [:r 4 nil]]", "[[:w 3 1] [:r 4 5]]")]),
+        Keyword::new("txn")
+    );
 }
 
 #[test]
@@ -145,7 +149,7 @@ fn what_is_not_understood_is_refused_with_its_line() {
 fn errors_in_history_txt_may_go_on_in_the_next_line() {
     let text = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tfirst\n\tsecond: 3\n\n\
                 1\t:invoke\t:read\tnil\n";
-    assert_eq!(read_lines(text).expect("a history").0.calls.len(), 2);
+    assert_eq!(read_lines(text).expect("a history").calls.len(), 2);
 }
 
 #[test]
@@ -156,7 +160,7 @@ fn a_file_that_is_cut_is_read_as_far_as_it_goes() {
     let open = edn(&format!("[{text}"));
     assert!(open.notes[0].contains("without the `]`"), "{:?}", open.notes);
     let lines = "0\t:invoke\t:write\t1\n0\t:ok\t:wri";
-    let (calls, _) = read_lines(lines).expect("a history");
+    let calls = read_lines(lines).expect("a history");
     assert_eq!((calls.calls[0].end, calls.notes.len()), (None, 1));
 }
 
@@ -166,9 +170,9 @@ fn texts_by_key_are_appended_to_and_other_values_are_registers() {
         format!("{{:process 0, :type :{kind}, :f :{f}, :key \"k\", :value {value}}}\n")
     };
     let put = [line("invoke", "put", "1"), line("ok", "put", "1")].concat();
-    assert_eq!(read_edn(&put).expect("a history").1, Model::Workload);
+    assert!(!read_edn(&put).expect("a history").are_texts);
     let append = [line("invoke", "append", "\"a\""), line("ok", "append", "\"a\"")].concat();
-    assert_eq!(read_edn(&append).expect("a history").1, Model::Texts);
+    assert!(read_edn(&append).expect("a history").are_texts);
     assert!(read_edn(&(put + &append)).expect_err("1 is no text").what.contains("texts in quotes"));
 }
 

@@ -5,15 +5,15 @@
 //! loss and a packet that triggers a fault. A packet that no rule matches is accepted. After the
 //! rules, a stall that an earlier packet has started may still drop what they let pass.
 
-use super::dice::{self, Draw};
 use super::impair::{self, Copies, Damage};
 use super::matching::{chance, matches};
 use super::prepared::Prepared;
+use super::random::{self, Draw};
 use super::silence::Silence;
 use super::stalls::Stalled;
 use super::{Decision, Engine, Extras, Facts, Keep, Verdict};
 use crate::rules::table::{
-    Action, COPIES_MAX, Corrupt, Delay, Dropped, Losing, Order, Part, Reject, Trigger,
+    Action, COPIES_MAX, Corrupt, Delay, Dropped, LossModel, Order, Part, Reject, Trigger,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -268,7 +268,7 @@ fn apply(
                 lengthen(plan, &delay, bits, walk);
             }
             impairing => {
-                if !impair(plan, i, impairing, facts, draw, moment.now, walk) {
+                if !inject(plan, i, impairing, facts, draw, moment.now, walk) {
                     continue;
                 }
             }
@@ -283,13 +283,13 @@ fn apply(
 }
 
 fn lengthen(plan: &Prepared, delay: &Delay, bits: u64, walk: &mut Walk) {
-    walk.delay = walk.delay + dice::delay(delay, &plan.table.distributions, bits);
+    walk.delay = walk.delay + random::delay(delay, &plan.table.distributions, bits);
     walk.free_order |= delay.order == Order::Free;
 }
 
 /// Applies an action that keeps state, or depends on the packet's size; returns whether it acted.
 #[inline(never)]
-fn impair(
+fn inject(
     plan: &mut Prepared,
     action: u32,
     of: Action,
@@ -307,7 +307,7 @@ fn impair(
     match of {
         Action::Delay(delay) => {
             let bits = match memory.first_mut() {
-                Some(last) => dice::correlated(draw, seed, delay.correlation, last),
+                Some(last) => random::correlated(draw, seed, delay.correlation, last),
                 None => draw.bits(seed),
             };
             lengthen(plan, &delay, bits, walk);
@@ -318,15 +318,15 @@ fn impair(
             let lost = match losing {
                 // Every segment has a draw, also after one that is lost: if the state always ended
                 // with a loss, more of the next packets would be lost.
-                Losing::Lot(lot) => {
+                LossModel::Lot(lot) => {
                     let mut hit = false;
                     each.for_each(|draw| hit |= impair::hits(lot, seed, draw, memory));
                     hit
                 }
-                Losing::Model(model) => each.fold(false, |lost, draw| {
+                LossModel::Model(model) => each.fold(false, |lost, draw| {
                     let mut forgotten = 0;
                     let state = memory.first_mut().unwrap_or(&mut forgotten);
-                    dice::lost(&model, state, seed, draw) || lost
+                    random::lost(&model, state, seed, draw) || lost
                 }),
             };
             if lost {
@@ -371,7 +371,7 @@ fn impair(
             let tables = &plan.table.distributions;
             let due = impair::slot(&slot, at, facts.wire_len(), memory, |number, every| {
                 let draw = Draw { connection: 0, segment: number as u32, ..draw };
-                dice::delay(every, tables, draw.bits(seed))
+                random::delay(every, tables, draw.bits(seed))
             });
             walk.delay = due.unwrap_or(at).saturating_sub(now);
             true

@@ -2,58 +2,58 @@
 //! invariants hold. No I/O, no clock.
 //!
 //! ```text
-//! seen.rs     the events that the observer receives
-//! lives.rs    which process sent a message, and whether it kept its data
+//! events.rs     the events that the observer receives
+//! incarnations.rs    which process sent a message, and whether it kept its data
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
 //! group.rs    one group: leaders, votes, terms
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
-//! alarm.rs    the invariants, and violations with their evidence; words.rs has their text
-//! watched.rs  the results
+//! alarm.rs    the invariants, and violations with their evidence; alarm_text.rs has their text
+//! results.rs  the results
 //! leaders.rs  the current leader, for the verdict loop
 //! file.rs     all events as text, to be judged again
 //! ```
 //!
 //! A false alarm is the worst possible error here. So nothing is concluded from what was *not*
-//! seen, and order is trusted only within one direction of one connection, and between the
-//! processes of a node if `lives.rs` is certain. Messages may be missing anywhere.
+//! events, and order is trusted only within one direction of one connection, and between the
+//! processes of a node if `incarnations.rs` is certain. Messages may be missing anywhere.
 
 mod alarm;
+mod alarm_text;
 mod deposed;
+mod events;
 pub mod file;
 mod group;
+mod incarnations;
 mod leaders;
-mod lives;
 mod logs;
 mod replaced;
-mod seen;
+mod results;
 mod store;
 #[cfg(test)]
 mod tests;
-mod watched;
-mod words;
 
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
+pub use alarm_text::member_text;
+pub use events::{Event, Seen};
 pub use leaders::{GROUPS_MAX, Leaders, Role, Turn, Turns, adopted_term};
-pub use seen::{Event, Seen};
-pub use watched::{
+pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,
 };
-pub use words::member_text;
 
 use crate::time::Nanos;
-use crate::wire::{Group, Kind, Protocol};
+use crate::wire::{Group, Kind, Quirks};
 use alarm::{Alarms, Context};
+use alarm_text::Names;
 use group::{GroupState, Voter};
-use lives::Lives;
+use incarnations::Incarnations;
 use logs::{Logs, Sender};
 use raftq_common::number::to_u32;
 use replaced::Replaced;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 use store::Store;
-use words::Names;
 
 /// Limit of groups that are watched; messages of further groups are counted.
 const WATCHED_MAX: usize = 1_024;
@@ -62,7 +62,7 @@ const WATCHED_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct Observer {
     names: Names,
-    lives: Lives,
+    lives: Incarnations,
     replaced: Replaced,
     alarms: Alarms,
     store: Store,
@@ -75,9 +75,7 @@ pub struct Observer {
     /// Messages that were not judged because of a limit.
     unjudged: u64,
     coverage: Option<Coverage>,
-    /// Whether answers to appends contain the term of their sender's last entry, which may be below
-    /// the sender's own term.
-    answers_by_entry: bool,
+    quirks: Quirks,
 }
 
 /// A message, and its one shared copy, which is made when it is first needed.
@@ -106,10 +104,10 @@ impl Observer {
         self
     }
 
-    /// Sets the protocol, which determines what the terms in messages mean.
+    /// Sets the quirks of the protocol, which determine what the terms in messages mean.
     #[must_use]
-    pub fn speaking(mut self, protocol: Protocol) -> Self {
-        self.answers_by_entry = protocol == Protocol::Nats;
+    pub fn with_quirks(mut self, quirks: Quirks) -> Self {
+        self.quirks = quirks;
         self
     }
 
@@ -245,7 +243,8 @@ impl Observer {
             state.term = term;
             moments[0] = Some(What::TermChange { group: state.group, term });
         }
-        let exact = !(self.answers_by_entry && message.kind == Kind::AppendAnswer);
+        let exact =
+            !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendAnswer);
         state.hold_terms(voter, place, term, exact, &mut keep, context);
         let before = logs.deposed.follow(term, &mut keep, context);
         match (message.kind, message.from) {

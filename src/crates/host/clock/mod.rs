@@ -1,7 +1,7 @@
 //! Wrong clocks for unmodified programs.
 //!
 //! Programs read the time in the vDSO, also static ones. While a clock is wrong, the node's
-//! processes are traced, and their copies of the vDSO lead to other code (`kernel/vdso/`).
+//! processes are traced, and their copies of the vDSO lead to other code (`kernel/process/vdso/`).
 //!
 //! ```text
 //! shift.rs      what the active faults add to each clock
@@ -25,7 +25,7 @@ use findings::Findings;
 use patch::{Memory, Plan};
 use raftq_common::error::{Context, Result};
 use raftq_common::host_fault::Skew;
-use raftq_kernel::undo::{Change, Known, Recorded};
+use raftq_kernel::recovery::undo::{Change, Known, Recorded};
 use shift::{Skews, real};
 use std::collections::BTreeMap;
 use tracer::Tracing;

@@ -2,7 +2,7 @@
 //! writes the current frames; read the difference before you keep it.
 
 use super::*;
-use crate::view::{Measure, Tone};
+use crate::view::{Measure, Severity};
 use raftq_api::snapshot::{
     EventSeen, FaultSeen, KindSeen, LeaderSeen, LinkSeen, NodeSeen, RULES_MAX, RoleSeen,
     RoundTripSeen, RuleSeen, RulesSeen, Snapshot,
@@ -163,10 +163,10 @@ fn text_of(buffer: &Buffer) -> String {
 
 fn golden(name: &str, buffer: &Buffer) {
     let text = text_of(buffer);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/watch");
-    let path = folder.join(format!("{name}.txt"));
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/watch");
+    let path = directory.join(format!("{name}.txt"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::create_dir_all(&folder).expect("a folder");
+        fs::create_dir_all(&directory).expect("a directory");
         fs::write(&path, &text).expect("a file");
     }
     let expected = fs::read_to_string(&path).unwrap_or_default();
@@ -218,7 +218,7 @@ fn a_small_terminal_has_the_most_important_and_a_tiny_one_a_sentence() {
 fn without_colours_it_says_the_same() {
     let now = look(3, 80.0);
     let view =
-        View { said: Some((Tone::Done, "\"a\" is on since 3.2 s".into())), ..View::default() };
+        View { said: Some((Severity::Done, "\"a\" is on since 3.2 s".into())), ..View::default() };
     let (colored, plain) =
         (shown(&now, &view, true, (100, 30)), shown(&now, &view, false, (100, 30)));
     assert_eq!(text_of(&colored), text_of(&plain));

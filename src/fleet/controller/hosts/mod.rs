@@ -4,42 +4,44 @@
 //! ```text
 //! tables.rs     tables, until they are in force on all hosts
 //! silences.rs   silent nodes, on all hosts
-//! turns.rs      what one host has observed, for all others
+//! elections.rs  what one host has observed, for all others
 //! pings.rs      clocks, lost messages and lost hosts
 //! ```
 
+mod elections;
 mod pings;
 mod silences;
 mod tables;
-mod turns;
 
 use super::host::Host;
-use super::merged::{OnAll, Rules};
+use super::merged_rules::{OnAll, Rules};
 use crate::datapath::copies::Arrived;
-use crate::datapath::elsewhere::{Elsewhere, Live};
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
+use crate::datapath::remote_reports::{Live, RemoteReports};
 use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::{Engine, Limits, Prepared};
-use crate::fleet::counted::{Counted, add_up};
-use crate::fleet::messages::{News, Ordered, Said, ToAll, ToController, encode};
-use crate::fleet::sent::Sent;
+use crate::fleet::counters::{Counted, add_up};
+use crate::fleet::messages::{
+    ControllerCommand, HostEvent, StatusReport, ToAll, ToController, encode,
+};
+use crate::fleet::retransmit::Sent;
 use crate::fleet::signed::{ENVELOPE, Signer};
-use crate::fleet::valid;
+use crate::fleet::validate;
 use crate::fleet::wire::Merged;
-use crate::kernel::clock;
-use crate::kernel::inject::Injected;
-use crate::kernel::losses::Losses;
+use crate::kernel::packets::inject::Injected;
 use crate::kernel::poll::Poller;
 use crate::kernel::queue::Faults;
+use crate::kernel::queue::losses::Losses;
 use crate::results::gap::{Gap, Missing};
 use crate::time::Nanos;
+use elections::Turns;
 use raftq_bus::{Bucket, Bus};
+use raftq_common::clock;
 use silences::Silences;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::{Arc, OnceLock};
 use tables::Tables;
-use turns::Turns;
 
 /// How often counters are added up, and silent hosts are looked for.
 const LOOK: Nanos = Nanos::from_millis(100);
@@ -58,7 +60,7 @@ pub(super) struct Wiring {
     pub(super) signer: Arc<Signer>,
     pub(super) bucket: Bucket,
     pub(super) run: String,
-    pub(super) patience: Nanos,
+    pub(super) timeout: Nanos,
     pub(super) orders: Inbox<Order>,
     pub(super) incoming: Inbox<(String, Incoming)>,
     pub(super) reports: Post<Report>,
@@ -113,7 +115,7 @@ impl Agents {
             is_drained: false,
             is_lifting: false,
         };
-        agents.look(clock::now());
+        agents.look(clock::now_ns());
         agents
     }
 
@@ -138,7 +140,7 @@ impl Agents {
                 let Some((agent, incoming)) = self.wiring.incoming.take() else { break };
                 self.receive(&agent, incoming);
             }
-            let now = clock::now();
+            let now = clock::now_ns();
             if now >= next_look {
                 next_look = now + LOOK;
                 self.look(now);
@@ -147,7 +149,7 @@ impl Agents {
         }
     }
 
-    fn order_all(&mut self, order: Ordered) {
+    fn order_all(&mut self, order: ControllerCommand) {
         let message = encode(&ToAll::Order(self.sent.count(), order));
         let (size, max) = (ENVELOPE + message.len(), self.wiring.bus.message_max());
         if size > max {
@@ -170,7 +172,7 @@ impl Agents {
 
     /// The time on the rules' clock.
     fn t(&self) -> Nanos {
-        clock::now().saturating_sub(self.wiring.start)
+        clock::now_ns().saturating_sub(self.wiring.start)
     }
 
     fn order(&mut self, order: Order) {
@@ -178,20 +180,20 @@ impl Agents {
             Order::Adopt(prepared) => self.adopt(prepared),
             Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
             Order::EndSilence(fault, node) => self.end_silence(fault, node),
-            Order::Called(event, node) => self.order_all(Ordered::Called(event, node)),
-            Order::QueueAll(until) => self.order_all(Ordered::QueueAll(until)),
+            Order::Called(event, node) => self.order_all(ControllerCommand::Called(event, node)),
+            Order::QueueAll(until) => self.order_all(ControllerCommand::QueueAll(until)),
             Order::StartAfter(lead) => {
                 self.wiring.start = self.wiring.origin + lead;
                 self.hosts.iter_mut().for_each(|host| host.lead = lead);
-                self.order_all(Ordered::StartAfter(lead));
+                self.order_all(ControllerCommand::StartAfter(lead));
             }
             Order::Observe => {
                 self.is_lifting = true;
-                self.order_all(Ordered::Observe);
+                self.order_all(ControllerCommand::Observe);
             }
             Order::Drain => {
                 self.is_detaching = true;
-                self.order_all(Ordered::End);
+                self.order_all(ControllerCommand::End);
             }
             // These are about the packets of one host, or come from this thread.
             Order::Start(..)
@@ -211,7 +213,7 @@ impl Agents {
         match incoming {
             Incoming::Message(ToController::Pong(pong), came) => self.pong(i, pong, came),
             _ if self.hosts[i].link.is_lost() => {}
-            Incoming::Message(ToController::Said(said), came) => self.said(i, *said, came),
+            Incoming::Message(ToController::StatusReport(said), came) => self.said(i, *said, came),
             Incoming::Wire(part) => {
                 if let Some(Err(why)) = self.wiring.messages.as_mut().map(|all| all.take(i, &part))
                 {
@@ -221,7 +223,7 @@ impl Agents {
         }
     }
 
-    fn said(&mut self, i: usize, said: Said, came: Nanos) {
+    fn said(&mut self, i: usize, said: StatusReport, came: Nanos) {
         let host = &mut self.hosts[i];
         // Otherwise it is a repetition, or will be repeated after those that are missing.
         if said.number != host.said {
@@ -231,7 +233,7 @@ impl Agents {
         (host.losses, host.trips) = (said.losses, said.trips);
         host.counted.insert(said.version, said.counted);
         for (version, news) in said.news {
-            if let Err(what) = valid::news(&news, self.table_of(version)) {
+            if let Err(what) = validate::news(&news, self.table_of(version)) {
                 return self.lose(i, &format!("{what} in its report is not valid"));
             }
             self.news(i, version, news);
@@ -239,24 +241,24 @@ impl Agents {
         }
     }
 
-    fn news(&mut self, i: usize, version: u64, news: News) {
+    fn news(&mut self, i: usize, version: u64, news: HostEvent) {
         let host = &mut self.hosts[i];
         match news {
-            News::Edge(edge) => self.edge(i, version, edge),
-            News::Adopted { at, active } => self.adopted(i, version, at, active),
-            News::Turned(turned) => self.turned(i, &turned),
-            News::Silenced(silenced) => self.silenced(i, silenced),
-            News::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
-            News::Observes => host.observes = true,
-            News::Dropped(events) => host.dropped += events,
-            News::Warning(what) => {
+            HostEvent::Edge(edge) => self.edge(i, version, edge),
+            HostEvent::Adopted { at, active } => self.adopted(i, version, at, active),
+            HostEvent::Turned(turned) => self.turned(i, &turned),
+            HostEvent::Silenced(silenced) => self.silenced(i, silenced),
+            HostEvent::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
+            HostEvent::Observes => host.observes = true,
+            HostEvent::Dropped(events) => host.dropped += events,
+            HostEvent::Warning(what) => {
                 let what = format!("{}: {what}", host.link.host);
                 self.report(Report::Warned(what));
             }
-            News::Ended(ended) => {
-                let troubles = host.ended.insert(*ended).troubles.join("; ");
+            HostEvent::Ended(ended) => {
+                let errors = host.ended.insert(*ended).errors.join("; ");
                 if !self.is_detaching {
-                    let why = if troubles.is_empty() { "see its agent's log" } else { &troubles };
+                    let why = if errors.is_empty() { "see its agent's log" } else { &errors };
                     self.lose(i, &format!("raftq has detached there; {why}"));
                 }
             }
@@ -303,12 +305,12 @@ impl Agents {
         if self.is_lifting && self.hosts.iter().all(|host| host.observes || !host.is_attached()) {
             self.is_lifting = false;
             self.add_up();
-            self.report(Report::Drained(clock::now()));
+            self.report(Report::Drained(clock::now_ns()));
         }
         if self.is_detaching && !self.is_drained && !self.hosts.iter().any(Host::is_attached) {
             self.is_drained = true;
             self.add_up();
-            self.report(Report::Drained(clock::now()));
+            self.report(Report::Drained(clock::now_ns()));
         }
     }
 
@@ -321,7 +323,7 @@ impl Agents {
         let limits = Limits { queues: 0, held: 0, flows: 1 };
         let mut engine = Engine::new(Prepared::new(table, None, |_| false), limits);
         let (mut faults, mut injected) = (Faults::default(), Injected::default());
-        let mut elsewhere = Elsewhere::default();
+        let mut elsewhere = RemoteReports::default();
         for host @ Host { link, ended, dropped, .. } in &self.hosts {
             let name = &link.host;
             elsewhere.hosts.push(host.outcome(self.current.table()));
@@ -348,7 +350,7 @@ impl Agents {
             let on = |what: &String| format!("{name}: {what}");
             let gaps = ended.gaps.iter().map(|gap| Gap { cause: on(&gap.cause), ..*gap });
             elsewhere.gaps.extend(gaps);
-            elsewhere.troubles.extend(ended.troubles.iter().map(on));
+            elsewhere.errors.extend(ended.errors.iter().map(on));
         }
         let _ = self.wiring.detached.set(self.hosts);
         LoopResults { engine, faults, injected, elsewhere }

@@ -4,17 +4,17 @@ use super::{
     Alone, Describe, Grammar, Properties, RuleNames, State, ValueForm, Written, correlation,
     is_short,
 };
-use crate::rules::amounts::{percent, share};
-use crate::rules::collected::Collected;
-use crate::rules::diagnostic::Diagnostic;
-use crate::rules::document::Node;
-use crate::rules::fields::Reader;
-use crate::rules::forms::short_or_long;
-use crate::rules::random::Distribution;
-use crate::rules::scalar::show;
+use crate::rules::model::format::{percent, share};
+use crate::rules::model::random::Distribution;
+use crate::rules::values::fields::Reader;
+use crate::rules::values::scalar::show;
+use crate::rules::values::schema_forms::short_or_long;
+use crate::rules::values::shared_data::Collected;
 use crate::rules::values::{At, Chance};
-use crate::rules::word::words;
 use crate::time::Nanos;
+use crate::yaml::diagnostic::Diagnostic;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

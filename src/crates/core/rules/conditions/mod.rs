@@ -1,18 +1,18 @@
 //! The conditions of `where`: as they are written, which editors show, and compiled.
 //!
 //! A new condition on the packet needs its field and its key here, its compiled form in
-//! `packet.rs`, and its test of a packet in `engine/special.rs`.
+//! `packet.rs`, and its test of a packet in `engine/rare_state.rs`.
 
 pub(super) mod packet;
 
-use super::about::{Bounds, MessageFilter, Role};
-use super::document::Node;
-use super::fields::Reader;
-use super::forms::Kinds;
+use super::model::raft_conditions::{Bounds, MessageFilter, Role};
+use super::values::fields::Reader;
+use super::values::schema_forms::Kinds;
 use super::values::{At, Chance};
-use super::word::words;
 use crate::packet::Proto;
 use crate::wire::Kind;
+use crate::yaml::document::Node;
+use crate::yaml::word::words;
 use packet::{ContainsFields, ContainsSchema, Dialled, EcnWords, FlagWords, Flags, Narrow};
 use raftq_common::number::to_u8;
 use schemars::JsonSchema;

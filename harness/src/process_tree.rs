@@ -1,0 +1,229 @@
+//! The processes of one node: the first process and all its descendants.
+//!
+//! A node may be a shell script or fork children of its own, so signals go to all its processes.
+//! They are found in three ways. A signal reaches the whole process group at once, so no process
+//! can escape by forking at that time. The session contains processes in other groups. A marker in
+//! the environment is inherited even by a child that starts its own session. The marker names the
+//! owner ([`crate::owner`]), so that [`clean_processes`] finds what remains after raftq is killed
+//! by SIGKILL.
+//!
+//! Not found: a program that clears its environment **and** starts a new session. Once its owner
+//! has ended, it is found by its namespace ([`crate::netns::clean_host`]).
+
+use crate::clock::{Deadline, pause, wait_for};
+use crate::owner::{self, MARK, Owner};
+use crate::process::{END_MAX, Launch, Process, identity, send};
+use crate::{Error, Result};
+use nix::sys::signal::Signal;
+use raftq_common::process::{Stat, all, ends_before, open};
+use std::fs;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+/// The interval between checks whether processes have stopped after SIGSTOP.
+const STEP: Duration = Duration::from_millis(1);
+
+/// A process and its descendants. Dropping it kills them all.
+#[derive(Debug)]
+pub(crate) struct ProcessTree {
+    first: Process,
+    mark: String,
+}
+
+impl ProcessTree {
+    pub(crate) fn spawn(mut launch: Launch) -> Result<Self> {
+        let mark = owner::unique("rqnode");
+        launch.env.push((MARK.into(), mark.clone()));
+        Ok(Self { first: Process::spawn(launch)?, mark })
+    }
+
+    /// Becomes readable when the first process ends.
+    pub(crate) fn pidfd(&self) -> &OwnedFd {
+        self.first.pidfd()
+    }
+
+    /// Sends SIGKILL to all, and returns when all have ended and their sockets are closed.
+    pub(crate) fn kill(&mut self) -> Result<ExitStatus> {
+        self.first.signal_group(Signal::SIGKILL)?;
+        // Find the others before the first process is reaped: until then its pid still identifies
+        // the session.
+        self.first.ends_within(END_MAX);
+        self.end_others()?;
+        self.reap().map_or_else(|| self.first.wait(END_MAX), Ok)
+    }
+
+    /// Sends SIGTERM to all processes. Returns whether they have ended within `patience`.
+    pub(crate) fn ask_to_end(&self, timeout: Duration) -> Result<bool> {
+        let deadline = Deadline::after(timeout);
+        self.signal(Signal::SIGTERM)?;
+        // A stopped process handles no signal except SIGKILL until SIGCONT.
+        self.signal(Signal::SIGCONT)?;
+        Ok(ends_before(self.pidfd(), deadline)
+            && self.others().iter().all(|(_, other)| ends_before(other, deadline)))
+    }
+
+    /// Stops all processes by SIGSTOP, and returns when they have stopped.
+    pub(crate) fn pause(&self) -> Result<()> {
+        let name = format!("{} to stop", self.first.launch().name);
+        wait_for(&name, END_MAX, STEP, || {
+            if let Err(error) = self.signal(Signal::SIGSTOP) {
+                return Some(Err(error));
+            }
+            let first = Stat::of(self.first.pid()).filter(|stat| stat.lives());
+            let others = self.others();
+            let others = others.iter().filter_map(|(pid, _)| Stat::of(*pid));
+            let is_stopped = |stat: Stat| stat.is_stopped() || stat.is_held_by_tracer();
+            first.into_iter().chain(others).all(is_stopped).then_some(Ok(()))
+        })?
+    }
+
+    /// Resumes all processes by SIGCONT.
+    pub(crate) fn resume(&self) -> Result<()> {
+        self.signal(Signal::SIGCONT)
+    }
+
+    /// The exit status of the first process, if it has ended. In that case the other processes are
+    /// killed, so that the node's ports are free again: a node is the process that was started in
+    /// the foreground.
+    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
+        if !self.first.ends_within(Duration::ZERO) {
+            return None;
+        }
+        // Errors are ignored: if a process survives, the next start reports that a port is in use.
+        let _ = self.first.signal_group(Signal::SIGKILL);
+        let _ = self.end_others();
+        self.reap()
+    }
+
+    /// The status of the first process, if it has ended. While its clock is wrong it is traced, and
+    /// its parent gets the status only after the tracer.
+    fn reap(&mut self) -> Option<ExitStatus> {
+        let deadline = Deadline::after(END_MAX);
+        while self.first.ends_within(Duration::ZERO)
+            && self.first.ended().is_none()
+            && !deadline.passed()
+        {
+            pause(STEP);
+        }
+        self.first.ended()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        self.first.signal_group(signal)?;
+        for (_, other) in self.others() {
+            // Errors are ignored: processes in the group already have the signal, and others may
+            // have ended.
+            let _ = send(&other, signal);
+        }
+        Ok(())
+    }
+
+    /// All living processes of the family except the first.
+    fn others(&self) -> Vec<(u32, OwnedFd)> {
+        let session = self.first.session().map(nix::unistd::Pid::as_raw);
+        let first = self.first.pid();
+        find(|pid| {
+            let in_session = |stat: Stat| i32::try_from(stat.session).ok() == session;
+            let ours = || mark_of(pid).is_some_and(|mark| mark == self.mark);
+            pid != first && (Stat::of(pid).is_some_and(in_session) || ours())
+        })
+    }
+
+    fn end_others(&self) -> Result<()> {
+        end_all(|| self.others(), |_| {})
+    }
+
+    /// All its processes, beginning with the first.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        let first = self.first.session().map(|_| self.first.pid());
+        first.into_iter().chain(self.others().into_iter().map(|(pid, _)| pid)).collect()
+    }
+
+    /// Waits until the first process has stopped itself, or has ended.
+    pub(crate) fn await_stop(&self) -> Result<()> {
+        let runs = |stat: Stat| stat.lives() && !stat.is_stopped();
+        wait_for("a node's start", END_MAX, STEP, || {
+            (!Stat::of(self.first.pid()).is_some_and(runs)).then_some(())
+        })
+    }
+}
+
+impl Drop for ProcessTree {
+    fn drop(&mut self) {
+        if self.first.session().is_some() {
+            let _ = self.kill();
+        }
+    }
+}
+
+/// Kills the processes of nodes whose owner has ended, in any namespace, and returns a description
+/// of each. Processes of living owners and unrelated processes are not touched.
+pub fn clean_processes() -> Result<Vec<String>> {
+    // The owner in a marker is a pid of one pid namespace. In another one, such as a container's,
+    // the same pid is a different process.
+    let numbers = |pid: &str| identity(&PathBuf::from(format!("/proc/{pid}/ns/pid")));
+    let own = numbers("self");
+    let orphans = || {
+        find(|pid| {
+            let owner = mark_of(pid).and_then(|mark| Owner::of(&mark));
+            owner.is_some_and(|owner| !owner.lives()) && numbers(&pid.to_string()) == own
+        })
+    };
+    let mut ended = Vec::new();
+    end_all(orphans, |pid| {
+        let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+        ended.push(format!("process {pid} ({})", name.trim()));
+    })?;
+    Ok(ended)
+}
+
+/// Finds the living processes for which `belongs` returns true, except this one. Each is returned
+/// with a pidfd, so that its pid cannot be reused for another process unnoticed.
+fn find(belongs: impl Fn(u32) -> bool) -> Vec<(u32, OwnedFd)> {
+    let own = std::process::id();
+    let belongs = |pid| Stat::of(pid).is_some_and(Stat::lives) && belongs(pid);
+    let held = |pid: u32| {
+        // Checked again after the pidfd is open: only then is it certain that the pid was not
+        // reused.
+        let pidfd = belongs(pid).then(|| open(pid).ok()).flatten()?;
+        belongs(pid).then_some((pid, pidfd))
+    };
+    all().filter(|pid| *pid != own).filter_map(held).collect()
+}
+
+/// Sends SIGKILL to the processes that `find` returns, until it returns none: a process may fork
+/// while others are killed.
+fn end_all(find: impl Fn() -> Vec<(u32, OwnedFd)>, mut on_end: impl FnMut(u32)) -> Result<()> {
+    let deadline = Deadline::after(END_MAX);
+    loop {
+        let found = find();
+        if found.is_empty() {
+            return Ok(());
+        }
+        if deadline.passed() {
+            let pids: Vec<String> = found.iter().map(|(pid, _)| pid.to_string()).collect();
+            return Err(Error::new(format!(
+                "{} still exist {END_MAX:?} after SIGKILL; /proc/PID/stack shows what they wait \
+                 for",
+                pids.join(", ")
+            )));
+        }
+        for (pid, pidfd) in &found {
+            on_end(*pid);
+            let _ = send(pidfd, Signal::SIGKILL);
+        }
+        for (_, pidfd) in &found {
+            let _ = ends_before(pidfd, deadline);
+        }
+    }
+}
+
+/// Reads the marker from the environment that a process was started with.
+fn mark_of(pid: u32) -> Option<String> {
+    let environment = fs::read(Path::new("/proc").join(pid.to_string()).join("environ")).ok()?;
+    let mut said = environment.split(|byte| *byte == 0);
+    let mark = said.find_map(|one| one.strip_prefix(MARK.as_bytes())?.strip_prefix(b"="))?;
+    String::from_utf8(mark.to_vec()).ok()
+}

@@ -1,0 +1,75 @@
+//! Which faults raftq may apply to a cluster's processes: this depends on what started them.
+
+use crate::rules::host_faults::Needs;
+use crate::rules::table::{Fault, ProcessAction};
+use raftq_common::Error;
+
+/// What raftq may do to the processes of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Nothing: raftq did not start them.
+    Nothing,
+    /// Signals only: raftq did not start them, and cannot start them again.
+    Signals,
+    /// Everything: raftq started them.
+    Everything,
+}
+
+impl Reach {
+    /// Returns an error for the first fault that is not allowed.
+    pub fn check(self, faults: &[Fault]) -> Result<(), Error> {
+        faults.iter().try_for_each(|fault| match self {
+            Self::Everything => Ok(()),
+            Self::Signals => by_signal(fault),
+            // If `--allow-process-faults` would not be enough, that error comes first.
+            Self::Nothing => by_signal(fault).and_then(|()| {
+                Err(Error::with_hint(
+                    format!("the rule `{}` acts on a process that raftq did not start", fault.name),
+                    "pass --allow-process-faults to allow it; or write a scenario, and let `raftq \
+                     run` start the cluster",
+                ))
+            }),
+        })
+    }
+}
+
+/// Returns an error for a fault that needs more than signals.
+fn by_signal(fault: &Fault) -> Result<(), Error> {
+    use ProcessAction::{Crash, Kill, Pause, Resume, Stop};
+    let (name, action) = (&fault.name, fault.action.name());
+    let refuse = |why: String, instead: &str| {
+        let hint = "or write a scenario, and let `raftq run` start the cluster";
+        let hint = format!("{instead}; {hint}");
+        Err(Error::with_hint(why, hint))
+    };
+    match fault.action {
+        _ if fault
+            .host
+            .as_ref()
+            .is_some_and(|it| it.get().properties().needs != Needs::Nothing) =>
+        {
+            refuse(
+                format!(
+                    "the rule `{name}` acts on a disk, which is not available on a cluster that \
+                 raftq did not start"
+                ),
+                "leave it out",
+            )
+        }
+        _ if fault.host.is_some() => Ok(()),
+        Pause | Resume => Ok(()),
+        Kill | Crash | Stop if !fault.window.is_bounded() => Ok(()),
+        Kill | Crash | Stop => refuse(
+            format!(
+                "the rule `{name}` has `for`, but raftq cannot start the process again after \
+                 `{action}`, since it did not start it"
+            ),
+            "leave `for` out, and start it yourself",
+        ),
+        _ => refuse(
+            format!("the rule `{name}` needs `{action}` for a process that raftq did not start"),
+            "--allow-process-faults allows kill, crash, stop, pause and resume, and the faults of \
+             hosts that need no disk",
+        ),
+    }
+}

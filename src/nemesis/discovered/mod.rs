@@ -1,0 +1,229 @@
+//! A running cluster whose members and leader an adapter has found.
+//!
+//! Requests are sent from the network namespace that raftq runs in, like those of the cluster's
+//! clients. If clients are in another one, run raftq there (`ip netns exec NAME raftq ...`). raftq
+//! did not start the cluster's processes, so nothing is done to them here; `foreign_processes.rs`
+//! sends them signals.
+//!
+//! A URL does not identify the member that answers: all members on one host may name `localhost`,
+//! and several may share one address. So each answer counts for the member whose id is in it
+//! (`claims.rs`). If a file has all members, its nodes are used (`listed.rs`).
+
+mod claims;
+mod listed;
+
+use crate::nemesis::host::Host;
+use crate::rules::table::Node;
+use crate::rules::{Source, Table};
+use crate::wire::Protocol;
+use claims::{Claim, Claims};
+use raftq_common::Error;
+use raftq_harness::adapter::{Adapter, Member, Secrets, gives_up_tls, is_same_place, place_at};
+use raftq_harness::cluster::{Roles, View};
+use raftq_harness::text::shown;
+use std::fmt::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a member may take to list the others.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// A cluster that was found.
+#[derive(Debug)]
+pub struct Found {
+    members: Vec<Member>,
+    /// One entry for each URL that is asked, in the order of `asked`.
+    roles: Roles,
+    /// For each URL, the members that name it.
+    asked: Vec<Vec<usize>>,
+    /// The URL that has listed the members; empty if none has.
+    by: String,
+    /// The nodes of a file, if they are used. They are in the order of `members`.
+    listed: Option<Vec<Node>>,
+    protocol: Option<Protocol>,
+    secrets: Arc<Secrets>,
+}
+
+impl Found {
+    /// Whether the nodes of a table can be asked without a list of members: at the adapter's port
+    /// for clients, or at one URL each.
+    #[must_use]
+    pub fn needs_no_members(urls: &[String], table: &Table) -> bool {
+        urls.is_empty() || urls.len() == table.nodes.len()
+    }
+
+    /// Asks one URL after the other until a member answers. The nodes of `table` are used if all
+    /// members are among them.
+    pub fn ask(adapter: &Adapter, urls: &[String], table: Option<&Table>) -> Result<Self, Error> {
+        let failed = |why: String| Error::new(why);
+        let (reported, by) = match ask_members(adapter, urls) {
+            Ok(found) => found,
+            Err(error) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {
+                if !urls.is_empty() {
+                    log::warn!("{}; each node of the file is asked at its URL", error.message);
+                }
+                (Vec::new(), "")
+            }
+            Err(error) => return Err(error),
+        };
+        let has_all = |table: &&Table| {
+            reported.iter().all(|member| listed::node_of(member, &table.nodes).is_some())
+        };
+        let table = table.filter(has_all);
+        let client = adapter.ports().get("client").copied();
+        let members = match table {
+            Some(table) => listed::members(&table.nodes, &reported, urls, client),
+            None => reported,
+        };
+        let (mut places, mut asked) = (Vec::new(), Vec::new());
+        for member in &members {
+            let is_first =
+                |(i, one): (usize, &Member)| is_same_place(&one.url, &member.url).then_some(i);
+            let named_by: Vec<usize> = members.iter().enumerate().filter_map(is_first).collect();
+            // A host name that is known only where the node runs cannot be used here.
+            if !gives_up_tls(by, &member.url)
+                && let Ok(place) = place_at(&member.url, &member.name, Some(member.peer))
+                && !asked.contains(&named_by)
+            {
+                places.push(place);
+                asked.push(named_by);
+            }
+        }
+        // The URL that has just answered can be used in any case, whatever URLs the members name.
+        let has_ids = members.iter().any(|member| member.id.is_some());
+        let is_asked =
+            |member: &Member| is_same_place(&member.url, by) && !gives_up_tls(by, &member.url);
+        if has_ids && !members.iter().any(is_asked) {
+            places.push(place_at(by, by, None).map_err(|e| failed(e.to_string()))?);
+            asked.push(Vec::new());
+        }
+        if by.is_empty() && asked.iter().flatten().count() < members.len() {
+            return Err(Error::with_hint(
+                "raftq does not know where to ask each node who leads",
+                "give --attach http://HOST:PORT for each node, in the order of `cluster.nodes`",
+            ));
+        }
+        let own = Path::new("/proc/self/ns/net");
+        let roles =
+            Roles::start(adapter, &places, own).map_err(|e| failed(format!("no roles: {e}")))?;
+        // Messages between peers that use TLS cannot be read.
+        let is_readable = !members.iter().any(|member| member.is_peer_tls);
+        let written = table.and_then(|table| table.protocol);
+        let protocol = adapter.protocol().filter(|_| !by.is_empty()).or(written);
+        let protocol = protocol.filter(|_| is_readable);
+        let listed = table.map(|table| table.nodes.clone());
+        let secrets = Arc::clone(adapter.secrets());
+        Ok(Self { members, roles, asked, by: by.to_owned(), listed, protocol, secrets })
+    }
+
+    /// Whether the nodes are those of a file.
+    #[must_use]
+    pub const fn is_listed(&self) -> bool {
+        self.listed.is_some()
+    }
+
+    /// The protocol by which the messages of the nodes can be read.
+    #[must_use]
+    pub const fn protocol(&self) -> Option<Protocol> {
+        self.protocol
+    }
+
+    /// The members as the `cluster` section of a rule file.
+    #[must_use]
+    pub fn cluster(&self) -> Source {
+        let mut yaml = String::from("cluster:\n");
+        if let Some(protocol) = self.protocol {
+            let _ = writeln!(yaml, "  protocol: {protocol}");
+        }
+        yaml.push_str("  nodes:\n");
+        for (i, member) in self.members.iter().enumerate() {
+            // A JSON string is also a YAML string.
+            let name = serde_json::Value::from(member.name.as_str());
+            let listed = self.listed.as_ref().map(|nodes| listed::written(&nodes[i]));
+            let at = listed.unwrap_or_else(|| member.peer.to_string().into());
+            let _ = writeln!(yaml, "    {name}: {at}");
+        }
+        Source::new(format!("the members reported by {}", self.by), yaml)
+    }
+
+    /// What a member reported last.
+    #[must_use]
+    pub fn view(&self, i: usize) -> View {
+        let claims = self.claims();
+        let own = (0..self.asked.len()).filter(|&url| claims.speaker(url) == Some(i));
+        own.map(|url| self.roles.view(url)).max_by_key(|view| view.at).unwrap_or_default()
+    }
+
+    /// Describes the members, for people.
+    #[must_use]
+    pub fn names(&self) -> String {
+        let names: Vec<String> = self
+            .members
+            .iter()
+            .map(|one| format!("{} at {}", shown(&one.name), one.peer))
+            .collect();
+        let mut said = names.join(", ");
+        if self.members.iter().any(|member| member.is_peer_tls) {
+            said += "; they use TLS between each other, so their messages cannot be read";
+        }
+        if self.members.iter().any(|member| gives_up_tls(&self.by, &member.url)) {
+            said += "; some report http:// URLs for clients, which raftq does not use, since \
+                     --attach is https://";
+        }
+        if self.members.iter().any(|member| member.id.is_none())
+            && self.asked.iter().any(|named_by| named_by.len() > 1)
+        {
+            said += "; several of them report the same URL for clients, so raftq cannot tell who \
+                     leads: add `id` to `members` in the adapter";
+        }
+        for member in self.members.iter().filter(|member| member.url.is_empty()) {
+            let _ = write!(
+                said,
+                "; the cluster did not report {}, so raftq cannot ask it whether it leads: give \
+                 --attach for each node, in the order of `cluster.nodes`",
+                shown(&member.name)
+            );
+        }
+        said
+    }
+
+    /// Removes the adapter's secrets from the directory of a session.
+    pub fn erase_secrets(&self, directory: &Path) -> Result<(), String> {
+        self.secrets.erase_in(directory).map_err(|e| e.to_string())
+    }
+
+    fn claims(&self) -> Claims {
+        let answer = |(url, named_by): (usize, &Vec<usize>)| Claim {
+            named_by: named_by.clone(),
+            member: self.roles.member(url),
+            status: self.roles.fresh(url),
+        };
+        Claims {
+            ids: self.members.iter().map(|member| member.id.clone()).collect(),
+            answers: self.asked.iter().enumerate().map(answer).collect(),
+        }
+    }
+}
+
+/// The members that the first URL that answers reports, and this URL.
+fn ask_members<'u>(adapter: &Adapter, urls: &'u [String]) -> Result<(Vec<Member>, &'u str), Error> {
+    let mut silent = Vec::new();
+    for url in urls {
+        match adapter.members(url, ANSWER_MAX) {
+            Ok(members) => return Ok((members, url)),
+            Err(e) => silent.push(e.to_string()),
+        }
+    }
+    Err(Error::with_hint(
+        format!("cannot ask the cluster for its members: {}", silent.join("; ")),
+        "give the client URL of a running node; if it is reachable only in a network namespace, \
+         run raftq there: ip netns exec NAME raftq ...",
+    ))
+}
+
+impl Host for Found {
+    fn leader(&self) -> Option<usize> {
+        self.claims().leader()
+    }
+}

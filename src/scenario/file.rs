@@ -1,0 +1,209 @@
+//! A scenario as it was written: the types of its grammar.
+
+use super::Load;
+use crate::rules::At;
+use crate::time::Nanos;
+use crate::yaml::word::{Word, all_words};
+use clap::ValueEnum;
+use raftq_common::check::CheckName;
+use raftq_common::host_fault::FileSystem;
+use raftq_harness::workloads::{self, Unit};
+use serde_json::json;
+use std::path::PathBuf;
+
+/// A duration and its place.
+pub(super) type Duration = At<Nanos>;
+
+/// A whole file.
+#[derive(Debug)]
+pub(super) struct ScenarioFile {
+    pub(super) about: Option<At<String>>,
+    pub(super) cluster: ClusterFields,
+    pub(super) seed: u64,
+    pub(super) loads: Vec<Load>,
+    pub(super) warm_up: Option<Duration>,
+    pub(super) lasts: Option<Duration>,
+    pub(super) settle: Option<Duration>,
+    pub(super) rules: RulesAt,
+    pub(super) checks: Vec<CheckWord>,
+    pub(super) recovers_within: Option<Duration>,
+    pub(super) progress_within: Option<Nanos>,
+    pub(super) elections: Option<ElectionLimits>,
+    pub(super) available_within: Option<Duration>,
+}
+
+/// The system under test.
+#[derive(Debug)]
+pub(super) struct ClusterFields {
+    pub(super) adapter: At<String>,
+    pub(super) variant: Option<String>,
+    pub(super) upgrade_to: Option<String>,
+    pub(super) nodes: u32,
+    pub(super) topology: TopologyWord,
+    pub(super) disk: Option<FileSystem>,
+    pub(super) args: Vec<At<String>>,
+}
+
+/// Where the rules are.
+#[derive(Clone, Debug)]
+pub(super) enum RulesAt {
+    /// In the scenario.
+    Here,
+    /// In a separate file.
+    File(PathBuf),
+}
+
+/// Where the nodes run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum TopologyWord {
+    /// One network namespace for each node, behind a bridge.
+    #[default]
+    Namespaces,
+    /// All on 127.0.0.1 in one namespace, with different ports.
+    Loopback,
+    /// All on one loopback interface, with addresses from 127.0.0.1 up.
+    #[value(name = "127")]
+    Addresses127,
+}
+
+/// A word in `checks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CheckWord {
+    /// The checks of a scenario without `checks`.
+    Default,
+    /// One check.
+    Named(CheckName),
+}
+
+impl CheckWord {
+    pub(super) fn named(self) -> Option<CheckName> {
+        match self {
+            Self::Default => None,
+            Self::Named(check) => Some(check),
+        }
+    }
+}
+
+/// The limits of the check `elections`. At least one is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ElectionLimits {
+    /// How many leaders may be elected.
+    pub at_most: Option<u64>,
+    /// By how much the term may grow.
+    pub term_growth: Option<u64>,
+    /// From when both are counted.
+    pub from: CountedFrom,
+}
+
+/// From when elections are counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CountedFrom {
+    /// From this time of the rules' clock.
+    Time(Nanos),
+    /// From the end of the last fault.
+    Healing,
+}
+
+impl Word for TopologyWord {
+    const WORDS: &'static [(&'static str, Self)] = &[
+        ("namespaces", Self::Namespaces),
+        ("loopback", Self::Loopback),
+        ("127", Self::Addresses127),
+    ];
+}
+
+/// The words of `disk`.
+pub(super) const DISKS: [(&str, FileSystem); 3] =
+    [("own", FileSystem::Own), ("ext4", FileSystem::Ext4), ("xfs", FileSystem::Xfs)];
+
+/// The words of `checks`. The check of a workload is another name for `linearizable`.
+pub(super) fn check_words() -> impl Iterator<Item = (&'static str, CheckWord)> + Clone {
+    use CheckName::{
+        Available, Durable, Elections, Invariants, Linearizable, Progress, Recovers, Rejoins,
+        Replicas,
+    };
+    const GENERAL: &[CheckName] = &[
+        Linearizable,
+        Durable,
+        Recovers,
+        Rejoins,
+        Available,
+        Invariants,
+        Progress,
+        Elections,
+        Replicas,
+    ];
+    let own = workloads::ALL.iter().map(|workload| &workload.description().check);
+    let named = GENERAL.iter().chain(own.filter(|check| !GENERAL.contains(check)));
+    let named = named.map(|check| (check.word(), CheckWord::Named(check.asked_as())));
+    std::iter::once(("default", CheckWord::Default)).chain(named)
+}
+
+/// The JSON schema of scenario files, for editors. `rules` refers to the schema of rule files.
+#[must_use]
+pub fn schema() -> String {
+    let duration = json!({ "type": "string", "pattern": "^[0-9]", "examples": ["10s", "500ms"] });
+    let rules = json!({ "$ref": "../../rules/schema.json#/properties/rules" });
+    let whole = |least: u32| json!({ "type": "integer", "minimum": least });
+    let names: Vec<_> = workloads::ALL.iter().map(|workload| workload.name()).collect();
+    let mut load = json!({
+        "type": "object", "additionalProperties": false, "required": ["workload"],
+        "properties": {
+            "workload": { "enum": names },
+            "clients": whole(1), "rate": whole(1), "keys": whole(1), "per_key": whole(1),
+            "skew": { "type": "number", "minimum": 0 },
+            "mix": { "type": "object", "additionalProperties": whole(0) },
+            "value_size": { "type": ["string", "integer"], "examples": ["64KiB"] },
+            "think": duration, "timeout": duration, "sticky": { "type": "boolean" },
+        },
+    });
+    for setting in workloads::ALL.iter().flat_map(|workload| workload.description().settings) {
+        load["properties"][setting.key] = match setting.unit {
+            Unit::Count(_) => whole(1),
+            Unit::Duration => duration.clone(),
+        };
+    }
+    let cluster = json!({
+        "type": "object", "additionalProperties": false, "required": ["adapter"],
+        "properties": {
+            "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
+            "upgrade_to": { "type": "string" },
+            "topology": { "enum": all_words::<TopologyWord>() },
+            "disk": { "enum": DISKS.map(|(word, _)| word) },
+            "args": { "type": "array", "items": { "type": "string" } },
+        },
+    });
+    let only = |key: &str, value| {
+        let properties = json!({ key: value });
+        json!({ "type": "object", "additionalProperties": false, "properties": properties })
+    };
+    let progress = only("within", &duration);
+    let elections = json!({
+        "type": "object", "additionalProperties": false,
+        "properties": {
+            "at_most": whole(0), "term_growth": whole(0),
+            "from": { "oneOf": [duration, { "const": "healing" }] },
+        },
+    });
+    let words = json!({ "enum": check_words().map(|(word, _)| word).collect::<Vec<_>>() });
+    let check =
+        json!({ "anyOf": [words, only("progress", &progress), only("elections", &elections)] });
+    let schema = json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "raftq scenario",
+        "type": "object", "additionalProperties": false, "required": ["cluster", "load"],
+        "properties": {
+            "about": { "type": "string" }, "cluster": cluster, "seed": whole(0),
+            "load": { "oneOf": [load, { "type": "array", "items": load, "minItems": 1 }] },
+            "warm_up": duration, "lasts": duration, "settle": duration,
+            "groups": { "$ref": "../../rules/schema.json#/properties/groups" },
+            "nodes": { "$ref": "../../rules/schema.json#/properties/nodes" },
+            "phases": { "$ref": "../../rules/schema.json#/properties/phases" },
+            "rules": { "oneOf": [{ "type": "string" }, rules] },
+            "checks": { "type": "array", "items": check }, "progress": progress,
+            "elections": elections,
+            "recovers_within": duration, "available_within": duration,
+        },
+    });
+    serde_json::to_string_pretty(&schema).unwrap_or_default() + "\n"
+}
