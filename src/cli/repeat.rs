@@ -6,7 +6,7 @@ use crate::control::status;
 use crate::experiment::Experiment;
 use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
 use crate::kernel::terminal::color;
-use crate::results::directory::{RunDirectory, is_free};
+use crate::results::directory::{Reserved, RunDirectory, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use raftq_common::clock;
 use raftq_harness::clock::interrupted;
@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 /// Makes the runs, and prints how often a check was violated.
 pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
-    let (plan, first) = match plan(&job, times) {
+    let (plan, first, _reserved) = match plan(&job, times) {
         Ok(planned) => planned,
         Err(ended) => return ended.into(),
     };
@@ -52,8 +52,8 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
 
 /// Checks the scenario with every seed before the first run. Randomly drawn values may not fit, and
 /// that would end a long, unattended series early.
-fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment), NoSummary> {
-    let (first, warnings) = run::prepare(job)?;
+fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment, Option<Reserved>), NoSummary> {
+    let (first, warnings, reserved) = run::prepare(job)?;
     let plan = Plan {
         scenario: first.scenario.name.clone(),
         adapter: first.adapter.name().to_owned(),
@@ -75,7 +75,7 @@ fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment), NoSummary> {
             return Err(ended);
         }
     }
-    Ok((plan, first))
+    Ok((plan, first, reserved))
 }
 
 /// Runs the scenario on real clusters.

@@ -14,15 +14,17 @@ use crate::fleet::controller::Settings;
 use crate::kernel::control_socket::listener::Listen;
 use crate::kernel::process::rootless;
 use crate::kernel::terminal::color;
-use crate::results::directory::is_free;
+use crate::results::directory::{Reserved, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
-use raftq_common::clock;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+
+/// Where runs without `--out` get their directories.
+const RUNS: &str = "runs";
 
 /// Arguments of `raftq run`.
 #[derive(Clone, Debug, clap::Args)]
@@ -190,13 +192,14 @@ impl From<NoSummary> for ExitCode {
 
 /// Runs it. Returns the result and the directory. Errors are printed.
 pub(super) fn perform(job: &Job) -> Result<(Summary, PathBuf), NoSummary> {
-    let (experiment, warnings) = prepare(job)?;
+    let (experiment, warnings, _reserved) = prepare(job)?;
     status::put_painted(&warnings);
     execute(experiment)
 }
 
-/// Checks everything that can be checked before anything is started. Returns the warnings, too.
-pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
+/// Checks everything that can be checked before anything is started. Returns the warnings, too,
+/// and without `--out` the new directory.
+pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>), NoSummary> {
     let loaded = match job.text {
         None => Scenario::load(&job.scenario, &job.replace),
         Some(text) => {
@@ -210,7 +213,7 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
     }
     let adapter = Adapter::load(&scenario.adapter)
         .map_err(|e| refuse(&scenario.refuse_adapter(&e.to_string())))?;
-    let experiment = experiment(job, scenario, adapter)?;
+    let mut experiment = experiment(job, scenario, adapter)?;
     // Other hosts have agents with the privileges that are needed.
     if job.fleet.is_none()
         && rootless::enter().map_err(|error| ended(&error.to_string(), ENVIRONMENT))?
@@ -220,7 +223,14 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String), NoSummary> {
              late\n",
         );
     }
-    Ok((experiment, warnings.render(status::color())))
+    let reserve = || Reserved::new(RUNS.as_ref(), &experiment.scenario.name);
+    let reserved = job.out.is_none().then(reserve).transpose().map_err(|e| {
+        ended(&format!("cannot create a directory in {RUNS}: {e}; name another --out"), ENVIRONMENT)
+    })?;
+    if let Some(reserved) = &reserved {
+        reserved.path().clone_into(&mut experiment.directory);
+    }
+    Ok((experiment, warnings.render(status::color()), reserved))
 }
 
 /// The same experiment with another seed and directory, from the files as they were read the first
@@ -235,18 +245,15 @@ pub(super) fn prepare_again(
 }
 
 fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experiment, NoSummary> {
-    let directory = job.out.clone().unwrap_or_else(|| {
-        PathBuf::from("runs").join(format!("{}-{}", clock::stamp(), scenario.name))
-    });
-    if let Err(why) = is_free(&directory) {
-        return Err(ended(&format!("{}: {why}", directory.display()), BAD_INPUT));
+    if let Some(out) = &job.out {
+        is_free(out).map_err(|why| ended(&format!("{}: {why}", out.display()), BAD_INPUT))?;
     }
     let recipe = Recipe::new(&scenario, &job.replace, job.trace);
     let experiment = Experiment {
         scenario,
         adapter,
         recipe: Recipe { repeats: job.repeats.clone(), capture: job.capture.0, ..recipe },
-        directory,
+        directory: job.out.clone().unwrap_or_else(|| RUNS.into()),
         quiet: job.quiet,
         trace: job.trace,
         capture: job.capture,
@@ -268,7 +275,7 @@ pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), NoSu
         Err(Failure::Input(report)) => Err(refuse(&report)),
         Err(Failure::Environment(why)) => Err(ended(&why, ENVIRONMENT)),
         Err(Failure::Interrupted(why)) => {
-            let note = if experiment.directory.exists() {
+            let note = if experiment.directory.join("seed").exists() {
                 report::line(&experiment.directory)
             } else {
                 String::new()

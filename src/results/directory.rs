@@ -5,11 +5,13 @@
 
 use crate::results::junit::JUNIT;
 use crate::results::verdict_stored::SUMMARY;
+use raftq_common::clock;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
 /// The file of messages that were read on the wire, one per line.
 pub const WIRE: &str = "wire.jsonl";
@@ -79,8 +81,16 @@ impl RunDirectory {
             let why = format!("two different files would have the name {name}; rename one of them");
             return Err(io::Error::new(ErrorKind::AlreadyExists, why));
         }
-        self.fills(name);
-        fs::write(path, text)
+        if !taken {
+            // Of two runs that have both found the directory empty, only the first goes on.
+            let mut file = fs::File::create_new(path).map_err(|e| match e.kind() {
+                ErrorKind::AlreadyExists => io::Error::new(e.kind(), "another raftq writes to it"),
+                _ => e,
+            })?;
+            self.fills(name);
+            file.write_all(text.as_bytes())?;
+        }
+        Ok(())
     }
 
     /// Notes that something else writes a file of this name into it.
@@ -108,6 +118,39 @@ impl RunDirectory {
             }
         }
         fs::write(self.path.join(FAILED_START), text)
+    }
+}
+
+/// A new directory that is named after the time and a scenario. If it is still empty when this is
+/// dropped, it is removed.
+#[derive(Debug)]
+pub struct Reserved(RunDirectory);
+
+impl Reserved {
+    /// Creates it in `parent`. If another run has the name of this second, waits for the next one.
+    pub fn new(parent: &Path, scenario: &str) -> io::Result<Self> {
+        loop {
+            let path = parent.join(format!("{}-{scenario}", clock::stamp()));
+            if path.symlink_metadata().is_err() {
+                let directory = RunDirectory::make(&path)?;
+                if directory.made.last() == Some(&path) {
+                    return Ok(Self(directory));
+                }
+            }
+            clock::pause(Duration::from_millis(50));
+        }
+    }
+
+    /// Its path.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        self.0.abandon();
     }
 }
 
@@ -217,6 +260,21 @@ mod tests {
         assert_eq!(names(&path), Vec::<String>::new());
         fs::write(path.join("seed"), "1\n").expect("a file");
         assert!(is_free(&path).is_err(), "a run that may be under way");
+    }
+
+    #[test]
+    fn runs_that_start_together_never_share_a_directory() {
+        let scratch = Scratch::new("rqunit").expect("a directory");
+        let runs = scratch.path().join("runs");
+        let [one, two] = [(); 2].map(|()| Reserved::new(&runs, "cut").expect("a directory"));
+        assert_ne!(one.path(), two.path());
+        let [first, second] = [(); 2].map(|()| RunDirectory::make(one.path()).expect("it exists"));
+        first.write("seed", "1\n").expect("a file");
+        assert!(second.write("seed", "1\n").is_err());
+        second.abandon();
+        let used = one.path().to_owned();
+        drop((one, two));
+        assert_eq!((names(&runs).len(), names(&used)), (1, vec!["seed".to_owned()]));
     }
 
     #[test]
