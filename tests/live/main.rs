@@ -17,7 +17,6 @@ mod mixed;
 mod once;
 mod owners;
 mod privileges;
-mod probe;
 mod queue;
 mod reject;
 mod reset;

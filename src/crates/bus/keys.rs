@@ -111,6 +111,7 @@ fn refuse_mode(path: &Path, bits: u32, can: &str, right: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn only_the_signed_bytes_pass_and_only_with_the_signers_key() {
@@ -118,9 +119,10 @@ mod tests {
         let file = |name: &str, text: String| {
             let path = directory.path().join(name);
             std::fs::write(&path, text).expect("a file");
+            std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).expect("it is ours");
             path
         };
-        let [(secret, public), (_, other)] = [(); 2].map(|()| SigningKey::create().expect("keys"));
+        let [(public, secret), (other, _)] = [(); 2].map(|()| SigningKey::create().expect("keys"));
         let signature = SigningKey::read(&file("secret", secret)).expect("a key").sign(b"order");
         let [public, other] = [file("public", public), file("other", other)];
         assert!(SigningKey::read(&public).is_err());

@@ -218,7 +218,7 @@ pub fn find_probe() -> Result<PathBuf> {
     let name = format!("raftq-probe{}", std::env::consts::EXE_SUFFIX);
     let here = std::env::current_exe().map_err(|error| Error::new(error.to_string()))?;
     let directories = here.ancestors().skip(1).take(2).map(Path::to_path_buf);
-    let missing = "raftq-probe is not built; `cargo build -p raftq-harness --bins` does it";
+    let missing = "raftq-probe is not built; `cargo build -p raftq-testkit` does it";
     let mut files = directories.map(|directory| directory.join(&name));
     files.find(|file| file.is_file()).ok_or_else(|| Error::new(missing))
 }

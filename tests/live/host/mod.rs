@@ -87,7 +87,11 @@ impl Host {
     }
 
     fn begin(&mut self, action: &str) -> String {
-        self.try_begin(action).expect(action).unwrap_or_default()
+        let Request::Inject(fault) = begin("it", action, self.seed) else { unreachable!() };
+        // Without the layer a power failure acts only in part, which the rule has to allow.
+        let optional = !self.has_layer && action.contains("power_failure");
+        let inject = Request::Inject(Activation { optional, ..fault });
+        request(&mut self.helper, &inject).expect(action).unwrap_or_default()
     }
 
     fn try_end(&mut self) -> Response {
@@ -104,10 +108,7 @@ impl Host {
         request(&mut self.helper, &Request::Release).expect("it is released");
         self.node.0.wait().expect("it ends");
         if let Some(action) = action {
-            let Request::Inject(fault) = begin("it", action, self.seed) else { unreachable!() };
-            // Without the layer a power failure acts only in part, which the rule has to allow.
-            let fault = Activation { optional: !self.has_layer, ..fault };
-            request(&mut self.helper, &Request::Inject(fault)).expect(action);
+            self.begin(action);
         }
         self.node = start(&mut self.helper, &self.directory);
     }
