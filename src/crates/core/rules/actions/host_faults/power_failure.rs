@@ -46,7 +46,8 @@ impl Fault for PowerFailure {
         let remark = machine.lose_power(self.torn.then_some(context.seed))?;
         let Some(why) = machine.why_no_layer()? else { return Ok(remark) };
         let partly = "only the page cache was lost, no name or direct write";
-        context.acted(None, &format!("{partly}: {why}"))
+        let torn = remark.map(|kept| kept + "; ").unwrap_or_default();
+        context.acted(None, &format!("{torn}{partly}: {why}"))
     }
 
     fn heal(&self, _: &mut dyn Machine, _: Context<'_>) -> Result<Remark> {
