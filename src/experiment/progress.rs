@@ -32,7 +32,7 @@ impl ProgressLine<'_> {
         let (leader, tone) = match &self.leader {
             Some((name, Some(term))) => (format!("{name} leads term {term}"), TextStyle::Leader),
             Some((name, None)) => (format!("{name} leads"), TextStyle::Leader),
-            None => ("nobody leads".to_owned(), TextStyle::Doubt),
+            None => ("no node leads".to_owned(), TextStyle::Doubt),
         };
         let rate_tone = if self.rate == 0 { TextStyle::Doubt } else { TextStyle::Plain };
         let active = match self.active {
@@ -89,6 +89,6 @@ mod tests {
             rate: 0,
             active: &[],
         };
-        assert_eq!(standing.line().plain(), "settling  nobody leads  0 calls/s");
+        assert_eq!(standing.line().plain(), "settling  no node leads  0 calls/s");
     }
 }

@@ -22,7 +22,7 @@ pub const PCAP: &str = "wire.pcapng";
 /// The page's name in a run's directory.
 pub const REPORT: &str = "report.html";
 
-/// The subfolder for the logs of the nodes.
+/// The subdirectory for the logs of the nodes.
 pub const NODES: &str = "nodes";
 
 /// The file that lists what a failed start has left, so that the next run may replace it.

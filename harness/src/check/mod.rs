@@ -20,7 +20,7 @@
 //! evidence    the smallest set of operations that is still a contradiction, described in words
 //! direct      contradictions that need no search
 //! durable     whether the final reads have all acknowledged changes
-//! too_little  histories that contain too little to check
+//! insufficient histories that contain too little to check
 //! ```
 
 mod budget;
@@ -30,12 +30,12 @@ pub(crate) mod direct;
 pub(crate) mod durable;
 mod evidence;
 mod files;
+mod insufficient;
 pub(crate) mod objects;
 pub(crate) mod operation;
 mod path_states;
 mod search;
 pub(crate) mod state;
-mod too_little;
 mod zones;
 
 use crate::history::{self, Calls};

@@ -2,7 +2,7 @@
 
 use super::budget::{Budget, Meter, Spent, Watch};
 use super::operation::{self, Model, Object};
-use super::{Check, Judgement, Verdict, durable, evidence, search, too_little};
+use super::{Check, Judgement, Verdict, durable, evidence, insufficient, search};
 use crate::Result;
 use crate::history::Calls;
 use raftq_common::check::CheckName;
@@ -24,16 +24,16 @@ pub(crate) fn judge<'c>(
     };
     let mut notes = calls.notes.clone();
     let durable = durable::check(calls, &objects);
-    if let Some(why) = too_little::why(calls, &objects) {
+    if let Some(why) = insufficient::why(calls, &objects) {
         let checks = std::iter::once(all(Verdict::Undecided { why })).chain(durable).collect();
         return Ok(Judgement { checks, notes });
     }
-    notes.extend(too_little::unread(&objects));
+    notes.extend(insufficient::unread(&objects));
     let mut checks: Vec<Check> = model.direct_check(&objects).into_iter().collect();
     checks.extend(durable);
     // If all reads may be stale, and no change has a condition, any order would do.
     let mut operations = objects.iter().flat_map(|object| &object.operations);
-    if operations.any(|operation| operation.judged && too_little::says_something(operation)) {
+    if operations.any(|operation| operation.judged && insufficient::says_something(operation)) {
         let verdict = plain_reason(&checks, &objects)
             .unwrap_or_else(|| linearizable(calls, &objects, budget, watch));
         checks.insert(0, all(verdict));
@@ -67,10 +67,10 @@ fn linearizable(
         match meter.object(i, &object.name, decide) {
             Ok(true) => hold += 1,
             Ok(false) => {
-                let other = |meter: &mut Meter<'_>| too_little::beginning(calls, object, meter);
+                let other = |meter: &mut Meter<'_>| insufficient::beginning(calls, object, meter);
                 let other = if has_initial { None } else { meter.object(i, &object.name, other) };
                 let Some(why) = other else {
-                    let any = (!has_initial).then(|| too_little::with_any_beginning(object));
+                    let any = (!has_initial).then(|| insufficient::with_any_beginning(object));
                     let object = any.as_ref().unwrap_or(object);
                     return Verdict::Violated { evidence: evidence::of(object, &mut meter) };
                 };
