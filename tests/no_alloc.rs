@@ -70,16 +70,17 @@ fn packets(count: usize, address: impl Fn(usize, usize) -> String, nodes: usize)
         .collect()
 }
 
+/// The endpoint of a node: its peer endpoint for port 0.
+fn address(node: usize, port: usize) -> String {
+    format!("10.77.0.{}:{}", node + 1, if port == 0 { 2380 } else { port })
+}
+
 /// Every action that has a state, uses random draws or creates packets.
 const IMPAIRMENTS: &str = include_str!("kit/engine/impairments.txt");
 
 #[test]
 fn impairing_allocates_nothing() {
     let lines = table(IMPAIRMENTS);
-    let address = |node, port| match port {
-        0 => format!("10.77.0.{}:2380", node + 1),
-        _ => format!("10.77.0.{}:{port}", node + 1),
-    };
     let packets = packets(4_000, address, 5);
     let mut bench = Bench::new(&lines, Limits { queues: 2, held: 3_000, flows: 150 });
     let mut reload = Some(prepared(&lines, Some(&lines)));
@@ -124,9 +125,8 @@ fn judging_holding_and_releasing_allocate_nothing() {
     let rules = RULES.replace("any_other", "n2,n3,n4,n5");
     let lines = table(&rules);
     let address = |node, port| match port {
-        0 => format!("10.77.0.{}:2380", node + 1),
-        _ if port % 20 == 0 => format!("10.9.9.{}:{port}", node + 1),
-        _ => format!("10.77.0.{}:{port}", node + 1),
+        1.. if port % 20 == 0 => format!("10.9.9.{}:{port}", node + 1),
+        _ => address(node, port),
     };
     let packets = packets(4_000, address, 5);
     let mut bench = Bench::new(&lines, Limits { queues: 2, held: 300, flows: 150 });
@@ -247,10 +247,6 @@ const ASKING: &str = "
 #[test]
 fn messages_events_stalls_and_resets_allocate_nothing() {
     let lines = table(ASKING);
-    let address = |node, port| match port {
-        0 => format!("10.77.0.{}:2380", node + 1),
-        _ => format!("10.77.0.{}:{port}", node + 1),
-    };
     let packets = packets(4_000, address, 5);
     let mut bench = Bench::new(&lines, Limits { queues: 2, held: 300, flows: 150 });
     let mut reloads: Vec<_> = (0..8).map(|_| prepared(&lines, Some(&lines))).collect();
@@ -269,7 +265,8 @@ fn messages_events_stalls_and_resets_allocate_nothing() {
             });
             for i in 0..32 {
                 let n = round * 32 + i;
-                let kinds = [Kind::VoteRequest, Kind::Heartbeat, Kind::Append, Kind::AppendAnswer];
+                let kinds =
+                    [Kind::VoteRequest, Kind::Heartbeat, Kind::Append, Kind::AppendResponse];
                 let term = 1 + round / 10;
                 let mut message = Message::new(kinds[n as usize % 4]);
                 (message.term, message.entries) = (Some(term), u32::from(n % 3 == 0));
@@ -323,10 +320,7 @@ fn long_lists_allocate_nothing() {
     }
     text += "rule all: any chance 10% delay 3ms at 5ms for 9ms every 15ms\n";
     let lines = table(&text);
-    let address = |node, port| match port {
-        0 => format!("10.77.0.{}:2380", node + 1),
-        _ => format!("10.77.0.{}:{}", node + 1, port - 27_700),
-    };
+    let address = |node, port: usize| address(node, port.saturating_sub(27_700));
     let packets = packets(4_000, address, 3);
     let mut bench = Bench::new(&lines, Limits { queues: 2, held: 300, flows: 150 });
     let mut reloads: Vec<_> = (0..4).map(|_| prepared(&lines, Some(&lines))).collect();

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::decoder::KEPT_MAX;
-use raftq::wire::{Connection, Decoder, Known, Protocol, Reader, Step, Way, protocols};
+use raftq::wire::{Connection, Decoder, Protocol, Reader, Shared, Step, Way, protocols};
 use raftq_testkit::allocator::{Counting, most};
 use raftq_testkit::captures::recut::Dice;
 use raftq_testkit::captures::{Capture, Captured, capture, names};
@@ -87,7 +87,7 @@ fn mutate(bytes: &mut Vec<u8>, dice: &mut Dice, changes: u64) {
 
 /// Feeds a decoder as a reader would, and checks each of its steps.
 fn feed(decoder: &mut dyn Decoder, way: Way, bytes: &[u8], at_once: usize) {
-    let known = &mut Known::default();
+    let known = &mut Shared::default();
     let (mut start, mut end) = (0, 0);
     let mut lost = false;
     while end < bytes.len() {

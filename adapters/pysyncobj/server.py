@@ -80,7 +80,7 @@ class Failed(Exception):
     """Why PySyncObj did not do what it was asked; the reason is none after a time-out."""
 
     def __init__(self, reason):
-        super().__init__(f"PySyncObj: reason {reason}" if reason else "no answer in time")
+        super().__init__(f"PySyncObj: reason {reason}" if reason else "no response in time")
         self.outcome = "not done" if reason in NOT_DONE else "unknown"
 
 

@@ -77,7 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
     let table = table(options, without, with);
     println!("{table}");
     if !reached {
-        println!("undecided: only {:.0} of {} calls/s were made", with[2], options.rate);
+        println!("undecided: only {:.0} of {} ops/s were made", with[2], options.rate);
     } else if !met {
         println!("MISSED: a thousand clients are felt beside the loop");
     }
@@ -133,7 +133,7 @@ fn table(options: &Options, without: [f64; 3], with: [f64; 3]) -> String {
     let Options { clients, rate, .. } = options;
     let show = |value: f64| show(Some(value));
     let mut text = format!(
-        "| figure | alone | {clients} clients, {rate} calls/s | target | |\n|---|--:|--:|---|---|"
+        "| figure | alone | {clients} clients, {rate} ops/s | target | |\n|---|--:|--:|---|---|"
     );
     for (i, name) in ["p50", "p99"].into_iter().enumerate() {
         let met = if with[i] <= MOST_US[i] { "met" } else { "MISSED" };
@@ -145,6 +145,6 @@ fn table(options: &Options, without: [f64; 3], with: [f64; 3]) -> String {
             MOST_US[i],
         );
     }
-    let _ = write!(text, "\n| calls answered a second | - | {} |  |  |", show(with[2]));
+    let _ = write!(text, "\n| operations completed a second | - | {} |  |  |", show(with[2]));
     text
 }

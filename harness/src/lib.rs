@@ -9,7 +9,7 @@
 //! check         what the checkers of workloads share
 //! cluster       real processes in their network: start, kill, pause, leader, members
 //! adapter       how one Raft implementation is started, called and interpreted
-//! history       the calls of clients and their answers
+//! history       the calls of clients and their responses
 //! system        types that adapters, clusters and clients share
 //! process       processes that end with their owner
 //! process_tree  a node's process and all its descendants, handled as one

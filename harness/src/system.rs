@@ -1,4 +1,4 @@
-//! Calls of clients to a system under test, and the meaning of its answers.
+//! Operations of clients to a system under test, and the meaning of its responses.
 //!
 //! Adapters, clusters and clients share these types. Clients call a system through [`Session`]s,
 //! and adapters implement the protocol. If an adapter cannot be certain of a result, it returns
@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
 
-/// One call of a client. Keys and values are text. A key is absent if it was never written, or was
-/// removed.
+/// One operation of a client. Keys and values are text. A key is absent if it was never written, or
+/// was removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// Reads the value of a key.
@@ -51,11 +51,11 @@ pub enum Request {
         /// The prefix of the keys.
         prefix: String,
     },
-    /// A call that only some systems have, with a map of its arguments.
+    /// An operation that only some systems have, with a map of its arguments.
     Extra(Extra, Value),
 }
 
-/// The calls in `extras` of an adapter.
+/// The operations in `extras` of an adapter.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -205,7 +205,7 @@ impl Request {
     }
 }
 
-/// The response to a call that took effect, or whose condition was not met.
+/// The response to an operation that took effect, or whose condition was not met.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
     /// To a read: the value, or `None` if the key is absent.
@@ -214,20 +214,20 @@ pub enum Response {
     Listing(Vec<(String, String)>),
     /// To a transaction, a change or a watch.
     Data(Value),
-    /// To a write, cas, create or remove: the call took effect.
+    /// To a write, cas, create or remove: the operation took effect.
     Done,
     /// The condition was not met, and nothing was changed: a cas whose key had another value, a
     /// create of an existing key, a remove of an absent key (if the system reports that).
     Refused,
 }
 
-/// A call without a usable response.
+/// An operation without a usable response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Failure {
-    /// The call had no effect and never will: it was refused before it was sent, or the system
+    /// The operation had no effect and never will: it was refused before it was sent, or the system
     /// reported so.
     NotDone(String),
-    /// The result is unknown. The call may still take effect later.
+    /// The result is unknown. The operation may still take effect later.
     Unknown(String),
 }
 
@@ -235,7 +235,7 @@ pub enum Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
-    /// The operation takes effect at one moment between call and response.
+    /// The operation takes effect at one moment between operation and response.
     Linearizable,
     /// A read may return an outdated value, but never a value that the key never had.
     Stale,
@@ -244,9 +244,9 @@ pub enum Promise {
 }
 
 /// One client's connection to one node. It is used on one thread, which has entered the namespace
-/// of the clients. Connections are kept between calls, and calls are never repeated.
+/// of the clients. Connections are kept between operations, and calls are never repeated.
 pub trait Session: Send {
-    /// Makes a call, and returns after `limit` at the latest.
+    /// Makes an operation, and returns after `limit` at the latest.
     fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure>;
 
     /// What the system promises for its last response, if that differs from the promise for the

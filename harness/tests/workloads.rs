@@ -4,9 +4,9 @@ use raftq_harness::check::{Budget, Verdict};
 use raftq_harness::workloads::judge;
 use serde_json::{Value, json};
 
-/// Calls are separated by `; `, and follow each other a second apart. Each has a function, a value
-/// and a result, which may be `info`, `fail` or `refused`. One that begins with `&` overlaps the
-/// one before. The verdict, with its reason, has to contain `expected`.
+/// Operations are separated by `; `, and follow each other a second apart. Each has a function, a
+/// value and a result, which may be `info`, `fail` or `refused`. One that begins with `&` overlaps
+/// the one before. The verdict, with its reason, has to contain `expected`.
 fn check(workload: &str, expected: &str, calls: &str) {
     let mut lines = vec![json!({ "raftq_history": 1, "workload": workload })];
     for (process, call) in (1_u64..).zip(calls.split("; ")) {

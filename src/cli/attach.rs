@@ -21,7 +21,7 @@ use crate::nemesis::Hosted;
 use crate::nemesis::allowed_faults::Reach;
 use crate::nemesis::discovered::Found;
 use crate::nemesis::foreign_processes::Signalled;
-use crate::nemesis::host::{Host, Unasked};
+use crate::nemesis::host::{Host, PacketsOnly};
 use crate::results::directory::is_free;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, VIOLATED};
 use crate::results::summary;
@@ -194,7 +194,7 @@ fn perform(
         (false, Some(found)) => Some((Arc::<Found>::clone(found), Reach::Nothing)),
         // Without `--attach`, the leader is known only from messages on the
         // wire.
-        (false, None) => Some((Arc::new(Unasked), Reach::Nothing)),
+        (false, None) => Some((Arc::new(PacketsOnly), Reach::Nothing)),
     };
     let host = host.map(|(host, reach)| Hosted { host, reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {

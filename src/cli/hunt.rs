@@ -2,11 +2,12 @@
 
 use crate::control::status::{self, Status};
 use crate::hunt::campaign::Hunt;
+use crate::hunt::fault_names;
 use crate::hunt::shrink::Shrink;
-use crate::hunt::{Stop, fault_names};
 use crate::rules::duration;
 use crate::time::Nanos;
 use clap::builder::PossibleValuesParser;
+use raftq_common::Error;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -109,9 +110,9 @@ pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -
     end(shrink.run(&mut Status::new(effort.quiet)))
 }
 
-fn end(result: Result<u8, Stop>) -> ExitCode {
-    ExitCode::from(result.unwrap_or_else(|Stop { code, why }| {
-        status::put(&format!("raftq: {}\n", why.trim_end()));
-        code
+fn end(result: Result<u8, Error>) -> ExitCode {
+    ExitCode::from(result.unwrap_or_else(|error| {
+        status::put(&format!("raftq: {}\n", error.to_string().trim_end()));
+        error.code
     }))
 }

@@ -17,11 +17,11 @@ const ADAPTER: &str = include_str!("new/adapter.yaml");
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct NewArgs {
     #[command(subcommand)]
-    what: What,
+    what: FileKind,
 }
 
 #[derive(Clone, Debug, clap::Subcommand)]
-enum What {
+enum FileKind {
     /// Rules for a running cluster
     Rules {
         /// The file to write
@@ -54,13 +54,15 @@ enum What {
 /// Writes the file, and prints what to do with it.
 pub(super) fn run(args: &NewArgs) -> ExitCode {
     let (file, text) = match &args.what {
-        What::Rules { file, adapter: None, .. } => (file, RULES.to_owned()),
-        What::Rules { file, attach, adapter: Some(adapter) } => match cluster_at(adapter, attach) {
-            Ok(found) => (file, with_cluster(found.cluster().text())),
-            Err(code) => return code,
-        },
-        What::Scenario { file, adapter } => (file, with_adapter(adapter)),
-        What::Adapter { file } => (file, ADAPTER.to_owned()),
+        FileKind::Rules { file, adapter: None, .. } => (file, RULES.to_owned()),
+        FileKind::Rules { file, attach, adapter: Some(adapter) } => {
+            match cluster_at(adapter, attach) {
+                Ok(found) => (file, with_cluster(found.cluster().text())),
+                Err(code) => return code,
+            }
+        }
+        FileKind::Scenario { file, adapter } => (file, with_adapter(adapter)),
+        FileKind::Adapter { file } => (file, ADAPTER.to_owned()),
     };
     let name = file.display().to_string();
     let written = File::create_new(file)

@@ -1,14 +1,14 @@
 //! `raftq run --repeat N`: runs the same scenario many times.
 
 use super::report;
-use super::run::{self, Job, NoSummary};
+use super::run::{self, Job};
 use crate::control::status;
 use crate::experiment::Experiment;
 use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
 use crate::kernel::terminal::color;
 use crate::results::directory::{Reserved, RunDirectory, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
-use raftq_common::clock;
+use raftq_common::{Error, clock};
 use raftq_harness::clock::interrupted;
 use std::io;
 use std::path::Path;
@@ -18,7 +18,7 @@ use std::process::ExitCode;
 pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
     let (plan, first, _reserved) = match plan(&job, times) {
         Ok(planned) => planned,
-        Err(ended) => return ended.into(),
+        Err(error) => return error.code.into(),
     };
     let directory = match RunDirectory::make(&plan.directory) {
         Ok(directory) => directory,
@@ -27,7 +27,7 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
             return ExitCode::from(ENVIRONMENT);
         }
     };
-    let mut runner = Real { first, quiet: job.quiet, job };
+    let mut runner = ClusterRunner { first, quiet: job.quiet, job };
     let repeat = match repeat::repeat(&plan, &mut runner) {
         Ok(repeat) => repeat,
         Err(why) => {
@@ -52,7 +52,7 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
 
 /// Checks the scenario with every seed before the first run. Randomly drawn values may not fit, and
 /// that would end a long, unattended series early.
-fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment, Option<Reserved>), NoSummary> {
+fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment, Option<Reserved>), Error> {
     let (first, warnings, reserved) = run::prepare(job)?;
     let plan = Plan {
         scenario: first.scenario.name.clone(),
@@ -79,14 +79,14 @@ fn plan(job: &Job, times: u32) -> Result<(Plan, Experiment, Option<Reserved>), N
 }
 
 /// Runs the scenario on real clusters.
-struct Real {
+struct ClusterRunner {
     job: Job,
     /// The first run. All runs use its files, as they were read at the start.
     first: Experiment,
     quiet: bool,
 }
 
-impl Runner for Real {
+impl Runner for ClusterRunner {
     fn run(&mut self, seed: u64, directory: &Path) -> Attempt {
         let began = clock::now_ns();
         // One line after each run is enough. Warnings are still printed.
@@ -98,7 +98,7 @@ impl Runner for Real {
                 let ended = summary.network.interrupted;
                 (Ok(Box::new(summary)), ended)
             }
-            Err(ended) => (Err((ended.code, ended.why)), false),
+            Err(ended) => (Err((ended.code, ended.message)), false),
         };
         let took = clock::now_ns().saturating_sub(began);
         Attempt { result, took, interrupted: network_ended || interrupted() }

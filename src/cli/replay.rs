@@ -68,7 +68,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
     };
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,
-        Err(ended) => return ended.into(),
+        Err(error) => return error.code.into(),
     };
     let compared = Comparison::of(&args.run, &directory);
     let report = report::line(&directory);

@@ -9,7 +9,7 @@ use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
 use crate::experiment::repeat::TIMES_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::Summary;
-use crate::experiment::{Experiment, Failure, verdict_text};
+use crate::experiment::{Experiment, verdict_text};
 use crate::fleet::controller::Settings;
 use crate::kernel::control_socket::listener::Listen;
 use crate::kernel::process::rootless;
@@ -18,6 +18,7 @@ use crate::results::directory::{Reserved, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use std::io;
 use std::path::PathBuf;
@@ -171,27 +172,12 @@ pub(super) fn run(job: &Job, json: bool) -> ExitCode {
             status::print_result(json, &text);
             ExitCode::from(summary.exit_code)
         }
-        Err(ended) => ended.into(),
-    }
-}
-
-/// Why there is no summary. The cause has been printed.
-#[derive(Debug)]
-pub(super) struct NoSummary {
-    /// The exit code.
-    pub(super) code: u8,
-    /// In words.
-    pub(super) why: String,
-}
-
-impl From<NoSummary> for ExitCode {
-    fn from(ended: NoSummary) -> Self {
-        Self::from(ended.code)
+        Err(error) => ExitCode::from(error.code),
     }
 }
 
 /// Runs it. Returns the result and the directory. Errors are printed.
-pub(super) fn perform(job: &Job) -> Result<(Summary, PathBuf), NoSummary> {
+pub(super) fn perform(job: &Job) -> Result<(Summary, PathBuf), Error> {
     let (experiment, warnings, _reserved) = prepare(job)?;
     status::put_painted(&warnings);
     execute(experiment)
@@ -199,7 +185,7 @@ pub(super) fn perform(job: &Job) -> Result<(Summary, PathBuf), NoSummary> {
 
 /// Checks everything that can be checked before anything is started. Returns the warnings, too,
 /// and without `--out` the new directory.
-pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>), NoSummary> {
+pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>), Error> {
     let loaded = match job.text {
         None => Scenario::load(&job.scenario, &job.replace),
         Some(text) => {
@@ -235,16 +221,12 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>
 
 /// The same experiment with another seed and directory, from the files as they were read the first
 /// time: later edits change nothing.
-pub(super) fn prepare_again(
-    first: &Experiment,
-    job: &Job,
-    seed: u64,
-) -> Result<Experiment, NoSummary> {
+pub(super) fn prepare_again(first: &Experiment, job: &Job, seed: u64) -> Result<Experiment, Error> {
     let (scenario, _) = first.scenario.with_seed(seed).map_err(|report| refuse(&report))?;
     experiment(job, scenario, first.adapter.again())
 }
 
-fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experiment, NoSummary> {
+fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experiment, Error> {
     if let Some(out) = &job.out {
         is_free(out).map_err(|why| ended(&format!("{}: {why}", out.display()), BAD_INPUT))?;
     }
@@ -269,12 +251,10 @@ fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experim
 }
 
 /// Runs a prepared experiment.
-pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), NoSummary> {
+pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), Error> {
     match experiment.run() {
         Ok(summary) => Ok((summary, experiment.directory)),
-        Err(Failure::Input(report)) => Err(refuse(&report)),
-        Err(Failure::Environment(why)) => Err(ended(&why, ENVIRONMENT)),
-        Err(Failure::Interrupted(why)) => {
+        Err(why) if why.is_interruption() => {
             let note = if experiment.directory.join("seed").exists() {
                 report::line(&experiment.directory)
             } else {
@@ -282,15 +262,16 @@ pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), NoSu
             };
             Err(ended(format!("{why}\n{note}").trim_end(), UNDECIDED))
         }
+        Err(error) => Err(ended(&error.to_string(), error.code)),
     }
 }
 
-fn refuse(report: &Report) -> NoSummary {
+fn refuse(report: &Report) -> Error {
     status::put_painted(&report.render(status::color()));
-    NoSummary { code: BAD_INPUT, why: report.render(false) }
+    Error::input(report.render(false))
 }
 
-fn ended(why: &str, code: u8) -> NoSummary {
+fn ended(why: &str, code: u8) -> Error {
     status::put(&format!("raftq: {why}\n"));
-    NoSummary { code, why: why.to_owned() }
+    Error { code, ..Error::new(why) }
 }

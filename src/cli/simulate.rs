@@ -1,13 +1,15 @@
 //! `raftq simulate RULES PCAP`: applies rules to recorded packets, without privileges.
 
 use crate::control::status;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, NEVER_MATCHED};
+use crate::results::outcome::{BAD_INPUT, NEVER_MATCHED};
 use crate::rules::{Inputs, SetArg};
+use crate::simulate::Simulation;
 use crate::simulate::capture::Capture;
-use crate::simulate::output::{Form, Writer};
-use crate::simulate::{Failure, Simulation};
-use std::io::{self, BufWriter, ErrorKind};
-use std::path::PathBuf;
+use crate::simulate::output::{Form, Writer, unwritten};
+use raftq_common::Error;
+use raftq_common::exit_codes::HOLDS;
+use std::io::{self, BufWriter};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Arguments of `raftq simulate`.
@@ -47,50 +49,38 @@ pub(super) fn run(args: &SimulateArgs) -> ExitCode {
         .and_then(|inputs| Inputs { knows_leader: true, seed: args.seed, ..inputs }.compile());
     let compiled = match compiled {
         Ok(compiled) => compiled,
-        Err(report) => return refuse(&report.render(color)),
+        Err(report) => {
+            status::put(&report.render(color));
+            return ExitCode::from(BAD_INPUT);
+        }
     };
     status::put_painted(&compiled.warnings.render(color));
-    let pcap = args.pcap.display();
-    let mut capture = match Capture::open(&args.pcap) {
-        Ok(capture) => capture,
-        Err(unread) => return refuse(&format!("raftq: {pcap}: {unread}\n")),
-    };
     let names: Vec<_> = compiled.table.nodes.iter().map(|node| node.name.clone()).collect();
     let form = if args.json { Form::Json } else { Form::Text };
-    let out = BufWriter::new(io::stdout().lock());
-    let mut writer = Writer::new(out, form, args.summary, &names);
-    let ended = Simulation::new(compiled.table, args.mtu)
-        .and_then(|simulation| simulation.run(&mut capture, &mut writer))
-        .and_then(|ended| Ok(writer.end(&ended)?));
+    let simulation = match Simulation::new(compiled.table, args.mtu) {
+        Ok(simulation) => simulation,
+        Err(error) => return fail(&args.rules, &error),
+    };
+    let ended = Capture::open(&args.pcap).and_then(|mut capture| {
+        // The output up to an error is correct. Dropping the writer prints it before the error.
+        let out = BufWriter::new(io::stdout().lock());
+        let mut writer = Writer::new(out, form, args.summary, &names);
+        let ended = simulation.run(&mut capture, &mut writer)?;
+        writer.end(&ended).map_err(unwritten)
+    });
     match ended {
-        Ok(false) => ExitCode::SUCCESS,
-        Ok(true) => ExitCode::from(NEVER_MATCHED),
-        // The reader closed the pipe, as `head` does: this is no error.
-        Err(Failure::Output(e)) if e.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Err(Failure::Output(e)) => {
-            status::put(&format!("raftq: the output cannot be written ({e})\n"));
-            ExitCode::from(ENVIRONMENT)
-        }
-        Err(failure) => {
-            // The output up to here is correct. Dropping the writer prints it before the error.
-            drop(writer);
-            match failure {
-                Failure::Capture(unread) => refuse(&format!("raftq: {pcap}: {unread}\n")),
-                Failure::Rules(why) => {
-                    refuse(&format!("raftq: {}: {}\n", args.rules.display(), why.trim_end()))
-                }
-                Failure::Gap(number) => refuse(&format!(
-                    "raftq: {pcap}: packet {number} comes more than 6 hours after the one before \
-                     it\n  help: packets are processed with the times of the recording: split the \
-                     file there, or correct the time of the packet\n"
-                )),
-                Failure::Output(_) => ExitCode::SUCCESS,
-            }
-        }
+        Ok(never_matched) => ExitCode::from(if never_matched { NEVER_MATCHED } else { 0 }),
+        Err(error) => fail(&args.pcap, &error),
     }
 }
 
-fn refuse(why: &str) -> ExitCode {
-    status::put(why);
-    ExitCode::from(BAD_INPUT)
+/// Prints an error of reading `file`, or of writing the output.
+pub(super) fn fail(file: &Path, Error { message, hint, code }: &Error) -> ExitCode {
+    let help = if hint.is_empty() { String::new() } else { format!("  help: {hint}\n") };
+    match *code {
+        HOLDS => {}
+        BAD_INPUT => status::put(&format!("raftq: {}: {message}\n{help}", file.display())),
+        _ => status::put(&format!("raftq: {message}\n")),
+    }
+    ExitCode::from(*code)
 }

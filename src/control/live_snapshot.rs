@@ -2,7 +2,7 @@
 
 use super::Control;
 use crate::control::api::JSON;
-use crate::control::api::round_trips::{Looked, RoundTrips};
+use crate::control::api::round_trips::{Measurement, RoundTrips};
 use crate::datapath::monitor::counts::Tally;
 use crate::kernel::control_socket::http::Response;
 use crate::nemesis::Happened;
@@ -50,7 +50,7 @@ impl Control<'_> {
             Some(live) => {
                 let mut live = live.lock();
                 live.watched = Some(now);
-                Looked { trips: live.trips.clone(), error: None }
+                Measurement { trips: live.trips.clone(), error: None }
             }
             None => self.reported.recent.trips.look(&table.nodes, &self.attached.plan),
         };
@@ -116,7 +116,7 @@ impl Control<'_> {
         nodes
     }
 
-    fn links(&self, looked: &Looked) -> Vec<LinkSeen> {
+    fn links(&self, looked: &Measurement) -> Vec<LinkSeen> {
         let nodes = self.attached.table.nodes.len();
         let mut links: Vec<LinkSeen> = Vec::new();
         for (i, counts) in self.attached.counters.links.iter().enumerate() {

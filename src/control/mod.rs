@@ -52,11 +52,11 @@ use event_rules::Awaited;
 use live_snapshot::Recent;
 use raftq_common::{Error, clock};
 use selecting::{Selecting, how_queued};
-use signal_requests::{Behind, SignalRequests};
+use signal_requests::{Embedding, SignalRequests};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::Arc;
-use switching::{Tables, Why};
+use switching::{TableCause, Tables};
 
 /// How often everything is checked that sends no event.
 const TICK: Nanos = Nanos::from_millis(100);
@@ -95,7 +95,7 @@ pub struct Run<'a> {
     pub beside: Option<Beside<'a>>,
     /// The part of this process that has the terminal, if the main thread does not. Then the run
     /// continues until that part ends it, or its time is over.
-    pub behind: Option<Behind<'a>>,
+    pub behind: Option<Embedding<'a>>,
     /// Attaches and starts the rules' clock, instead of attaching to the nodes of this host.
     pub attach: Option<Attach<'a>>,
     /// The raftq on another host that decides about the rules.
@@ -185,7 +185,7 @@ pub fn apply<T>(
     let mut control = Control {
         tables: Tables::new(Arc::clone(&attached.table)),
         end: End { at, written: at, ..End::default() },
-        look: Look { growth, terminals, ..Look::default() },
+        look: PeriodicChecks { growth, terminals, ..PeriodicChecks::default() },
         reported: Reported::default(),
         healing: Healing::default(),
         activations: Activations::default(),
@@ -223,7 +223,7 @@ struct Control<'a> {
     activations: Activations,
     awaited: Awaited,
     selecting: Selecting,
-    look: Look,
+    look: PeriodicChecks,
     reported: Reported,
     end: End,
 }
@@ -258,7 +258,7 @@ struct Reported {
 
 /// The state of the regular checks.
 #[derive(Default)]
-struct Look {
+struct PeriodicChecks {
     next: Nanos,
     growth: Growth,
     nodes_moved: bool,
@@ -370,7 +370,7 @@ impl Control<'_> {
         }
         if let Some(table) = changed {
             self.tables.switches.replace(Arc::new(table));
-            self.order_table(Why::Bound)?;
+            self.order_table(TableCause::Bound)?;
         }
         Ok(())
     }

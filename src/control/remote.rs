@@ -3,7 +3,7 @@
 
 use super::Control;
 use super::signal_requests::SignalRequests;
-use super::switching::Why;
+use super::switching::TableCause;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
@@ -112,7 +112,7 @@ impl Control<'_> {
                 Command::StartAfter(_) => {}
                 Command::Adopt(table) => {
                     self.tables.switches.replace(table);
-                    self.order_table(Why::Bound)?;
+                    self.order_table(TableCause::Bound)?;
                 }
                 Command::Order(Order::QueueAll(until)) => self.selecting.select_all(until),
                 Command::Order(order) => self.attached.order(order)?,

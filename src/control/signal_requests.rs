@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 
 /// For a raftq that runs behind another part of this process, which uses the terminal: it prints
 /// nothing, and requests come through a channel.
-pub struct Behind<'a> {
+pub struct Embedding<'a> {
     /// The requests.
     pub signal_requests: Inbox<SignalRequest>,
     /// Called with the run's id once the control socket is open.
@@ -25,7 +25,7 @@ pub(crate) enum SignalRequests<'a> {
 
 impl<'a> SignalRequests<'a> {
     /// Blocks signals from here on, unless another part of this process reads them.
-    pub(crate) fn of(behind: Option<&'a Behind<'_>>) -> Result<Self, Error> {
+    pub(crate) fn of(behind: Option<&'a Embedding<'_>>) -> Result<Self, Error> {
         match behind {
             Some(behind) => Ok(Self::Mail(&behind.signal_requests)),
             None => Signals::block()

@@ -45,24 +45,24 @@ impl Tables<'_> {
 /// A table that was ordered and is not in force yet.
 pub(super) struct PendingTable<'a> {
     pub(super) pending: Pending,
-    why: Why<'a>,
+    why: TableCause<'a>,
 }
 
 /// Why a table comes into force.
-pub(super) enum Why<'a> {
+pub(super) enum TableCause<'a> {
     /// Rules were bound to roles.
     Bound,
     /// The file was read again.
     Reread,
     /// A client has switched a rule.
-    Asked(Asked),
+    Asked(PendingRequest),
     /// A client has loaded it. `Disturb` is the main thread's part of it, and the time is its end.
-    Loaded(Asked, Box<Disturb<'a>>, Option<Nanos>),
+    Loaded(PendingRequest, Box<Disturb<'a>>, Option<Nanos>),
 }
 
 /// A request whose client waits for the response.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct PendingRequest {
     id: u64,
     by: Visitor,
     deed: SwitchRequest,
@@ -77,7 +77,7 @@ enum SwitchRequest {
 /// A client that waits until the nodes of a fault are silent.
 struct Silence {
     fault: usize,
-    asked: Asked,
+    asked: PendingRequest,
 }
 
 /// Starts the API. If there is no control socket, raftq warns and continues. A loopback address
@@ -174,7 +174,7 @@ impl<'a> Control<'a> {
                     };
                     self.tables.switches.set(&name, to);
                     let deed = SwitchRequest::Switched(name, switch.to, until);
-                    self.order_table(Why::Asked(Asked { id, by, deed }))?;
+                    self.order_table(TableCause::Asked(PendingRequest { id, by, deed }))?;
                     None
                 }
                 Err(unable) => Some(refused(unable)),
@@ -187,7 +187,7 @@ impl<'a> Control<'a> {
         let done = self.disturb.switch(t, i, switch.to, switch.lasts);
         let lasts = switch.lasts.or(lasts).filter(|_| switch.to == To::On);
         let deed = SwitchRequest::Switched(name, switch.to, lasts.map(|lasts| t + lasts));
-        let asked = Asked { id, by, deed };
+        let asked = PendingRequest { id, by, deed };
         match done {
             Ok(SwitchResult::Now) => self.report_done(t, asked),
             Ok(SwitchResult::OnceSilent(fault)) => {
@@ -262,7 +262,7 @@ impl<'a> Control<'a> {
             }
         };
         let deed = SwitchRequest::Loaded(name, compiled.warnings.json());
-        match self.replace_rules(compiled.table, Asked { id, by, deed }) {
+        match self.replace_rules(compiled.table, PendingRequest { id, by, deed }) {
             Ok(()) => None,
             Err(error) => Some(Response::error(409, &error.message, &error.hint)),
         }
@@ -280,11 +280,11 @@ impl<'a> Control<'a> {
         }
         let former = self.tables.switches.clone();
         self.tables.switches.replace(Arc::new(table));
-        self.order_table(Why::Reread).inspect_err(|_| self.tables.switches = former)
+        self.order_table(TableCause::Reread).inspect_err(|_| self.tables.switches = former)
     }
 
     /// Replaces the rules in force by rules that a client has loaded.
-    fn replace_rules(&mut self, table: Table, asked: Asked) -> Result<(), Error> {
+    fn replace_rules(&mut self, table: Table, asked: PendingRequest) -> Result<(), Error> {
         let (run, t) = (self.run, self.t());
         let mut next = self.disturb.successor(&table, &self.tables.switches, t)?;
         let end = run.end_of(&table);
@@ -293,17 +293,17 @@ impl<'a> Control<'a> {
         rebind(&mut switches, &mut next, t)
             .map_err(|(why, hint)| Error::with_hint(format!("{why} (it is switched on)"), hint))?;
         let former = std::mem::replace(&mut self.tables.switches, switches);
-        let ordered = self.order_table(Why::Loaded(asked, Box::new(next), end));
+        let ordered = self.order_table(TableCause::Loaded(asked, Box::new(next), end));
         ordered.inspect_err(|_| self.tables.switches = former)
     }
 
     /// Whether loaded rules are not in force yet. Until they are, nothing is started.
     pub(super) fn is_replaced(&self) -> bool {
-        self.tables.pending.iter().any(|ordered| matches!(ordered.why, Why::Loaded(..)))
+        self.tables.pending.iter().any(|ordered| matches!(ordered.why, TableCause::Loaded(..)))
     }
 
     /// Orders the table that results from the file and the switches.
-    pub(super) fn order_table(&mut self, why: Why<'a>) -> Result<(), Error> {
+    pub(super) fn order_table(&mut self, why: TableCause<'a>) -> Result<(), Error> {
         let table = self.tables.switches.table();
         self.select_for(&table);
         let former =
@@ -332,18 +332,18 @@ impl<'a> Control<'a> {
         }
         let start = self.attached.start;
         let why = match why {
-            Some(Why::Loaded(asked, next, end)) => {
+            Some(TableCause::Loaded(asked, next, end)) => {
                 self.disturb.succeed(*next);
                 // An experiment ends by its phases.
                 if self.run.beside.is_none() {
                     self.end.written = end.map(|end| start + end);
                 }
-                Some(Why::Asked(asked))
+                Some(TableCause::Asked(asked))
             }
-            Some(Why::Reread) => {
+            Some(TableCause::Reread) => {
                 self.end.written =
                     self.run.end_of(self.tables.switches.file()).map(|end| start + end);
-                Some(Why::Reread)
+                Some(TableCause::Reread)
             }
             why => why,
         };
@@ -360,10 +360,10 @@ impl<'a> Control<'a> {
         let rules = table.rules.len();
         self.end_by_rules();
         match why {
-            Some(Why::Asked(asked)) => self.report_done(t, asked),
+            Some(TableCause::Asked(asked)) => self.report_done(t, asked),
             // The rules that were bound are reported by name.
-            Some(Why::Bound | Why::Loaded(..)) | None => {}
-            Some(Why::Reread) => {
+            Some(TableCause::Bound | TableCause::Loaded(..)) | None => {}
+            Some(TableCause::Reread) => {
                 let what = format!("loaded {rules} rules");
                 self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
                 self.reported.recent.note(&live_snapshot::of_raftq(t, &what));
@@ -399,8 +399,8 @@ impl<'a> Control<'a> {
     }
 
     /// Reports that a request is in force since `t`, and responds to its client.
-    fn report_done(&mut self, t: Nanos, asked: Asked) {
-        let Asked { id, by, deed } = asked;
+    fn report_done(&mut self, t: Nanos, asked: PendingRequest) {
+        let PendingRequest { id, by, deed } = asked;
         let since =
             json!({ "in_force_s": t.as_secs_f64(), "in_force_ns": t.0, "by": by.to_string() });
         let (rule, what, answer) = match deed {

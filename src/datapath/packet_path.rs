@@ -322,7 +322,7 @@ pub(crate) fn send_rst(
 const OFTEN: u32 = 1_024;
 
 /// Releases held packets and copies.
-pub(crate) struct Leaving<'a, Q> {
+pub(crate) struct Releaser<'a, Q> {
     pub(crate) lanes: &'a mut Lanes<Q>,
     pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) tracer: &'a mut Option<Tracer>,
@@ -337,7 +337,7 @@ pub(crate) struct Leaving<'a, Q> {
     pub(crate) result: io::Result<()>,
 }
 
-impl<Q: PacketQueue> Outlet for Leaving<'_, Q> {
+impl<Q: PacketQueue> Outlet for Releaser<'_, Q> {
     /// Answers a packet that was kept, or sends a copy.
     #[inline]
     fn leave(&mut self, release: Release) {
@@ -359,7 +359,7 @@ impl<Q: PacketQueue> Outlet for Leaving<'_, Q> {
     }
 }
 
-impl<Q: PacketQueue> Leaving<'_, Q> {
+impl<Q: PacketQueue> Releaser<'_, Q> {
     #[inline]
     fn try_answer(&mut self, release: Release) -> io::Result<()> {
         if release.token.queue == COPIES {

@@ -17,7 +17,7 @@
 pub use super::lanes::Lane;
 use super::lanes::Lanes;
 use super::mailbox::{KnownConnections, Order, Post, Report};
-use super::packet_path::{Leaving, PacketPath, send_rst};
+use super::packet_path::{PacketPath, Releaser, send_rst};
 use super::priority::{Change, Priority};
 use super::remote_reports::RemoteReports;
 use super::spin::{STRETCH, SpinBudget};
@@ -343,13 +343,13 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     fn let_go(
         &mut self,
         now: Nanos,
-        work: impl FnOnce(&mut Engine, &Post<Report>, &mut Leaving<'_, Q>),
+        work: impl FnOnce(&mut Engine, &Post<Report>, &mut Releaser<'_, Q>),
     ) -> io::Result<()> {
         let Self { lanes, engine, wiring, parcels, left, .. } = self;
         let Wiring { tracer, injectors, reports, heartbeat, .. } = wiring;
         let (count, result) = (0, Ok(()));
         let mut out =
-            Leaving { lanes, parcels, tracer, injectors, left, now, heartbeat, count, result };
+            Releaser { lanes, parcels, tracer, injectors, left, now, heartbeat, count, result };
         work(engine, reports, &mut out);
         out.result
     }

@@ -1,7 +1,7 @@
 //! Attaches to the network of an experiment before its nodes start, so that raftq reads each
 //! connection from its first byte.
 
-use super::{Experiment, Failure, PCAP, RunState, WIRE};
+use super::{Experiment, PCAP, RunState, WIRE};
 use crate::attach::attached::Attached;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
@@ -11,6 +11,7 @@ use crate::nemesis::cluster_host::leave_out;
 use crate::packet::LinkId;
 use crate::rules::{Report, Table};
 use crate::scenario::{Scenario, TopologyWord};
+use raftq_common::Error;
 use raftq_harness::cluster::Cluster;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -80,7 +81,7 @@ impl RunState<'_> {
         &self,
         cluster: &Cluster,
         fleet: Option<&Fleet>,
-    ) -> Result<Attachment, Failure> {
+    ) -> Result<Attachment, Error> {
         let run = self.run;
         let mut scenario = run.scenario.clone();
         if let Some((netns, address)) = cluster.loads_apart() {
@@ -89,7 +90,7 @@ impl RunState<'_> {
             scenario = scenario.with_clients(&at, &netns.path());
         }
         let cluster_yaml = cluster.cluster_yaml();
-        let mut table = scenario.compile(&cluster_yaml).map_err(Failure::Input)?.table;
+        let mut table = scenario.compile(&cluster_yaml)?.table;
         for left_out in leave_out(&mut table, &run.adapter) {
             self.say(&left_out);
         }

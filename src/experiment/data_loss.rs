@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const KEY: &str = "probe/first";
 
-/// The time limit of a call, and of all attempts at one.
+/// The time limit of an operation, and of all attempts at one.
 const CALL: Duration = Duration::from_secs(1);
 const ATTEMPTS: Duration = Duration::from_secs(5);
 const STEP: Duration = Duration::from_millis(100);
@@ -39,7 +39,7 @@ impl Marker {
         cluster.clients().inside(|| wait_for("the first write", ATTEMPTS, STEP, stored).ok())
     }
 
-    /// Whether the nodes that answer agree that the marker is missing. Stale reads get some time.
+    /// Whether the nodes that response agree that the marker is missing. Stale reads get some time.
     #[expect(clippy::unused_self, reason = "it proves that there was a marker")]
     pub(super) fn is_gone(self, cluster: &Cluster, sessions: &Sessions) -> Result<bool> {
         let mut is_gone = false;
@@ -63,7 +63,7 @@ pub(super) fn prepare_again(cluster: &Cluster) -> Result<()> {
     cluster.clients().inside(|| drop(wait_for("`prepare`", ATTEMPTS, STEP, prepared)))
 }
 
-/// Whether the marker exists; `None` without an answer.
+/// Whether the marker exists; `None` without a response.
 fn read(sessions: &Sessions, node: usize) -> Option<bool> {
     match call(sessions, node, &Request::Read { key: KEY.into() })? {
         Response::Value(value) => Some(value.is_some()),

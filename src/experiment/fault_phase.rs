@@ -1,11 +1,11 @@
 //! The fault phase: an attached raftq, whose rules may also act on the nodes.
 
+use super::RunState;
 use super::attaching::Attachment;
 use super::fast_clocks::FastClocks;
 use super::loads::Loads;
 use super::partitions::{Partition, Reachability};
 use super::progress::ProgressLine;
-use super::{Failure, RunState};
 use crate::attach::Options;
 use crate::control::after_rules::{Observing, RulesEnded};
 use crate::control::{self, Progress, Run};
@@ -14,7 +14,7 @@ use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
 use crate::nemesis::{Happened, Hosted};
 use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
-use raftq_common::clock;
+use raftq_common::{Error, clock};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl RunState<'_> {
         Attachment { attached, table, scenario, cluster_yaml: yaml }: Attachment,
         host: &Arc<ClusterHost>,
         loads: &Loads,
-    ) -> Result<Disturbed, Failure> {
+    ) -> Result<Disturbed, Error> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
         let lasts = self.run.scenario.lasts.or_else(|| {
             control::end_of(&table, None)
@@ -112,7 +112,7 @@ impl RunState<'_> {
         let observing = control::apply(table, &run, RulesEnded::observe)?;
         if recorder.has_failed() {
             let path = recorder.path().display();
-            return Err(Failure::Environment(format!("{path} could not be written")));
+            return Err(Error::new(format!("{path} could not be written")));
         }
         if let Some(why) = loads.failure() {
             return Err(why);

@@ -1,13 +1,13 @@
 //! Ends a run quickly after Ctrl-C.
 
-use super::Failure;
 use crate::experiment::judge::NotJudged;
+use raftq_common::Error;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::Cluster;
 use std::sync::Arc;
 
-/// After an interruption, kills the cluster's processes before anything waits for its clients: a
-/// call without a response would take until its timeout.
+/// After an interruption, kills the cluster's processes before anything waits for its clients: an
+/// operation without a response would take until its timeout.
 pub(super) struct AbortCallsOnDrop(pub(super) Arc<Cluster>);
 
 impl Drop for AbortCallsOnDrop {
@@ -21,12 +21,12 @@ impl Drop for AbortCallsOnDrop {
     }
 }
 
-impl From<NotJudged> for Failure {
+impl From<NotJudged> for Error {
     fn from(why: NotJudged) -> Self {
         match why {
-            NotJudged::Input(error) => error.into(),
-            NotJudged::Interrupted => Self::Interrupted("interrupted".into()),
-            NotJudged::Failed(why) => Self::Environment(why),
+            NotJudged::Input(error) => error,
+            NotJudged::Interrupted => Self::interruption("interrupted"),
+            NotJudged::Failed(why) => Self::new(why),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The clients of an experiment: starts them, measures their rate, and collects their histories.
 
-use crate::experiment::{Experiment, Failure};
+use crate::experiment::Experiment;
 use crate::scenario::Load as Spec;
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::{self, Counts, HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::cluster::Cluster;
@@ -14,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval over which the call rate is measured.
+/// Interval over which the operation rate is measured.
 const SPAN: Nanos = Nanos::from_secs(1);
 
 /// Time limit for the final reads if the system has not answered a single call.
@@ -69,7 +70,7 @@ impl Loads {
         cluster: &Cluster,
         sessions: &Sessions,
         epoch: Duration,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, Error> {
         let mut running = Vec::new();
         for (i, spec) in run.scenario.loads.iter().enumerate() {
             let path = path(run, i);
@@ -114,10 +115,10 @@ impl Loads {
     }
 
     /// The error, if a history can no longer be written.
-    pub(crate) fn failure(&self) -> Option<Failure> {
+    pub(crate) fn failure(&self) -> Option<Error> {
         let failed = self.running.iter().find_map(|one| one.writer.failure())?;
         let help = "free space on that disk, or choose a directory on another one with --out";
-        Some(Failure::Environment(format!("{failed}; nothing was judged: {help}")))
+        Some(Error::new(format!("{failed}; nothing was judged: {help}")))
     }
 
     /// Stops the clients, reads all their keys a last time, and closes the histories.
@@ -127,7 +128,7 @@ impl Loads {
         sessions: &Sessions,
         epoch: Duration,
         limit: Duration,
-    ) -> Result<Vec<LoadResults>, Failure> {
+    ) -> Result<Vec<LoadResults>, Error> {
         let names: Vec<String> = cluster.places().iter().map(|p| p.name.clone()).collect();
         let netns = cluster.clients().path();
         let mut ended = Vec::new();
@@ -170,7 +171,7 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
     own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
 }
 
-/// The calls that a workload needs, and the adapter does not have.
+/// The operations that a workload needs, and the adapter does not have.
 pub(crate) fn missing(
     adapter: &Adapter,
     workload: &'static dyn Workload,

@@ -47,7 +47,7 @@ use crate::time::Nanos;
 use fault_phase::Disturbed;
 use interrupt::AbortCallsOnDrop;
 use raftq_common::check::CheckName;
-use raftq_common::clock;
+use raftq_common::{Error, clock};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch};
 use raftq_harness::clients::{Probe, Sessions};
@@ -110,24 +110,6 @@ pub struct Experiment {
     pub fleet: Option<Settings>,
 }
 
-/// Why there is no verdict.
-#[derive(Debug)]
-pub enum Failure {
-    /// The host or the system under test failed.
-    Environment(String),
-    /// The scenario has an error that shows only at run time.
-    Input(Report),
-    /// The user ended the run before there was anything to judge.
-    Interrupted(String),
-}
-
-impl From<raftq_harness::Error> for Failure {
-    fn from(error: raftq_harness::Error) -> Self {
-        let why = error.to_string();
-        if error.is_interruption() { Self::Interrupted(why) } else { Self::Environment(why) }
-    }
-}
-
 impl Experiment {
     /// Refuses a scenario that needs more than the system offers, before anything is started.
     pub fn check(&self) -> Result<(), Report> {
@@ -151,14 +133,14 @@ impl Experiment {
         let rehearsal = self.scenario.rehearse(self.adapter.protocol())?;
         self.check_clients(&rehearsal.table)?;
         check_offered(&rehearsal.table, &self.adapter).map_err(|why| {
-            let help = "choose another adapter, add the call to its `admin` section \
+            let help = "choose another adapter, add the request to its `admin` section \
                         (adapters/README.md), or mark the rule `optional: true`";
             self.scenario.refuse_rule(&why, help)
         })
     }
 
     /// Runs the experiment, and judges the result.
-    pub fn run(&self) -> Result<Summary, Failure> {
+    pub fn run(&self) -> Result<Summary, Error> {
         let course = RunState {
             run: self,
             // Without iptables, nothing is started. Other hosts have their own.
@@ -178,9 +160,12 @@ impl Experiment {
             // The directory has nothing that the error does not report.
             directory.abandon();
         }
-        let result = self.without_secrets(result).map_err(|failure| match failure {
-            Failure::Interrupted(_) => Failure::Interrupted(self.interrupted_while(phase)),
-            failure => failure,
+        let result = self.without_secrets(result).map_err(|error| {
+            if error.is_interruption() {
+                Error::interruption(self.interrupted_while(phase))
+            } else {
+                error
+            }
         });
         if no_node {
             return result;
@@ -240,12 +225,12 @@ struct RunState<'a> {
 }
 
 impl RunState<'_> {
-    fn phases(&self) -> Result<Summary, Failure> {
+    fn phases(&self) -> Result<Summary, Error> {
         let (run, epoch) = (self.run, self.epoch);
         // Checked now, although the address is only needed in the fault phase.
         run.listen.map(ControlListener::loopback).transpose()?;
         let signals = Signals::block()
-            .map_err(|e| Failure::Environment(format!("cannot set up signal handling ({e})")))?;
+            .map_err(|e| Error::new(format!("cannot set up signal handling ({e})")))?;
         let signals = Arc::new(signals);
         let directory = run.make_directory()?;
         let directory = self.directory.get_or_init(|| directory);
@@ -292,7 +277,9 @@ impl RunState<'_> {
         self.enter("healing");
         let mended = self.mend(&cluster);
         if findings.interrupted {
-            self.say("interrupted: judging the calls made until now (press again to skip this)");
+            self.say(
+                "interrupted: judging the operations made until now (press again to skip this)",
+            );
         } else if lost().is_none() {
             let healed = observing.healed.map_or(to, |at| nanos_since(epoch, at));
             let healed = mended?.unwrap_or(healed);
@@ -337,7 +324,7 @@ impl RunState<'_> {
         loads: Loads,
         marker: Option<data_loss::Marker>,
         findings: &mut Findings,
-    ) -> Result<Vec<LoadResults>, Failure> {
+    ) -> Result<Vec<LoadResults>, Error> {
         self.enter("reading everything back");
         let limit = match findings.recovery {
             _ if findings.is_dead => READ_BACK_DEAD,
@@ -365,7 +352,7 @@ impl RunState<'_> {
         ended: &[LoadResults],
         cut_for: Nanos,
         findings: &mut Findings,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let has_recovered = findings.has_recovered();
         if findings.recovery.is_some() && self.run.wants(CheckName::Rejoins) {
             findings.rejoined = Some(self.rejoins(cluster, sessions, cut_for, has_recovered)?);
@@ -393,10 +380,10 @@ impl RunState<'_> {
     }
 
     /// Creates the network of the nodes.
-    fn prepare_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Failure> {
+    fn prepare_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Error> {
         let (run, scenario) = (self.run, &self.run.scenario);
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
-        let table = scenario.rehearse(adapter.protocol()).map_err(Failure::Input)?.table;
+        let table = scenario.rehearse(adapter.protocol())?.table;
         let loads_apart = table.clients().is_some();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
@@ -417,11 +404,11 @@ impl RunState<'_> {
         })
     }
 
-    fn warm_up(&self, cluster: &Cluster, loads: &Loads, probe: &Probe) -> Result<(), Failure> {
+    fn warm_up(&self, cluster: &Cluster, loads: &Loads, probe: &Probe) -> Result<(), Error> {
         self.enter("warming up");
         let clients: u32 = self.run.scenario.loads.iter().map(|load| load.clients).sum();
         let warm_up = self.run.scenario.warm_up;
-        self.say(&format!("{clients} clients call; warming up for {}", seconds(warm_up)));
+        self.say(&format!("{clients} clients run; warming up for {}", seconds(warm_up)));
         self.wait(warm_up, "warming up", cluster, loads)?;
         // The limit for a time without a write is derived from the undisturbed system.
         let run = self.run;
@@ -441,12 +428,12 @@ impl RunState<'_> {
         phase: &str,
         cluster: &Cluster,
         loads: &Loads,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let end = clock::now_ns() + time;
         loop {
             let now = clock::now_ns();
             if interrupted() {
-                return Err(Failure::Interrupted("interrupted".into()));
+                return Err(Error::interruption("interrupted"));
             }
             if let Some(why) = loads.failure() {
                 return Err(why);

@@ -1,5 +1,5 @@
-//! The state of an experiment in one line: its phase, the leader, the call rate, and what is being
-//! done to the cluster.
+//! The state of an experiment in one line: its phase, the leader, the operation rate, and what is
+//! being done to the cluster.
 
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::time::Nanos;
@@ -44,7 +44,7 @@ impl ProgressLine<'_> {
             .piece(bar, TextStyle::Quiet, 1)
             .piece(left, TextStyle::Plain, 5)
             .piece(leader, tone, 4)
-            .piece(format!("{} calls/s", self.rate), rate_tone, 6)
+            .piece(format!("{} ops/s", self.rate), rate_tone, 6)
             .list(active, TextStyle::Doubt, 7)
     }
 }
@@ -62,21 +62,21 @@ mod tests {
             left: Some(Nanos::from_secs(5)),
             share: Some(0.5),
             leader: Some(("n2".into(), Some(3))),
-            rate: 312,
+            rate: 31_200,
             active: &active,
         };
         let line = standing.line();
         assert_eq!(
             line.plain(),
             "faults  \u{2501}\u{2501}\u{2501}\u{2501}\u{2501}\u{2501}\u{2500}\u{2500}\u{2500}\
-             \u{2500}\u{2500}\u{2500}  5 s left  n2 leads term 3  312 calls/s  [cut the leader off]"
+             \u{2500}\u{2500}\u{2500}  5 s left  n2 leads term 3  31200 ops/s  [cut the leader off]"
         );
         assert_eq!(
             line.fitted(70, false),
-            "faults  5 s left  n2 leads term 3  312 calls/s  [cut the leader off]"
+            "faults  5 s left  n2 leads term 3  31200 ops/s  [cut the leader off]"
         );
-        assert_eq!(line.fitted(55, false), "faults  5 s left  312 calls/s  [cut the leader off]");
-        assert_eq!(line.fitted(41, false), "faults  5 s left  312 calls/s  [cut the\u{2026}");
+        assert_eq!(line.fitted(55, false), "faults  5 s left  31200 ops/s  [cut the leader off]");
+        assert_eq!(line.fitted(41, false), "faults  5 s left  31200 ops/s  [cut the\u{2026}");
     }
 
     #[test]
@@ -89,6 +89,6 @@ mod tests {
             rate: 0,
             active: &[],
         };
-        assert_eq!(standing.line().plain(), "settling  no node leads  0 calls/s");
+        assert_eq!(standing.line().plain(), "settling  no node leads  0 ops/s");
     }
 }

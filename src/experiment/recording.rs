@@ -1,11 +1,12 @@
 //! The files that a run writes in addition to its histories.
 
-use super::{Experiment, Failure};
+use super::Experiment;
 use crate::experiment::replay::RECIPE;
 use crate::experiment::verdict::Summary;
 use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{Sampler, Watched};
+use raftq_common::Error;
 use raftq_harness::cluster::Cluster;
 use std::path::Path;
 use std::sync::Arc;
@@ -20,26 +21,21 @@ impl Experiment {
     }
 
     /// Removes secrets from the directory, and returns the result or an error.
-    pub(super) fn without_secrets(
-        &self,
-        result: Result<Summary, Failure>,
-    ) -> Result<Summary, Failure> {
+    pub(super) fn without_secrets(&self, result: Result<Summary, Error>) -> Result<Summary, Error> {
         if !self.directory.exists() {
             return result;
         }
         match (result, self.adapter.erase_secrets(&self.directory)) {
             (result, Ok(())) => result,
-            (Err(Failure::Environment(why)), Err(e)) => {
-                Err(Failure::Environment(format!("{why}; {e}")))
-            }
-            (_, Err(e)) => Err(e.into()),
+            (Err(first), Err(e)) => Err(Error::new(format!("{first}; {e}"))),
+            (Ok(_), Err(e)) => Err(e),
         }
     }
 
     /// Creates the directory, with everything that is needed to repeat the run.
-    pub(super) fn make_directory(&self) -> Result<RunDirectory, Failure> {
+    pub(super) fn make_directory(&self) -> Result<RunDirectory, Error> {
         let failed = |e: io::Error| {
-            Failure::Environment(format!("the run directory {}: {e}", self.directory.display()))
+            Error::new(format!("the run directory {}: {e}", self.directory.display()))
         };
         let directory = RunDirectory::make(&self.directory).map_err(failed)?;
         let written = self.fill(&directory).map_err(failed);
@@ -66,13 +62,11 @@ impl Experiment {
 }
 
 /// Opens the record of events for a run that began at `epoch`.
-pub(super) fn open(directory: &RunDirectory, epoch: Duration) -> Result<Arc<Recorder>, Failure> {
+pub(super) fn open(directory: &RunDirectory, epoch: Duration) -> Result<Arc<Recorder>, Error> {
     directory.fills(EVENTS);
     let path = directory.path();
     let recorder = Recorder::create(path, epoch.into());
-    recorder
-        .map(Arc::new)
-        .map_err(|e| Failure::Environment(format!("cannot write {}: {e}", path.display())))
+    recorder.map(Arc::new).map_err(|e| Error::new(format!("cannot write {}: {e}", path.display())))
 }
 
 /// Starts the thread that regularly reads the nodes' roles and the sizes of their logs.
@@ -80,7 +74,7 @@ pub(super) fn sample(
     directory: &Path,
     cluster: &Arc<Cluster>,
     recorder: &Arc<Recorder>,
-) -> Result<Sampler, Failure> {
+) -> Result<Sampler, Error> {
     let asked = Arc::clone(cluster);
     let watched = Watched {
         nodes: (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect(),
@@ -88,5 +82,5 @@ pub(super) fn sample(
         view: Some(Box::new(move |i| asked.roles().view(i))),
     };
     Sampler::start(directory, watched, recorder)
-        .map_err(|e| Failure::Environment(format!("cannot observe the nodes: {e}")))
+        .map_err(|e| Error::new(format!("cannot observe the nodes: {e}")))
 }

@@ -1,9 +1,10 @@
 //! The phases after the faults: healing, and waiting until writes succeed and go on succeeding.
 
 use super::loads::Loads;
-use super::{Failure, RunState, since};
+use super::{RunState, since};
 use crate::results::verdict_stored::Recovery;
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::clients::Probe;
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::starvation::Starved;
@@ -18,7 +19,7 @@ pub(super) const STEP: Nanos = Nanos::from_millis(20);
 impl RunState<'_> {
     /// Resumes paused nodes, and starts those that are down or have exited because of a fault.
     /// Returns the present time if there was such a node.
-    pub(super) fn mend(&self, cluster: &Cluster) -> Result<Option<u64>, Failure> {
+    pub(super) fn mend(&self, cluster: &Cluster) -> Result<Option<u64>, Error> {
         let mended = cluster.mend()?;
         for done in &mended {
             self.say(done);
@@ -52,7 +53,7 @@ impl RunState<'_> {
         probe: &Probe,
         mut healed_ns: u64,
         loads: &Loads,
-    ) -> Result<Recovery, Failure> {
+    ) -> Result<Recovery, Error> {
         self.enter("settling");
         self.say("healed; waiting for writes to succeed");
         let limit_ns = self.recovery_limit().0;

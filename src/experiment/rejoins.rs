@@ -2,13 +2,13 @@
 
 use super::recovery::STEP;
 use super::starved_host::weigh;
-use super::{Failure, RunState, replicas, since};
+use super::{RunState, replicas, since};
 use crate::kernel::poll;
 use crate::results::run_record::Checked;
 use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
-use raftq_common::clock;
+use raftq_common::{Error, clock};
 use raftq_harness::clients::Sessions;
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, NodeState};
@@ -80,7 +80,7 @@ impl RunState<'_> {
         sessions: &Sessions,
         cut_for: Nanos,
         has_recovered: bool,
-    ) -> Result<Rejoined, Failure> {
+    ) -> Result<Rejoined, Error> {
         // After a cut, TCP may stay silent for as long again.
         let start = Nanos::from(self.run.adapter.start_within());
         let limit = (self.recovery_limit().max(start) + cut_for.min(BACKOFF_MAX)).0;
@@ -98,7 +98,7 @@ impl RunState<'_> {
                 break absences;
             }
             if interrupted() {
-                return Err(Failure::Interrupted("interrupted".into()));
+                return Err(Error::interruption("interrupted"));
             }
             if !is_announced && since(self.epoch) - began > Nanos::from_secs(2).0 {
                 is_announced = true;

@@ -85,7 +85,7 @@ pub(super) fn check(
         Compared::Changing => (open, "the data did not stop changing".into()),
         Compared::Same if !dead.is_empty() => (open, format!("{} did not run", names(&dead))),
         Compared::Same if !sees_all => {
-            (open, "the answers agree, but the adapter has no local reads and no digest".into())
+            (open, "the responses agree, but the adapter has no local reads and no digest".into())
         }
         Compared::Same => {
             let keys: usize = comparison.reads.iter().map(|reads| reads.calls.len()).sum();

@@ -2,9 +2,10 @@
 //! run that failed.
 
 use super::verdict::{SUMMARY, Summary};
-use crate::experiment::{Experiment, Failure};
+use crate::experiment::Experiment;
 use crate::results::junit::{self, JUNIT, Made, Unjudged};
-use raftq_common::clock;
+use raftq_common::exit_codes::{BAD_INPUT, UNDECIDED};
+use raftq_common::{Error, clock};
 use std::time::Duration;
 
 impl Experiment {
@@ -12,9 +13,9 @@ impl Experiment {
     /// programs cannot read is as good as none.
     pub(crate) fn write_for_programs(
         &self,
-        result: Result<Summary, Failure>,
+        result: Result<Summary, Error>,
         epoch: Duration,
-    ) -> Result<Summary, Failure> {
+    ) -> Result<Summary, Error> {
         let took = raftq_harness::clock::since(epoch);
         let made = Made { began: clock::day_at(epoch.into()), took };
         match result {
@@ -42,12 +43,13 @@ impl Experiment {
         }
     }
 
-    fn unjudged(&self, failure: &Failure) -> Unjudged<'_> {
-        let (kind, why) = match failure {
-            Failure::Environment(why) => ("failed", why.clone()),
-            Failure::Interrupted(why) => ("undecided", why.clone()),
-            Failure::Input(report) => ("bad input", report.render(false)),
+    fn unjudged(&self, failure: &Error) -> Unjudged<'_> {
+        let kind = match failure.code {
+            BAD_INPUT => "bad input",
+            UNDECIDED => "undecided",
+            _ => "failed",
         };
+        let why = failure.to_string();
         let scenario = &self.scenario;
         let (nodes, seed) = (scenario.nodes, scenario.seed);
         Unjudged { scenario: &scenario.name, adapter: self.adapter.name(), nodes, seed, kind, why }

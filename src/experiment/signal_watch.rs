@@ -1,9 +1,9 @@
 //! Watches for Ctrl-C while the main thread waits for something else.
 
-use crate::experiment::Failure;
 use crate::kernel::poll;
 use crate::kernel::process::signals::{SignalRequest, Signals};
 use crate::time::Nanos;
+use raftq_common::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,7 +15,7 @@ pub(crate) struct Listening {
 }
 
 impl Listening {
-    pub(crate) fn start(signals: &Arc<Signals>) -> Result<Self, Failure> {
+    pub(crate) fn start(signals: &Arc<Signals>) -> Result<Self, Error> {
         let stop = Arc::new(AtomicBool::new(false));
         let (signals, stopped) = (Arc::clone(signals), Arc::clone(&stop));
         let listen = move || {
@@ -27,7 +27,7 @@ impl Listening {
             }
         };
         let thread = std::thread::Builder::new().name("raftq-signals".into()).spawn(listen);
-        let thread = thread.map_err(|e| Failure::Environment(format!("no thread: {e}")))?;
+        let thread = thread.map_err(|e| Error::new(format!("no thread: {e}")))?;
         Ok(Self { stop, thread: Some(thread) })
     }
 }

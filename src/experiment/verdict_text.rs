@@ -81,7 +81,7 @@ fn calls(text: &mut String, name: Keyword, counts: &Counts) {
     let [ok, failed, unknown] = counts.totals();
     let _ = write!(
         text,
-        "  {name}: {ok} calls answered, {failed} certainly not done, {unknown} unknown"
+        "  {name}: {ok} operations completed, {failed} certainly not done, {unknown} unknown"
     );
     let _ = match ok {
         0 => writeln!(text),

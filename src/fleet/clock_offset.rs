@@ -1,6 +1,6 @@
 //! How far the clocks of two hosts are apart. Pure.
 //!
-//! As in NTP (RFC 5905, 8): the other clock is read between a question and its answer. If both
+//! As in NTP (RFC 5905, 8): the other clock is read between a question and its response. If both
 //! took equally long, the offset is exact; the error is half of what both took together at most.
 //! The best of the latest measurements counts. It becomes less certain with its age, because clocks
 //! run at different rates.
@@ -15,10 +15,10 @@ const DRIFT_PPM: u64 = 500;
 /// How many measurements are kept.
 const KEPT: usize = 64;
 
-/// The times of a question and its answer.
+/// The times of a question and its response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Exchange {
-    /// When it was asked, and when the answer came, on this clock.
+    /// When it was asked, and when the response came, on this clock.
     pub(super) here: (Nanos, Nanos),
     /// When the question came, on the other clock.
     pub(super) there: Nanos,

@@ -64,7 +64,7 @@ pub(super) struct Versioned {
     pub(super) table: Table,
 }
 
-/// An agent's answer on [`HELLO`].
+/// An agent's response on [`HELLO`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Present {
     pub(super) agent: String,
@@ -79,7 +79,7 @@ pub(super) struct Present {
     pub(super) controller: Option<String>,
     /// Whether it starts programs.
     pub(super) programs: bool,
-    /// Its later answer to [`RequestBody::Find`].
+    /// Its later response to [`RequestBody::Find`].
     #[serde(skip)]
     pub(super) nodes: Found,
 }
@@ -247,7 +247,7 @@ pub(super) struct StatusReport {
     pub(super) trips: Vec<RoundTrip>,
 }
 
-/// The answer to [`ToAll::Ping`].
+/// The response to [`ToAll::Ping`].
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Pong {
     /// When the ping was sent, on the controller's clock.

@@ -1,7 +1,7 @@
 //! Messages that were sent, kept in case they have to be sent again.
 //!
 //! A NATS server drops what is on its way when it ends. So orders and news have numbers, and a
-//! receiver takes only the next one. Each answer to a ping shows how far both sides are.
+//! receiver takes only the next one. Each response to a ping shows how far both sides are.
 
 use std::collections::VecDeque;
 

@@ -122,7 +122,7 @@ impl Cluster {
         let before = sender.role;
         match kind {
             Kind::Other => return None,
-            Kind::PreVoteRequest | Kind::PreVoteAnswer => {}
+            Kind::PreVoteRequest | Kind::PreVoteResponse => {}
             Kind::VoteRequest => (sender.role, sender.term) = ("candidate", term),
             _ if kind.is_leaders() => {
                 (sender.role, sender.term, self.led) = ("leader", term, self.led.max(term));
@@ -152,7 +152,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::facts::RoleIs::{Follower, Leader, Silent};
+    use crate::results::facts::ReportedRole::{Follower, Leader, Silent};
     use serde_json::json;
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::corpus::Corpus;
 use super::plan::{Plan, Space};
-use super::runs::{Ended, Runs, Stop, first_line, violated, write};
+use super::runs::{Ended, Runs, first_line, violated, write};
 use super::{behaviour, yaml};
 use crate::control::status::{self, Status};
 use crate::results::facts::Fact;
@@ -12,6 +12,7 @@ use crate::results::verdicts::CheckVerdict;
 use crate::rules::Source;
 use crate::scenario::{Replacements, Scenario, is_scenario};
 use fastrand::Rng;
+use raftq_common::Error;
 use raftq_harness::adapter::of_scenario;
 use raftq_harness::clock::{now, since};
 use raftq_harness::{input, text};
@@ -87,7 +88,7 @@ struct Found {
 
 impl Hunt {
     /// Hunts, and prints the result. Returns the exit code.
-    pub fn run(&self, status: &mut Status) -> Result<u8, Stop> {
+    pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         let (space, first) = self.space()?;
         let mut state = self.resume(&space)?;
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
@@ -125,10 +126,10 @@ impl Hunt {
             let Some(((plan, scenario), ended)) = runs.wait() else { break };
             state.seconds = seconds + since(began).as_secs_f64();
             failures = if ended.result.is_ok() { 0 } else { failures + 1 };
-            if let Err(Stop { code, why }) = &ended.result
-                && (failures >= FAILURES_MAX || *code == BAD_INPUT)
+            if let Err(error) = &ended.result
+                && (failures >= FAILURES_MAX || error.code == BAD_INPUT)
             {
-                return Err(Stop { code: *code, why: why.clone() });
+                return Err(error.clone());
             }
             status.say(&self.record(&mut state, plan, &scenario, &ended)?);
             self.save(&state)?;
@@ -139,7 +140,7 @@ impl Hunt {
     }
 
     /// Also returns the first plan for a scenario, which is to run it as it is.
-    fn space(&self) -> Result<(Space, Option<Plan>), Stop> {
+    fn space(&self) -> Result<(Space, Option<Plan>), Error> {
         let path = Path::new(&self.target);
         // A file with rules is no adapter, so it gets the errors of a scenario.
         let has_rules = |file: &Source| file.text().lines().any(|line| line.starts_with("rules:"));
@@ -158,10 +159,10 @@ impl Hunt {
         Ok((space, first))
     }
 
-    fn resume(&self, space: &Space) -> Result<State, Stop> {
+    fn resume(&self, space: &Space) -> Result<State, Error> {
         let (path, cluster) = (self.out.join(STATE), space.setups[0].0["cluster"].clone());
         let refuse = |why: String| {
-            Stop::input(format!(
+            Error::input(format!(
                 "{}: {why}; choose another directory with --out",
                 self.out.display()
             ))
@@ -183,7 +184,7 @@ impl Hunt {
         }
     }
 
-    fn save(&self, state: &State) -> Result<(), Stop> {
+    fn save(&self, state: &State) -> Result<(), Error> {
         write(&self.out.join(STATE), &serde_json::to_string_pretty(state).unwrap_or_default())
     }
 
@@ -194,14 +195,14 @@ impl Hunt {
         plan: Plan,
         scenario: &str,
         ended: &Ended,
-    ) -> Result<String, Stop> {
+    ) -> Result<String, Error> {
         let (number, seconds) = (state.count() + 1, state.seconds);
         if let Some(i) = state.unfinished.iter().position(|it| *it == plan) {
             state.unfinished.remove(i);
         }
         let broken: Vec<_> = ended.result.iter().flat_map(violated).collect();
         let (word, why) = match (&ended.result, broken.first()) {
-            (Err(stop), _) => ("failed", Some(stop.why.clone())),
+            (Err(stop), _) => ("failed", Some(stop.to_string())),
             (Ok(summary), None) => {
                 doubt(summary, &ended.run()).map_or((HELD, None), |why| ("undecided", Some(why)))
             }
@@ -232,7 +233,7 @@ impl Hunt {
         if let Err(stop) = &ended.result
             && state.runs[word] <= DIRECTORIES_MAX as u64
         {
-            let text = format!("{}\n\n{scenario}", stop.why);
+            let text = format!("{stop}\n\n{scenario}");
             write(&self.out.join(format!("{number}-failed.txt")), &text)?;
         }
         let why = why.map(|why| format!(": {}", first_line(&why))).unwrap_or_default();

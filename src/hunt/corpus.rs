@@ -180,7 +180,7 @@ mod tests {
         let (mut corpus, mut rng) = (Corpus::default(), Rng::with_seed(1));
         for i in 0..300 {
             let plan = corpus.choose(&space, &mut rng);
-            space.scenario(&plan, i).unwrap_or_else(|stop| panic!("{}", stop.why));
+            space.scenario(&plan, i).unwrap_or_else(|stop| panic!("{}", stop.message));
             corpus.learn(plan, [(i / 3).to_string()].into(), false);
             assert!(i < 7 || corpus.faults.len() == space.faults.len());
         }

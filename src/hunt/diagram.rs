@@ -1,5 +1,5 @@
-//! A sequence diagram in text: the faults, the messages that changed roles or logs, and the calls
-//! that prove a violation.
+//! A sequence diagram in text: the faults, the messages that changed roles or logs, and the
+//! operations that prove a violation.
 
 use super::behaviour::{Happening, happenings, wire, wire_lead_ns};
 use super::runs::violated;
@@ -114,8 +114,8 @@ fn messages(run: &Path, start: u64) -> Vec<Row> {
                 "leads"
             }
             (Kind::VoteRequest, _) => "asks for a vote",
-            (Kind::VoteAnswer, Some(true)) => "votes",
-            (Kind::AppendAnswer, Some(false)) => "rejects entries",
+            (Kind::VoteResponse, Some(true)) => "votes",
+            (Kind::AppendResponse, Some(false)) => "rejects entries",
             (Kind::Snapshot, _) => "sends a snapshot",
             (Kind::TimeoutNow, _) => "hands over",
             _ => return None,

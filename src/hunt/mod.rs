@@ -31,4 +31,3 @@ mod survivable;
 mod yaml;
 
 pub use faults::names as fault_names;
-pub use runs::Stop;

@@ -1,11 +1,11 @@
 //! What a hunt varies, and the scenario that results.
 
 use super::faults::{self, Fault};
-use super::runs::Stop;
 use super::yaml::{self, millis};
 use crate::control::end_of;
 use crate::experiment::loads::missing;
 use crate::scenario::Scenario;
+use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, in_full};
 use raftq_harness::workloads::register::Register;
 use raftq_harness::workloads::set::Set;
@@ -55,7 +55,7 @@ impl Plan {
 
 impl Space {
     /// The cluster, clients and checks of a scenario, with and without its rules.
-    pub(super) fn of_scenario(scenario: &Scenario) -> Result<Self, Stop> {
+    pub(super) fn of_scenario(scenario: &Scenario) -> Result<Self, Error> {
         let adapter = load(&scenario.adapter)?;
         let table = scenario.rehearse(adapter.protocol())?.table;
         let end = end_of(&table, scenario.lasts).map_or(10_000, |end| end.0.div_ceil(1_000_000));
@@ -72,7 +72,7 @@ impl Space {
     }
 
     /// Small clusters with all workloads that an adapter supports.
-    pub(super) fn of_adapter(name: &str, args: &[String]) -> Result<Self, Stop> {
+    pub(super) fn of_adapter(name: &str, args: &[String]) -> Result<Self, Error> {
         let adapter = load(name)?;
         let has = |workload: &&'static dyn Workload| missing(&adapter, *workload, &[]).is_empty();
         let is_register =
@@ -95,7 +95,7 @@ impl Space {
         let register = hunted.clone().find(|it| is_register(*it));
         let mut others: Vec<_> = hunted.filter(|it| !is_register(*it)).map(Some).collect();
         if register.is_none() && others.is_empty() {
-            return Err(Stop::input(format!(
+            return Err(Error::input(format!(
                 "the adapter {name} has the operations of no workload that a hunt chooses: add \
                  `read` and `write`, or `write` and `list`; or hunt in a scenario file"
             )));
@@ -141,7 +141,7 @@ impl Space {
     }
 
     /// The scenario of a plan. Faults that are not in this space are left out.
-    pub(super) fn scenario(&self, plan: &Plan, seed: u32) -> Result<Value, Stop> {
+    pub(super) fn scenario(&self, plan: &Plan, seed: u32) -> Result<Value, Error> {
         let (mut scenario, mut end) = self.setups[plan.setup % self.setups.len()].clone();
         let (mut at, mut is_over) = (300, false);
         for step in &plan.steps {
@@ -171,6 +171,6 @@ impl Space {
     }
 }
 
-fn load(adapter: &str) -> Result<Adapter, Stop> {
-    Adapter::load(adapter).map_err(|e| Stop::input(e.to_string()))
+fn load(adapter: &str) -> Result<Adapter, Error> {
+    Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))
 }

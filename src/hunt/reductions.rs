@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// makes a correct system violate `check`.
 pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
     let Some(table) = table_of(scenario) else { return Vec::new() };
-    let mut all = Smaller { scenario, table, check, found: Vec::new() };
+    let mut all = Reductions { scenario, table, check, found: Vec::new() };
     all.without("rules", "name");
     all.without("load", "workload");
     all.earlier();
@@ -46,14 +46,14 @@ fn table_of(scenario: &Value) -> Option<Table> {
     Some(scenario.rehearse(Some(crate::wire::protocols::MOST_GENERAL)).ok()?.table)
 }
 
-struct Smaller<'s> {
+struct Reductions<'s> {
     scenario: &'s Value,
     table: Table,
     check: &'s str,
     found: Vec<(String, Value)>,
 }
 
-impl Smaller<'_> {
+impl Reductions<'_> {
     fn add(&mut self, what: String, change: impl FnOnce(&mut Value)) {
         self.step(what, false, change);
     }

@@ -5,13 +5,13 @@ use crate::control::end_of;
 use crate::experiment::signal_watch::Listening;
 use crate::kernel::process::signals::Signals;
 use crate::results::facts::Fact;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use crate::results::outcome::BAD_INPUT;
 use crate::results::verdict_stored::{Finding, Summary};
 use crate::results::verdicts::CheckVerdict;
-use crate::rules::Report;
 use crate::rules::table::ProcessAction;
 use crate::scenario::Load;
 use nix::sys::signal::Signal;
+use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::{interrupted, now, pause, since};
 use raftq_harness::error::Context;
@@ -36,38 +36,11 @@ const ENDLESS: Duration = Duration::from_secs(10);
 const SCENARIO: &str = "scenario.yaml";
 const REFUSED: &str = "refused.yaml";
 
-/// Why a search cannot go on.
-#[derive(Debug)]
-pub struct Stop {
-    /// The exit code.
-    pub code: u8,
-    /// In words.
-    pub why: String,
-}
-
-impl Stop {
-    pub(super) fn input(why: impl Into<String>) -> Self {
-        Self { code: BAD_INPUT, why: why.into() }
-    }
-}
-
-impl From<raftq_harness::Error> for Stop {
-    fn from(error: raftq_harness::Error) -> Self {
-        Self { code: ENVIRONMENT, why: error.to_string() }
-    }
-}
-
-impl From<Report> for Stop {
-    fn from(report: Report) -> Self {
-        Self::input(report.render(false))
-    }
-}
-
 /// Writes a file whole, or not at all.
-pub(super) fn write(path: &Path, text: &str) -> Result<(), Stop> {
+pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     let part = path.with_extension("part");
     let written = fs::write(&part, text).and_then(|()| fs::rename(&part, path));
-    Ok(written.context(|| format!("cannot write {}", path.display()))?)
+    written.context(|| format!("cannot write {}", path.display()))
 }
 
 /// The runs that are under way, each with a `T`. Dropping this ends them.
@@ -95,16 +68,16 @@ struct Run {
 pub(super) struct Ended {
     directory: PathBuf,
     /// Its result, or why it has none.
-    pub(super) result: Result<Summary, Stop>,
+    pub(super) result: Result<Summary, Error>,
 }
 
 impl<T> Runs<T> {
     /// Takes the directory `out` for this process alone.
-    pub(super) fn new(out: &Path, timeout: Option<Duration>) -> Result<Self, Stop> {
+    pub(super) fn new(out: &Path, timeout: Option<Duration>) -> Result<Self, Error> {
         let lock = fs::create_dir_all(out).and_then(|()| File::open(out));
         let lock = lock.context(|| format!("cannot write {}", out.display()))?;
         if lock.try_lock().is_err() {
-            return Err(Stop::input(format!(
+            return Err(Error::input(format!(
                 "another raftq works in {}; choose a directory with --out",
                 out.display()
             )));
@@ -130,7 +103,7 @@ impl<T> Runs<T> {
         self.running.len()
     }
 
-    pub(super) fn start(&mut self, tag: T, scenario: &Value) -> Result<(), Stop> {
+    pub(super) fn start(&mut self, tag: T, scenario: &Value) -> Result<(), Error> {
         self.started += 1;
         let directory = self.directory.join(self.started.to_string());
         fs::create_dir_all(&directory)
@@ -220,26 +193,27 @@ impl Run {
     }
 
     /// Its result. A scenario that it has refused is copied to `refused`, where errors point to.
-    fn result(&mut self, refused: &Path) -> Result<Summary, Stop> {
+    fn result(&mut self, refused: &Path) -> Result<Summary, Error> {
         let summary = Summary::read(&self.directory.join("run")).ok();
         if let Some(phase) = &self.overdue_in {
             // What it has found until then counts.
-            return summary.filter(|it| violated(it).next().is_some()).ok_or_else(|| Stop {
-                code: ENVIRONMENT,
-                why: format!(
-                    "it was ended after its time limit of {:.0} s, in the phase `{phase}`; \
-                     --run-timeout sets another",
-                    self.timeout.as_secs_f64()
-                ),
+            return summary.filter(|it| violated(it).next().is_some()).ok_or_else(|| {
+                let limit = self.timeout.as_secs_f64();
+                Error::with_hint(
+                    format!(
+                        "it was ended after its time limit of {limit:.0} s, in the phase `{phase}`"
+                    ),
+                    "--run-timeout sets another",
+                )
             });
         }
         summary.ok_or_else(|| {
             let why = self.process.stderr().trim_start_matches("raftq: ").to_owned();
             if self.process.ended().and_then(|it| it.code()) != Some(BAD_INPUT.into()) {
-                return Stop { code: ENVIRONMENT, why };
+                return Error::new(why);
             }
             let file = self.directory.join(SCENARIO);
-            Stop::input(match fs::copy(&file, refused) {
+            Error::input(match fs::copy(&file, refused) {
                 Ok(_) => why.replace(&*file.to_string_lossy(), &refused.to_string_lossy()),
                 Err(_) => why,
             })
@@ -248,10 +222,10 @@ impl Run {
 }
 
 /// Twice the time that a run of the scenario takes if every step reaches its own limit.
-fn time_limit(scenario: &Value) -> Result<Duration, Stop> {
+fn time_limit(scenario: &Value) -> Result<Duration, Error> {
     use ProcessAction::{Add, AddLearner, Downgrade, Promote, Remove, Replace, Roll, Upgrade};
     let scenario = yaml::load(scenario)?;
-    let adapter = Adapter::load(&scenario.adapter).map_err(|e| Stop::input(e.to_string()))?;
+    let adapter = Adapter::load(&scenario.adapter).map_err(|e| Error::input(e.to_string()))?;
     let table = scenario.rehearse(adapter.protocol())?.table;
     let windows =
         table.rules.iter().map(|it| it.window).chain(table.faults.iter().map(|it| it.window));
@@ -294,9 +268,9 @@ impl Ended {
     }
 
     /// Moves that directory to where it stays.
-    pub(super) fn keep(&self, to: &Path) -> Result<(), Stop> {
+    pub(super) fn keep(&self, to: &Path) -> Result<(), Error> {
         let _ = fs::remove_dir_all(to);
-        Ok(fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))?)
+        fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))
     }
 }
 
@@ -325,7 +299,7 @@ mod tests {
             let load = json!([{ "workload": "set", "timeout": "1s" }]);
             let scenario =
                 json!({ "cluster": { "adapter": "embedded" }, "load": load, "rules": rules });
-            time_limit(&scenario).unwrap_or_else(|stop| panic!("{}", stop.why)).as_secs()
+            time_limit(&scenario).unwrap_or_else(|stop| panic!("{}", stop.message)).as_secs()
         };
         let plain = limit(json!([]));
         assert!((60..600).contains(&plain), "{plain}");

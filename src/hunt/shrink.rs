@@ -1,6 +1,6 @@
 //! `raftq shrink`: makes the scenario of a run smaller, as long as its violation still occurs.
 
-use super::runs::{Runs, Stop, first_line, violated, write};
+use super::runs::{Runs, first_line, violated, write};
 use super::{diagram, reductions, yaml};
 use crate::control::status::{self, Status};
 use crate::results::outcome::{HOLDS, UNDECIDED};
@@ -8,6 +8,7 @@ use crate::results::recipe::Recipe;
 use crate::results::statistics::Rate;
 use crate::results::verdict_stored::Summary;
 use crate::scenario::Scenario;
+use raftq_common::Error;
 use raftq_harness::clock::{Deadline, interrupted};
 use serde_json::Value;
 use std::collections::HashSet;
@@ -38,12 +39,12 @@ struct Trials<'s> {
     runs: Runs<()>,
     check: String,
     /// Why the last run without a result had none.
-    failure: Option<Stop>,
+    failure: Option<Error>,
 }
 
 impl Shrink {
     /// Shrinks, and prints the result. Returns the exit code.
-    pub fn run(&self, status: &mut Status) -> Result<u8, Stop> {
+    pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         let (mut best, check) = self.read()?;
         let runs = Runs::new(&self.out, self.run_timeout)?;
         let mut trials = Trials { shrink: self, runs, check, failure: None };
@@ -57,7 +58,10 @@ impl Shrink {
                 "the violation did not occur again in {} runs; try more with --runs",
                 before.1
             );
-            return Err(trials.failure.take().unwrap_or(Stop { code: UNDECIDED, why }));
+            return Err(trials
+                .failure
+                .take()
+                .unwrap_or(Error { code: UNDECIDED, ..Error::new(why) }));
         }
         // Require 2/3 of the first rate, to allow for noise.
         let needed = (before.0 * 2).div_ceil(3);
@@ -98,7 +102,7 @@ impl Shrink {
             yaml::text(&best)
         );
         write(&file, &text)?;
-        let diagram = diagram::draw(&self.out.join("run"), &trials.check).map_err(Stop::input)?;
+        let diagram = diagram::draw(&self.out.join("run"), &trials.check).map_err(Error::input)?;
         write(&self.out.join("diagram.txt"), &diagram)?;
         let out = self.out.display();
         let more = if is_smallest {
@@ -112,11 +116,11 @@ impl Shrink {
     }
 
     /// The scenario of the run, and the check.
-    fn read(&self) -> Result<(Value, String), Stop> {
+    fn read(&self) -> Result<(Value, String), Error> {
         let replace = Recipe::read(&self.run).and_then(|recipe| recipe.replacements(&self.run));
         let (scenario, _) =
-            Scenario::load(&Recipe::scenario_file(&self.run), &replace.map_err(Stop::input)?)?;
-        let summary = Summary::read(&self.run).map_err(Stop::input)?;
+            Scenario::load(&Recipe::scenario_file(&self.run), &replace.map_err(Error::input)?)?;
+        let summary = Summary::read(&self.run).map_err(Error::input)?;
         let checks: Vec<&str> = violated(&summary).map(|finding| finding.check.as_str()).collect();
         let is_meant =
             |check: &&&str| self.check.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(check));
@@ -126,10 +130,10 @@ impl Shrink {
             } else {
                 format!("only {}", checks.join(", "))
             };
-            return Err(Stop::input(format!("{} has violated {what}", self.run.display())));
+            return Err(Error::input(format!("{} has violated {what}", self.run.display())));
         };
         if self.out.read_dir().is_ok_and(|mut files| files.next().is_some()) {
-            return Err(Stop::input(format!(
+            return Err(Error::input(format!(
                 "{} has files; choose another directory with --out",
                 self.out.display()
             )));
@@ -148,7 +152,7 @@ impl Trials<'_> {
         scenario: &Value,
         needed: Option<u64>,
         status: &mut Status,
-    ) -> Result<(u64, u64), Stop> {
+    ) -> Result<(u64, u64), Error> {
         let Shrink { runs, jobs, out, .. } = self.shrink;
         let (mut started, mut ended, mut times, mut example) = (0, 0, 0, None);
         while needed.is_none_or(|needed| times < needed && times + runs - ended >= needed)
@@ -161,9 +165,9 @@ impl Trials<'_> {
             let Some(((), run)) = self.runs.wait() else { break };
             ended += 1;
             match &run.result {
-                Err(Stop { code, why }) => {
-                    status.say(&format!("a run has no result: {}", first_line(why)));
-                    self.failure = Some(Stop { code: *code, why: why.clone() });
+                Err(error) => {
+                    status.say(&format!("a run has no result: {}", first_line(&error.to_string())));
+                    self.failure = Some(error.clone());
                 }
                 Ok(summary) if violated(summary).any(|finding| finding.check == self.check) => {
                     (times, example) = (times + 1, Some(run));

@@ -1,4 +1,4 @@
-//! Passes the calls of clients on to the main thread, for rules that follow them.
+//! Passes the operations of clients on to the main thread, for rules that follow them.
 
 use crate::datapath::mailbox::{self, Inbox, Post};
 use crate::packet::NodeId;
@@ -26,7 +26,7 @@ impl Calls {
         Ok(Self { post, inbox, wanted: Arc::default() })
     }
 
-    /// The same sessions, which report their calls.
+    /// The same sessions, which report their operations.
     pub(crate) fn observe(&self, sessions: &Sessions) -> Sessions {
         let (post, wanted) = (self.post.clone(), Arc::clone(&self.wanted));
         layered(sessions, move |node, request, call| {

@@ -8,7 +8,7 @@ use crate::datapath::monitor::Restarted;
 use crate::kernel::process::capabilities::Capability;
 use crate::kernel::terminal;
 use crate::packet::NodeId;
-use crate::results::facts::{Fact, NodeIs};
+use crate::results::facts::{Fact, NodeState};
 use crate::results::recorder::{PROCESSES, Recorder};
 use crate::rules::Table;
 use crate::rules::host_faults::{Activation, HostFault};
@@ -46,11 +46,11 @@ impl ClusterHost {
 
 fn changed(recorder: &Recorder, name: &str, change: &Change) {
     let state = match change.to {
-        ChangedTo::Started => NodeIs::Starting,
-        ChangedTo::Paused => NodeIs::Paused,
-        ChangedTo::Resumed => NodeIs::Up,
-        ChangedTo::Down => NodeIs::Down,
-        ChangedTo::Removed => NodeIs::Removed,
+        ChangedTo::Started => NodeState::Starting,
+        ChangedTo::Paused => NodeState::Paused,
+        ChangedTo::Resumed => NodeState::Up,
+        ChangedTo::Down => NodeState::Down,
+        ChangedTo::Removed => NodeState::Removed,
     };
     let (fact, nodes) = (Fact::State { state }, [name.to_owned()]);
     // A death that no rule ordered also has a line of its own, with the end of the log.

@@ -52,9 +52,9 @@ pub trait Host: Send + Sync {
 
 /// A cluster of which only the packets are known.
 #[derive(Clone, Copy, Debug)]
-pub struct Unasked;
+pub struct PacketsOnly;
 
-impl Host for Unasked {
+impl Host for PacketsOnly {
     fn leader(&self) -> Option<usize> {
         None
     }

@@ -4,7 +4,7 @@
 use super::events::Event;
 use super::story::{Band, Micros};
 use crate::nemesis::ON_WIRE;
-use crate::results::facts::{Fact, NodeIs};
+use crate::results::facts::{Fact, NodeState};
 use crate::rules::table::ProcessAction;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,7 +66,9 @@ impl Bands<'_> {
             }
             Some(Fact::Ordered { action, undo: false }) => self.ordered(event, action),
             Some(Fact::Done { action, undo, failed }) => self.done(event, action, *undo, *failed),
-            Some(Fact::State { state: NodeIs::Up | NodeIs::Starting }) => self.runs_again(event),
+            Some(Fact::State { state: NodeState::Up | NodeState::Starting }) => {
+                self.runs_again(event);
+            }
             None if self.is_old && event.what == "active" => self.active(event, &[], &[]),
             None if self.is_old && event.what == "ended" => self.ended(event, [-1; 3], true),
             None if event.rule == ON_WIRE => {
@@ -282,7 +284,7 @@ mod tests {
             event(9, "stuck", "n2 stays paused", &["n2"], done("pause", true, true)),
             event(10, "mended", "kill n1", &["n1"], ordered("kill")),
             event(11, "mended", "n1 kill done", &["n1"], done("kill", false, false)),
-            event(12, "processes", "n1", &["n1"], Some(Fact::State { state: NodeIs::Starting })),
+            event(12, "processes", "n1", &["n1"], Some(Fact::State { state: NodeState::Starting })),
         ];
         let (bands, _) = of(&events, &names(), 50);
         let found: Vec<_> =

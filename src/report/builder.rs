@@ -5,7 +5,7 @@
 
 use super::clocks::{Clocks, micros, of_run, signed};
 use super::directory::{self, Unreadable, histories, is_run, shell};
-use super::events::{Events, Near};
+use super::events::{Events, SortedTimes};
 use super::history::{self, Histories};
 use super::logs::Logs;
 use super::story::{
@@ -112,13 +112,13 @@ impl<'a> Builder<'a> {
             self.clocks.learn(summary.faults_ns.0);
             self.warnings.push(
                 "an older raftq made this run, and did not record when the rules' clock started: \
-                 faults are shown up to a second too early relative to the clients' calls"
+                 faults are shown up to a second too early relative to the clients' operations"
                     .into(),
             );
         }
     }
 
-    fn read_wire(&mut self, near: &Near) {
+    fn read_wire(&mut self, near: &SortedTimes) {
         let path = self.directory.join(WIRE);
         if !path.is_file() {
             return;
@@ -157,7 +157,7 @@ impl<'a> Builder<'a> {
         });
     }
 
-    fn read_histories(&mut self, near: &Near) {
+    fn read_histories(&mut self, near: &SortedTimes) {
         let names = match &self.known {
             Some(known) => known.histories(),
             None => histories(self.directory),
@@ -189,7 +189,7 @@ impl<'a> Builder<'a> {
         self.known.as_ref().map(Known::contradictions).unwrap_or_default()
     }
 
-    fn read_trace(&mut self, near: &Near) {
+    fn read_trace(&mut self, near: &SortedTimes) {
         if !self.directory.join(TRACE).is_file() {
             return;
         }
@@ -511,7 +511,7 @@ impl<'a> Builder<'a> {
         self.wire_outcome().map_or(Vec::new(), |all| all.alarms.iter().map(alarm).collect())
     }
 
-    /// The evidence of violated checks, and the indices of the calls that it blames.
+    /// The evidence of violated checks, and the indices of the operations that it blames.
     fn evidence(&self) -> (Vec<super::story::EvidenceInfo>, Vec<usize>) {
         let mut blamed = Vec::new();
         let contradictions = self.contradictions();

@@ -128,16 +128,16 @@ fn next(now: Role, message: &Message) -> Role {
         Kind::VoteRequest if term.is_some() => Role::Candidate(term),
         // It only asks about the next term, but it neither leads nor follows a leader.
         Kind::PreVoteRequest => Role::Candidate(now.term()),
-        Kind::AppendAnswer | Kind::HeartbeatAnswer | Kind::SnapshotAnswer => {
+        Kind::AppendResponse | Kind::HeartbeatResponse | Kind::SnapshotResponse => {
             let follows = Role::Follower(term.or(now.term()));
             match now {
-                // A leader sends no such answers in its own term: one without a term must be old.
+                // A leader sends no such responses in its own term: one without a term must be old.
                 Role::Leader(own) if term.is_none() || term == own => now,
                 _ => follows,
             }
         }
-        Kind::VoteAnswer if term > now.term() => match now {
-            // Whatever the answer is, its later term shows that the node no longer leads.
+        Kind::VoteResponse if term > now.term() => match now {
+            // Whatever the response is, its later term shows that the node no longer leads.
             Role::Leader(_) => Role::Follower(term),
             _ if message.granted == Some(true) => Role::Follower(term),
             _ => now,
@@ -158,17 +158,17 @@ mod tests {
     fn a_node_is_what_it_says_until_it_says_something_else() {
         let mut said = ClaimedRoles::new(2);
         said.receive(0, 1, &message(Kind::Heartbeat, 2));
-        said.receive(1, 2, &message(Kind::HeartbeatAnswer, 2));
+        said.receive(1, 2, &message(Kind::HeartbeatResponse, 2));
         // Node 0 is cut off. Node 1 wins an election, and node 0 remains a leader until it learns
         // of it.
         said.receive(1, 5, &message(Kind::PreVoteRequest, 3));
         said.receive(1, 6, &message(Kind::VoteRequest, 3));
         said.receive(1, 7, &message(Kind::Append, 3));
         said.receive(0, 8, &message(Kind::Heartbeat, 2));
-        said.receive(0, 9, &message(Kind::AppendAnswer, 3));
+        said.receive(0, 9, &message(Kind::AppendResponse, 3));
         // A message that was overtaken is ignored.
-        said.receive(1, 10, &message(Kind::HeartbeatAnswer, 2));
-        said.receive(1, 11, &message(Kind::VoteAnswer, 4));
+        said.receive(1, 10, &message(Kind::HeartbeatResponse, 2));
+        said.receive(1, 11, &message(Kind::VoteResponse, 4));
         let (group, roles) = said.finish();
         assert_eq!(group, None);
         assert_eq!(roles[0], [(1, Role::Leader(Some(2))), (9, Role::Follower(Some(3)))]);
@@ -191,7 +191,7 @@ mod tests {
         said.receive(0, 1, &message(Kind::Append, 2));
         said.silent(0, 2);
         said.silent(0, 3);
-        said.receive(0, 4, &message(Kind::AppendAnswer, 2));
+        said.receive(0, 4, &message(Kind::AppendResponse, 2));
         let (_, roles) = said.finish();
         let seen = [(1, Role::Leader(Some(2))), (2, Role::Unknown), (4, Role::Follower(Some(2)))];
         assert_eq!(roles[0], seen);
@@ -202,7 +202,7 @@ mod tests {
         let mut said = ClaimedRoles::new(1);
         let of = |name: &str, kind| Message { group: Group::named(name.as_bytes()), ..kind };
         said.receive(0, 1, &of("_meta_", message(Kind::Append, 9)));
-        said.receive(0, 2, &of("S-R3F-a", message(Kind::AppendAnswer, 2)));
+        said.receive(0, 2, &of("S-R3F-a", message(Kind::AppendResponse, 2)));
         let (group, roles) = said.finish();
         assert_eq!(group.as_deref(), Some("S-R3F-a"));
         assert_eq!(roles[0], [(2, Role::Follower(Some(2)))]);

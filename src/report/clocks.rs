@@ -14,7 +14,7 @@ pub(super) struct Clocks {
 
 impl Clocks {
     /// Sets the start of the rules' clock, in nanoseconds since the start of the run. Only the
-    /// first call has an effect.
+    /// first operation has an effect.
     pub(super) fn learn(&mut self, rules_start_ns: u64) {
         self.rules_start_ns.get_or_insert(rules_start_ns);
     }

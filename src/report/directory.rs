@@ -37,7 +37,7 @@ impl std::error::Error for Unreadable {}
 const FILES: [(&str, &str); 14] = [
     (SUMMARY, "the result, for programs"),
     (JUNIT, "the checks, for CI"),
-    ("history.jsonl", "the clients' calls and their answers"),
+    ("history.jsonl", "the clients' operations and their results"),
     (EVENTS, "what was done and what happened"),
     (WIRE, "Raft's messages, as seen on the wire"),
     (PCAP, "packets and what happened to them, for Wireshark"),

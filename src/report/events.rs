@@ -103,17 +103,17 @@ impl Events {
     }
 
     /// The times of the events that a reader looks for: all but changes of reported roles.
-    pub(super) fn moments(&self) -> Near {
+    pub(super) fn moments(&self) -> SortedTimes {
         let counts = |event: &&Event| !matches!(event.fact, Some(Fact::Role { .. }));
-        Near(self.all.iter().filter(counts).map(|event| event.at).collect())
+        SortedTimes(self.all.iter().filter(counts).map(|event| event.at).collect())
     }
 }
 
 /// Times, in order.
 #[derive(Debug, Default)]
-pub(super) struct Near(Vec<Micros>);
+pub(super) struct SortedTimes(Vec<Micros>);
 
-impl Near {
+impl SortedTimes {
     /// Whether one of the times is close to `at`.
     pub(super) fn has(&self, at: Micros) -> bool {
         let from = self.0.partition_point(|moment| *moment < at - NEAR);
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn near_is_a_quarter_of_a_second_on_both_sides() {
-        let near = Near(vec![1_000_000, 9_000_000]);
+        let near = SortedTimes(vec![1_000_000, 9_000_000]);
         let seen = [0, 750_000, 1_250_000, 1_250_001, 8_750_000, 9_300_000].map(|at| near.has(at));
         assert_eq!(seen, [false, true, true, false, true, false]);
     }

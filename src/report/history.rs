@@ -1,8 +1,8 @@
-//! Reads clients' histories: the calls for the page, and a summary of each history.
+//! Reads clients' histories: the operations for the page, and a summary of each history.
 
 use super::clocks::{of_run, signed};
 use super::downsample::Downsampled;
-use super::events::Near;
+use super::events::SortedTimes;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
 use hdrhistogram::Histogram;
 use raftq_harness::history::{Call, Event, Function, Header, Kind};
@@ -28,7 +28,7 @@ const ERRORS_MAX: usize = 16;
 /// The longest text of an error, in characters.
 const WHY_MAX: usize = 200;
 
-/// Identifies a call: the index of its history, its process, and when it began.
+/// Identifies an operation: the index of its history, its process, and when it began.
 pub(super) type Wanted = (usize, u64, u64);
 
 /// All calls of a run.
@@ -47,7 +47,7 @@ pub(super) struct Histories {
     pub(super) last: Micros,
 }
 
-/// One call.
+/// One operation.
 #[derive(Debug)]
 struct Row {
     begin_ns: u64,
@@ -77,7 +77,7 @@ pub(super) struct HistoryData {
 }
 
 impl Histories {
-    /// Starts without calls, for a run of these nodes.
+    /// Starts without operations, for a run of these nodes.
     pub(super) fn new(nodes: &[String]) -> Self {
         let place = |(i, name): (usize, &String)| (name.clone(), signed(i));
         Self {
@@ -97,7 +97,7 @@ impl Histories {
         &mut self,
         directory: &Path,
         name: &str,
-        near: &Near,
+        near: &SortedTimes,
         matters: &dyn Fn(&Wanted) -> bool,
     ) {
         // The history has an entry even if it cannot be read.
@@ -112,7 +112,7 @@ impl Histories {
     fn lines(
         &mut self,
         mut file: BufReader<Input<File>>,
-        near: &Near,
+        near: &SortedTimes,
         matters: &dyn Fn(&Wanted) -> bool,
     ) -> Result<(), String> {
         let mut line = String::new();
@@ -168,7 +168,7 @@ impl Histories {
         (load, workload): (usize, &dyn Workload),
         begun: &Event,
         ended: Option<&Event>,
-        near: &Near,
+        near: &SortedTimes,
         matters: &dyn Fn(&Wanted) -> bool,
     ) {
         let at = of_run(begun.t);
@@ -234,7 +234,7 @@ fn outcome(ended: Option<&Event>) -> u8 {
     }
 }
 
-/// Describes a call in words.
+/// Describes an operation in words.
 fn text(workload: &dyn Workload, begun: &Event, ended: Option<&Event>) -> String {
     let is_ok = ended.is_some_and(|ended| ended.kind == Kind::Ok);
     let answer = ended.filter(|_| is_ok).map_or(Value::Null, |ended| ended.value.clone());
@@ -295,7 +295,7 @@ impl Names {
     }
 }
 
-/// One lane for each client, and one for the calls that read everything back at the end.
+/// One lane for each client, and one for the operations that read everything back at the end.
 #[derive(Debug, Default)]
 struct Lanes {
     all: Vec<ClientLane>,
@@ -318,7 +318,7 @@ impl Lanes {
     }
 }
 
-/// Counts the calls of a history, without the reads at the end, which no client made.
+/// Counts the operations of a history, without the reads at the end, which no client made.
 struct Tally {
     outcomes: [u64; 3],
     latency: Histogram<u64>,
@@ -338,7 +338,8 @@ impl Tally {
         let outcome = outcome(ended);
         self.outcomes[usize::from(outcome)] += 1;
         if let (0, Some(ended)) = (outcome, ended) {
-            // The histogram grows as needed, and would only fail for a call that took centuries.
+            // The histogram grows as needed, and would only fail for an operation that took
+            // centuries.
             let _ = self.latency.record(ended.t.saturating_sub(begun.t) / 1_000);
         }
         if let Some(why) = ended.and_then(|ended| ended.error.as_deref()) {
@@ -378,7 +379,7 @@ mod tests {
 {"t":1000,"process":1,"type":"invoke","f":"write","key":"a","value":"1","node":"n1"}
 {"t":2000,"process":2,"type":"invoke","f":"read","key":"a","node":"n2"}
 {"t":4000000,"process":2,"type":"ok","f":"read","key":"a","value":"1","node":"n2"}
-{"t":5000000,"process":1,"type":"info","f":"write","key":"a","value":"1","error":"no answer"}
+{"t":5000000,"process":1,"type":"info","f":"write","key":"a","value":"1","error":"no response"}
 {"t":6000000,"process":3,"client":1,"type":"invoke","f":"cas","key":"b","value":["1","2"]}
 {"t":7000000,"process":3,"client":1,"type":"fail","f":"cas","key":"b","error":"refused"}
 {"t":8000000,"process":4,"type":"invoke","f":"read","key":"a","final":true}
@@ -391,7 +392,7 @@ mod tests {
         std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let mut all = Histories::new(&["n1".into(), "n2".into()]);
         let matters = |wanted: &Wanted| *wanted == (0, 2, 2_000);
-        all.read(directory.path(), "history.jsonl", &Near::default(), &matters);
+        all.read(directory.path(), "history.jsonl", &SortedTimes::default(), &matters);
         let (loads, errors) = (all.loads.clone(), all.errors.clone());
         (all.finish(&matters), loads, errors)
     }
@@ -409,7 +410,7 @@ mod tests {
         assert_eq!(lanes, ["client 1", "client 2", "client 1", "read back", "client 2"]);
         let texts: Vec<&str> = read.calls.text.iter().map(|i| read.texts[*i].as_str()).collect();
         let expected = [
-            "write a = 1: unknown, no answer",
+            "write a = 1: unknown, no response",
             "read a: 1",
             "set b from 1 to 2: not done, refused",
             "read a: 1",
@@ -437,7 +438,7 @@ mod tests {
         let read = |max| {
             let mut all = Histories::new(&["n1".into()]);
             all.thin = Downsampled::new(max);
-            all.read(directory.path(), "history.jsonl", &Near::default(), &|_| false);
+            all.read(directory.path(), "history.jsonl", &SortedTimes::default(), &|_| false);
             assert_eq!(all.errors, Vec::<String>::new());
             all.finish(&|_| false)
         };

@@ -3,7 +3,7 @@
 use super::claimed_roles::Role;
 use super::events::Event;
 use super::story::{Micros, NodeLane, RoleSpan, StateSpan};
-use crate::results::facts::{Fact, NodeIs, RoleIs};
+use crate::results::facts::{Fact, NodeState, ReportedRole};
 use crate::results::recorder::PROCESSES;
 
 /// The most spans of states, and of roles, in a lane.
@@ -44,11 +44,11 @@ pub(super) fn of(sources: &Sources<'_>) -> Vec<NodeLane> {
 /// The states of one node's process.
 fn states(sources: &Sources<'_>, node: usize) -> Vec<StateSpan> {
     let name = &sources.nodes[node];
-    let mut changes: Vec<(Micros, NodeIs, String)> = Vec::new();
+    let mut changes: Vec<(Micros, NodeState, String)> = Vec::new();
     if sources.started > 0 {
-        changes.push((0, NodeIs::Starting, "the cluster is started".into()));
+        changes.push((0, NodeState::Starting, "the cluster is started".into()));
     }
-    changes.push((sources.started, NodeIs::Up, String::new()));
+    changes.push((sources.started, NodeState::Up, String::new()));
     let ours = || sources.events.iter().filter(|event| event.nodes.contains(name));
     let by_record = ours().any(|event| matches!(event.fact, Some(Fact::State { .. })));
     for event in ours() {
@@ -62,9 +62,9 @@ fn states(sources: &Sources<'_>, node: usize) -> Vec<StateSpan> {
             _ => continue,
         };
         changes.push((event.at, state, why(sources.events, event, name)));
-        if state == NodeIs::Starting {
+        if state == NodeState::Starting {
             let up = first_word(sources, node, event.at).unwrap_or(event.at);
-            changes.push((up, NodeIs::Up, String::new()));
+            changes.push((up, NodeState::Up, String::new()));
         }
     }
     changes.sort_by_key(|(at, ..)| *at);
@@ -78,12 +78,12 @@ fn states(sources: &Sources<'_>, node: usize) -> Vec<StateSpan> {
 }
 
 /// The state of a node after a fault, or after its undo.
-fn done(action: &str, undo: bool) -> Option<NodeIs> {
+fn done(action: &str, undo: bool) -> Option<NodeState> {
     Some(match (action, undo) {
-        ("kill" | "crash" | "stop", false) => NodeIs::Down,
-        ("pause", false) => NodeIs::Paused,
-        ("remove", false) => NodeIs::Removed,
-        ("resume" | "start", _) | (_, true) => NodeIs::Up,
+        ("kill" | "crash" | "stop", false) => NodeState::Down,
+        ("pause", false) => NodeState::Paused,
+        ("remove", false) => NodeState::Removed,
+        ("resume" | "start", _) | (_, true) => NodeState::Up,
         _ => return None,
     })
 }
@@ -92,7 +92,8 @@ fn done(action: &str, undo: bool) -> Option<NodeIs> {
 fn first_word(sources: &Sources<'_>, node: usize, started: Micros) -> Option<Micros> {
     let name = &sources.nodes[node];
     let says = |event: &&Event| {
-        let answers = matches!(event.fact, Some(Fact::Role { role, .. }) if role != RoleIs::Silent);
+        let answers =
+            matches!(event.fact, Some(Fact::Role { role, .. }) if role != ReportedRole::Silent);
         answers && event.at >= started && event.nodes.contains(name)
     };
     let asked = sources.events.iter().find(says).map(|event| event.at);
@@ -127,7 +128,7 @@ enum Word {
     /// Its messages show this role.
     OnWire(Role),
     /// It reported this role and term when it was asked.
-    Asked(RoleIs, Option<u64>),
+    Asked(ReportedRole, Option<u64>),
 }
 
 /// The roles of one node, according to its latest message or answer. A node that does not answer
@@ -172,18 +173,18 @@ fn roles(sources: &Sources<'_>, node: usize, states: &[StateSpan]) -> Vec<RoleSp
     closed(spans, sources.length, |span| (&mut span.from, &mut span.to))
 }
 
-/// The role of a node after its answer to a request, which may be older than its last message.
-fn answered(now: Role, role: RoleIs, term: Option<u64>, is_on_wire: bool) -> Role {
+/// The role of a node after its response to a request, which may be older than its last message.
+fn answered(now: Role, role: ReportedRole, term: Option<u64>, is_on_wire: bool) -> Role {
     if term.zip(now.term()).is_some_and(|(term, known)| term < known) {
         return now;
     }
     match (role, now) {
-        (RoleIs::Leader, _) => Role::Leader(term),
-        (RoleIs::Follower, _) => Role::Follower(term),
-        (RoleIs::Leaderless, Role::Candidate(_)) => now,
-        (RoleIs::Leaderless, _) => Role::Leaderless(term),
-        (RoleIs::Silent, _) if is_on_wire => now,
-        (RoleIs::Silent, _) => Role::Unknown,
+        (ReportedRole::Leader, _) => Role::Leader(term),
+        (ReportedRole::Follower, _) => Role::Follower(term),
+        (ReportedRole::Leaderless, Role::Candidate(_)) => now,
+        (ReportedRole::Leaderless, _) => Role::Leaderless(term),
+        (ReportedRole::Silent, _) if is_on_wire => now,
+        (ReportedRole::Silent, _) => Role::Unknown,
     }
 }
 
@@ -216,11 +217,11 @@ mod tests {
         Event { at, rule: rule.into(), what: what.into(), nodes, fact: Some(fact) }
     }
 
-    fn state(at: Micros, state: NodeIs, how: &str) -> Event {
+    fn state(at: Micros, state: NodeState, how: &str) -> Event {
         event(at, PROCESSES, &format!("n1 is {}: {how}", state.word()), Fact::State { state })
     }
 
-    fn role(at: Micros, role: RoleIs, term: Option<u64>) -> Event {
+    fn role(at: Micros, role: ReportedRole, term: Option<u64>) -> Event {
         event(at, "asked", "", Fact::Role { role, term })
     }
 
@@ -256,14 +257,14 @@ mod tests {
         let order = Fact::Ordered { action: "kill".into(), undo: false };
         let done = Fact::Done { action: "kill".into(), undo: false, failed: false };
         let events = [
-            role(60, RoleIs::Follower, Some(1)),
+            role(60, ReportedRole::Follower, Some(1)),
             event(399, "kill the leader", "kill n1", order),
-            state(400, NodeIs::Down, "killed"),
+            state(400, NodeState::Down, "killed"),
             event(401, "kill the leader", "n1 kill done", done),
-            role(420, RoleIs::Silent, None),
-            state(500, NodeIs::Starting, "started again"),
-            role(560, RoleIs::Follower, Some(3)),
-            role(900, RoleIs::Leader, Some(4)),
+            role(420, ReportedRole::Silent, None),
+            state(500, NodeState::Starting, "started again"),
+            role(560, ReportedRole::Follower, Some(3)),
+            role(900, ReportedRole::Leader, Some(4)),
         ];
         let on_wire = vec![
             (200, Role::Leader(Some(2))),
@@ -309,10 +310,10 @@ mod tests {
     fn what_a_node_said_last_counts_unless_it_is_of_an_earlier_term() {
         let events = [
             // Cut off, it stepped down, and no message has shown it since.
-            role(300, RoleIs::Leaderless, Some(2)),
-            role(420, RoleIs::Silent, None),
-            role(450, RoleIs::Leader, Some(2)),
-            role(900, RoleIs::Silent, None),
+            role(300, ReportedRole::Leaderless, Some(2)),
+            role(420, ReportedRole::Silent, None),
+            role(450, ReportedRole::Leader, Some(2)),
+            role(900, ReportedRole::Silent, None),
         ];
         let on_wire = vec![(200, Role::Leader(Some(2))), (430, Role::Follower(Some(3)))];
         let lane = lane(&events, on_wire, Vec::new());
@@ -329,7 +330,8 @@ mod tests {
 
     #[test]
     fn a_node_without_messages_is_up_from_its_start() {
-        let events = [state(400, NodeIs::Down, "killed"), state(500, NodeIs::Starting, "again")];
+        let events =
+            [state(400, NodeState::Down, "killed"), state(500, NodeState::Starting, "again")];
         let (lane, expected) = (lane(&events, Vec::new(), Vec::new()), (500, "up"));
         let (states, _) = parts(&lane);
         assert_eq!(states.last(), Some(&expected));

@@ -3,7 +3,7 @@
 
 use super::story::{Excerpt, Micros};
 use crate::results::directory::is_plain;
-use crate::results::sampler::{Grown, LOGS};
+use crate::results::sampler::{LOGS, LogSize};
 use raftq_harness::input;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -58,7 +58,7 @@ impl Logs {
         let Ok(file) = input::open(&directory.join(LOGS)) else { return logs };
         for line in BufReader::new(file.take(INDEX_MAX)).split(b'\n').map_while(Result::ok) {
             // The last line of a run that was killed may be cut.
-            let Ok(grown) = serde_json::from_slice::<Grown>(&line) else { continue };
+            let Ok(grown) = serde_json::from_slice::<LogSize>(&line) else { continue };
             let at = super::clocks::of_run(grown.run_ns);
             if grown.is_last {
                 logs.until = Some(at);
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     fn grown(ms: u64, node: &str, bytes: u64) -> String {
-        let grown = Grown { run_ns: ms * 1_000_000, node: node.into(), bytes, is_last: false };
+        let grown = LogSize { run_ns: ms * 1_000_000, node: node.into(), bytes, is_last: false };
         serde_json::to_string(&grown).expect("a line") + "\n"
     }
 

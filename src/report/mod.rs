@@ -7,7 +7,8 @@
 //! clocks.rs      converts the clocks of the files to one
 //! summary.rs     reads summary.json;  events.rs  reads events.jsonl
 //! wire.rs        reads wire.jsonl;  claimed_roles.rs  nodes' roles according to their own messages
-//! history.rs     reads clients' calls;  trace.rs  reads packets, and finds the fate of messages
+//! history.rs     reads clients' operations;  trace.rs  reads packets, and finds the fate of
+//!                messages
 //! logs.rs        excerpts of nodes' logs
 //! bands.rs       rules and faults;  lanes.rs  states of nodes;  time_points.rs  points in time
 //! downsample.rs  keeps a limited number of items of a stream

@@ -42,7 +42,7 @@ pub struct Story {
     pub recovery: Option<RecoveryInfo>,
     /// The clients, by workload.
     pub loads: Vec<LoadInfo>,
-    /// Their calls.
+    /// Their operations.
     pub calls: Calls,
     /// The clients, with a lane each.
     pub lanes: Vec<ClientLane>,
@@ -52,7 +52,7 @@ pub struct Story {
     pub keys: Vec<String>,
     /// Requests and responses in words, which `calls` refers to.
     pub texts: Vec<String>,
-    /// The calls that violations are about, as indices in `calls`.
+    /// The operations that violations are about, as indices in `calls`.
     pub blamed: Vec<usize>,
     /// The evidence of violated checks.
     pub evidence: Vec<EvidenceInfo>,
@@ -297,9 +297,9 @@ pub struct LoadInfo {
     pub history: String,
     /// The number of clients.
     pub clients: usize,
-    /// Calls that were answered.
+    /// Operations that were answered.
     pub ok: u64,
-    /// Calls that certainly had no effect.
+    /// Operations that certainly had no effect.
     pub failed: u64,
     /// Calls whose outcome is unknown.
     pub unknown: u64,
@@ -320,7 +320,7 @@ pub struct ErrorCount {
     pub times: u64,
 }
 
-/// Calls, in columns.
+/// Operations, in columns.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Calls {
     /// When each began.
@@ -339,7 +339,8 @@ pub struct Calls {
     pub node: Vec<i64>,
     /// The request and the response, as an index in `texts`.
     pub text: Vec<usize>,
-    /// The number of calls that each represents, including itself; empty if no calls were left out.
+    /// The number of operations that each represents, including itself; empty if no operations were
+    /// left out.
     pub weight: Vec<u32>,
 }
 
@@ -363,11 +364,11 @@ pub struct EvidenceInfo {
     pub object: String,
     /// What is wrong, in words.
     pub summary: String,
-    /// The calls that prove it.
+    /// The operations that prove it.
     pub lines: Vec<EvidenceLine>,
 }
 
-/// One call of the evidence.
+/// One operation of the evidence.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct EvidenceLine {
     /// The process that called.
@@ -380,7 +381,7 @@ pub struct EvidenceLine {
     pub begin: Micros,
     /// When it was answered; -1 if never, or if the evidence does not need the response.
     pub end: Micros,
-    /// Whether this is the call that fits no order.
+    /// Whether this is the operation that fits no order.
     pub blamed: bool,
     /// Its index in `calls`; -1 if it was left out there.
     pub call: i64,

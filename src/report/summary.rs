@@ -120,7 +120,8 @@ impl Known {
         summary.histories.iter().map(|(name, _)| name.clone()).collect()
     }
 
-    /// Replaces the counts of calls by those of the clients, which include calls that no file has.
+    /// Replaces the counts of operations by those of the clients, which include calls that no file
+    /// has.
     pub(super) fn count(&self, loads: &mut [LoadInfo]) {
         let Self::Run(summary) = self else { return };
         for ((_, counts), (history, _)) in summary.calls.iter().zip(&summary.histories) {
@@ -156,7 +157,7 @@ impl Known {
     }
 }
 
-/// Prepares evidence for the page. `call` finds the index of a call on the page.
+/// Prepares evidence for the page. `call` finds the index of an operation on the page.
 pub(super) fn evidence(
     (_, history, check, evidence): &Contradiction<'_>,
     call: impl Fn(u64, u64) -> Option<usize>,

@@ -5,7 +5,7 @@ use super::events::Event;
 use super::logs::Wanted;
 use super::story::{AlarmInfo, ElectionInfo, Micros, MomentInfo};
 use crate::nemesis::ON_WIRE;
-use crate::results::facts::{Fact, RoleIs};
+use crate::results::facts::{Fact, ReportedRole};
 use crate::results::recorder::{ASKED, PROCESSES, RUN};
 
 /// The most points in time of a page.
@@ -45,7 +45,7 @@ fn kind(event: &Event, is_on_wire: bool) -> Option<&'static str> {
     match (&event.fact, event.rule.as_str()) {
         (_, "invariants") => Some("alarm"),
         (Some(Fact::Done { .. }), _) => Some("done"),
-        (Some(Fact::Role { role: RoleIs::Leader, .. }), _) if !is_on_wire => Some("leader"),
+        (Some(Fact::Role { role: ReportedRole::Leader, .. }), _) if !is_on_wire => Some("leader"),
         (None, ON_WIRE) if what.contains(" leads ") => Some("leader"),
         // The page shows these as bands, lanes, phases or elections.
         (Some(_), _) | (None, ON_WIRE) => None,
@@ -124,7 +124,7 @@ mod tests {
     fn moments_are_what_is_shown_as_nothing_else() {
         let done = Fact::Done { action: "kill".into(), undo: false, failed: false };
         let phase = Fact::Phase { phase: "faults".into() };
-        let leads = Some(Fact::Role { role: RoleIs::Leader, term: Some(2) });
+        let leads = Some(Fact::Role { role: ReportedRole::Leader, term: Some(2) });
         let events = [
             event(0, ASKED, "n1 reports that it leads in term 2", "n1", leads.clone()),
             event(1, RUN, "faults", "", Some(phase)),

@@ -6,7 +6,7 @@
 
 use super::clocks::{Clocks, signed};
 use super::downsample::Downsampled;
-use super::events::Near;
+use super::events::SortedTimes;
 use super::story::{Messages, Micros, Packets};
 use super::wire::Message;
 use raftq_harness::input;
@@ -123,7 +123,7 @@ impl Trace {
     pub(super) fn read(
         directory: &Path,
         clocks: Clocks,
-        near: &Near,
+        near: &SortedTimes,
         places: &Places<'_>,
         messages: &[Message],
     ) -> io::Result<Self> {
@@ -177,7 +177,7 @@ struct Reading<'a> {
     /// Packets that raftq holds, by queue and packet id.
     waiting: FxHashMap<(u16, u32), Packet>,
     fates: FxHashMap<Key, Option<Became>>,
-    near: &'a Near,
+    near: &'a SortedTimes,
 }
 
 impl Reading<'_> {
@@ -340,7 +340,7 @@ mod tests {
         clocks.learn(1_000_000_000);
         let (nodes, rules) = (["n1".into(), "n2".into()], ["cut".into(), "slow \"ly\"".into()]);
         let places = Places { nodes: &nodes, rules: &rules };
-        Trace::read(directory.path(), clocks, &Near::default(), &places, messages)
+        Trace::read(directory.path(), clocks, &SortedTimes::default(), &places, messages)
             .expect("readable")
     }
 

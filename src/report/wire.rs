@@ -4,7 +4,7 @@
 use super::claimed_roles::{ClaimedRoles, Role};
 use super::clocks::{Clocks, signed};
 use super::downsample::Downsampled;
-use super::events::Near;
+use super::events::SortedTimes;
 use super::story::Micros;
 use crate::datapath::monitor;
 use crate::observe::file::Reader;
@@ -83,7 +83,7 @@ pub(super) struct Wire {
 
 impl Wire {
     /// Reads the file. Fails, with one sentence, only if the first line cannot be read.
-    pub(super) fn read(path: &Path, clocks: Clocks, near: &Near) -> Result<Self, String> {
+    pub(super) fn read(path: &Path, clocks: Clocks, near: &SortedTimes) -> Result<Self, String> {
         let file = input::open(path).map_err(|e| e.to_string())?;
         let mut file = BufReader::with_capacity(1 << 18, file);
         let mut line = String::new();
@@ -133,7 +133,7 @@ struct Reading<'a> {
     clocks: Clocks,
     /// How long before the rules' clock the times of events begin.
     lead: Nanos,
-    near: &'a Near,
+    near: &'a SortedTimes,
     observer: Observer,
     thin: Downsampled<Message>,
     said: ClaimedRoles,
@@ -235,6 +235,6 @@ impl Reading<'_> {
 
 /// Whether messages of this kind are frequent and rarely interesting.
 fn is_common(kind: Kind) -> bool {
-    use Kind::{Append, AppendAnswer, Heartbeat, HeartbeatAnswer, Other};
-    matches!(kind, Append | AppendAnswer | Heartbeat | HeartbeatAnswer | Other)
+    use Kind::{Append, AppendResponse, Heartbeat, HeartbeatResponse, Other};
+    matches!(kind, Append | AppendResponse | Heartbeat | HeartbeatResponse | Other)
 }

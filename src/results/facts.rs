@@ -77,12 +77,12 @@ pub enum Fact {
     /// The state of a node's process has changed.
     State {
         /// The new state.
-        state: NodeIs,
+        state: NodeState,
     },
     /// A node reports another role or term than before.
     Role {
         /// The new role.
-        role: RoleIs,
+        role: ReportedRole,
         /// Its term, if it reports one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         term: Option<u64>,
@@ -92,7 +92,7 @@ pub enum Fact {
 /// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum NodeIs {
+pub enum NodeState {
     /// It runs.
     Up,
     /// It was started, and has not responded yet.
@@ -105,7 +105,7 @@ pub enum NodeIs {
     Removed,
 }
 
-impl NodeIs {
+impl NodeState {
     /// The word for it in messages.
     #[must_use]
     pub const fn word(self) -> &'static str {
@@ -122,7 +122,7 @@ impl NodeIs {
 /// The role that a node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RoleIs {
+pub enum ReportedRole {
     /// It leads.
     Leader,
     /// It follows a leader.

@@ -34,7 +34,4 @@ pub(crate) mod verdict_stored;
 pub mod verdicts;
 pub mod wire_outcome;
 
-/// For counts that a file leaves out while they are 0.
-fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
-    *count == T::default()
-}
+use raftq_common::number::is_zero;

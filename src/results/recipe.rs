@@ -33,7 +33,7 @@ pub struct Recipe {
     pub raftq: String,
     /// The scenario's name.
     pub scenario: String,
-    /// Seed of everything random: decisions, times, choices among nodes, clients' calls.
+    /// Seed of everything random: decisions, times, choices among nodes, clients' operations.
     pub seed: u64,
     /// `--adapter`, if it replaced the scenario's, or the file that was found next to the scenario.
     /// A file is given by its full path.

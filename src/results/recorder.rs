@@ -70,7 +70,7 @@ fn is_empty(nodes: &&[String]) -> bool {
 }
 
 impl Recorder {
-    /// Creates the file in `folder`, for a run that began at `epoch` on this host's clock.
+    /// Creates the file in `directory`, for a run that began at `epoch` on this host's clock.
     pub fn create(directory: &Path, epoch: Nanos) -> io::Result<Self> {
         let path = directory.join(EVENTS);
         let file = OpenOptions::new().create(true).append(true).open(&path)?;

@@ -4,7 +4,7 @@
 //! The sizes show which bytes a node logged around a given time, without parsing the timestamps of
 //! any system.
 
-use super::facts::{Fact, RoleIs};
+use super::facts::{Fact, ReportedRole};
 use super::recorder::{ASKED, Recorder};
 use crate::time::Nanos;
 use raftq_common::clock;
@@ -32,7 +32,7 @@ const ROLES_MAX: usize = 20_000;
 
 /// The size of a log at one time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grown {
+pub struct LogSize {
     /// Time since the start of the run, ns.
     pub run_ns: u64,
     /// The node that writes the log.
@@ -52,7 +52,7 @@ pub struct Reported {
     /// The index of the node.
     pub node: usize,
     /// Its role.
-    pub role: RoleIs,
+    pub role: ReportedRole,
     /// Its term, if it reports one.
     pub term: Option<u64>,
 }
@@ -75,7 +75,7 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Starts the thread. It writes the index of logs into `folder`, and role changes to the
+    /// Starts the thread. It writes the index of logs into `directory`, and role changes to the
     /// recorder.
     pub fn start(directory: &Path, watched: Watched, recorder: &Arc<Recorder>) -> io::Result<Self> {
         let index = if watched.logs.is_empty() {
@@ -119,7 +119,7 @@ struct SamplerThread {
     index: Option<Index>,
     recorder: Arc<Recorder>,
     /// The last recorded role and term of each node.
-    reported: Vec<Option<(RoleIs, Option<u64>)>>,
+    reported: Vec<Option<(ReportedRole, Option<u64>)>>,
     changes: Vec<Reported>,
 }
 
@@ -159,14 +159,14 @@ impl SamplerThread {
         }
     }
 
-    fn report(&self, node: usize, at: Nanos, (role, term): (RoleIs, Option<u64>)) {
+    fn report(&self, node: usize, at: Nanos, (role, term): (ReportedRole, Option<u64>)) {
         let name = &self.watched.nodes[node];
         let term_text = term.map_or(String::new(), |term| format!(" in term {term}"));
         let what = match role {
-            RoleIs::Leader => format!("{name} reports that it leads{term_text}"),
-            RoleIs::Follower => format!("{name} reports that it follows{term_text}"),
-            RoleIs::Leaderless => format!("{name} knows no leader{term_text}"),
-            RoleIs::Silent => format!("{name} does not answer"),
+            ReportedRole::Leader => format!("{name} reports that it leads{term_text}"),
+            ReportedRole::Follower => format!("{name} reports that it follows{term_text}"),
+            ReportedRole::Leaderless => format!("{name} knows no leader{term_text}"),
+            ReportedRole::Silent => format!("{name} does not answer"),
         };
         let fact = Fact::Role { role, term };
         self.recorder.put(at, ASKED, &what, std::slice::from_ref(name), Some(&fact));
@@ -174,12 +174,12 @@ impl SamplerThread {
 }
 
 /// The role and term that a node reports. `None` if it was not asked so far.
-fn said(view: &View) -> Option<(RoleIs, Option<u64>)> {
+fn said(view: &View) -> Option<(ReportedRole, Option<u64>)> {
     match &view.status {
-        Some(status) if status.leads => Some((RoleIs::Leader, status.term)),
-        Some(status) if status.leader.is_some() => Some((RoleIs::Follower, status.term)),
-        Some(status) => Some((RoleIs::Leaderless, status.term)),
-        None if view.at > Duration::ZERO => Some((RoleIs::Silent, None)),
+        Some(status) if status.leads => Some((ReportedRole::Leader, status.term)),
+        Some(status) if status.leader.is_some() => Some((ReportedRole::Follower, status.term)),
+        Some(status) => Some((ReportedRole::Leaderless, status.term)),
+        None if view.at > Duration::ZERO => Some((ReportedRole::Silent, None)),
         None => None,
     }
 }
@@ -204,7 +204,7 @@ impl Index {
         self.bytes[i] = bytes;
         self.lines += 1;
         let is_last = self.lines == LINES_MAX;
-        let line = Grown { run_ns: now.0, node: node.to_owned(), bytes, is_last };
+        let line = LogSize { run_ns: now.0, node: node.to_owned(), bytes, is_last };
         let line = serde_json::to_string(&line).unwrap_or_default();
         if let Err(e) = writeln!(self.file, "{line}") {
             self.lines = LINES_MAX;
@@ -273,7 +273,7 @@ mod tests {
         // The last sample is taken after the last write.
         drop(sampler);
         let lines = read(LOGS);
-        let grown: Vec<Grown> =
+        let grown: Vec<LogSize> =
             lines.lines().map(|line| serde_json::from_str(line).expect("a line")).collect();
         assert_eq!(grown.iter().map(|one| one.bytes).collect::<Vec<_>>(), [4, 8, 14]);
         let said = read(super::super::recorder::EVENTS).matches("\"is\":\"role\"").count();

@@ -116,7 +116,7 @@ pub struct Summary {
     pub unprobed: u64,
     /// Actions on roles and processes, in order.
     pub done: Vec<Happened>,
-    /// The results of the clients' calls, by workload.
+    /// The results of the clients' operations, by workload.
     pub calls: Vec<(Keyword, Counts)>,
     /// Responses to clients that match no entry of the adapter's `answers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -196,7 +196,7 @@ fn unreadable(directory: &Path, e: &io::Error) -> String {
         }
         io::ErrorKind::NotFound => format!(
             "{at}: it has no {SUMMARY}: the run did not finish, or it is not the directory of a \
-             run\n  help: raftq check {at}/history*.jsonl judges the calls made until then"
+             run\n  help: raftq check {at}/history*.jsonl judges the operations made until then"
         ),
         _ => format!("{at}: cannot read {SUMMARY} ({e})\n  {help}"),
     }

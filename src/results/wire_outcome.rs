@@ -378,7 +378,7 @@ impl ElectionOutcome {
         let led = match (&self.leader, self.took_s) {
             (Some(leader), Some(took)) => format!("{leader} led after {:.0} ms", took * 1e3),
             (Some(leader), None) => format!("{leader} led"),
-            (None, _) => "nobody led".into(),
+            (None, _) => "no node led".into(),
         };
         text + &stood.into_iter().chain([led]).collect::<Vec<_>>().join("; ")
     }

@@ -107,13 +107,13 @@ pub struct Load {
     pub skew: f64,
     /// Weights by function; empty for the workload's defaults.
     pub mix: Vec<(Function, u32)>,
-    /// Pause between a client's calls.
+    /// Pause between a client's operations.
     pub think: Nanos,
-    /// The time after which a client gives up a call.
+    /// The time after which a client gives up an operation.
     pub timeout: Nanos,
     /// Whether a client stays with its node, whatever the node answers.
     pub sticky: bool,
-    /// The number of calls after which a new key replaces a key; limits the cost of checks.
+    /// The number of operations after which a new key replaces a key; limits the cost of checks.
     pub per_key: u32,
     /// Values are filled up to this many bytes.
     pub value_size: u32,

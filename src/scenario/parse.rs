@@ -260,7 +260,7 @@ fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
     if timeout == Nanos::ZERO
         && let Some(at) = object.key("timeout")
     {
-        let message = "without any time every call fails";
+        let message = "without any time every operation fails";
         reader.report(Diagnostic::error(message).at(at).help("write `timeout: 1s`"));
     }
     let sticky = reader.field(&object, "sticky", Reader::boolean).is_some_and(|flag| flag.value);
@@ -350,7 +350,7 @@ fn mix(
         }
     }
     if mix.iter().all(|(_, weight)| *weight == 0) {
-        let message = "this mix never calls anything";
+        let message = "this mix has no operation";
         reader.report(Diagnostic::error(message).at(node.span).help("give at least one a weight"));
         return None;
     }

@@ -73,7 +73,7 @@ rules: []
         "`moon` is not valid",
         "did you mean `register`?",
         "s.yaml:2:37",
-        "every call fails",
+        "every operation fails",
         "longer than a day",
         "did you mean `linearizable`?",
         "no key `extra`",
@@ -87,7 +87,7 @@ fn a_mix_that_never_calls_and_unknown_functions_are_refused() {
     let mix = |mix: &str| {
         refused(&format!("cluster: {{ adapter: e }}\nload: {{ workload: set, mix: {mix} }}\n"))
     };
-    assert!(mix("{ add: 0 }").contains("never calls anything"));
+    assert!(mix("{ add: 0 }").contains("has no operation"));
     assert!(mix("{ ad: 1 }").contains("did you mean `add`?"));
     assert!(mix("{ cas: 1 }").contains("it has read, add"));
 }

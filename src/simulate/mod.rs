@@ -27,14 +27,15 @@ use crate::observe::Turn;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
 use crate::rules::table::Node;
-use crate::simulate::capture::{Capture, IpPacket, Recorded, Unread};
+use crate::simulate::capture::{Capture, IpPacket, Recorded};
+use crate::simulate::output::unwritten;
 use crate::time::Nanos;
 use crate::wire::Listener;
 use outcome_text::Fate;
-use output::{Happened, Say};
+use output::{SimulatedEvent, SimulationOutput};
+use raftq_common::Error;
 use raftq_harness::number::{to_u16, to_u32};
 use std::collections::HashMap;
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -44,25 +45,6 @@ const ZERO: Nanos = Nanos::from_secs(1);
 
 /// The longest gap in a capture: everything that rules do meanwhile is simulated step by step.
 const GAP_MAX: Nanos = Nanos::from_secs(6 * 3_600);
-
-/// Why a simulation ended early.
-#[derive(Debug)]
-pub enum Failure {
-    /// The capture cannot be read further.
-    Capture(Unread),
-    /// The rules need information that a recording does not have.
-    Rules(String),
-    /// The packet with this number comes too long after the one before it.
-    Gap(u64),
-    /// The output cannot be written.
-    Output(io::Error),
-}
-
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        Self::Output(error)
-    }
-}
 
 /// A running simulation.
 pub struct Simulation {
@@ -104,7 +86,7 @@ pub struct SimulationResults {
 impl Simulation {
     /// Prepares the simulation of a table. Fails if a rule depends on the leader, but the cluster
     /// names no protocol by which messages could show it.
-    pub fn new(table: Table, mtu: u32) -> Result<Self, Failure> {
+    pub fn new(table: Table, mtu: u32) -> Result<Self, Error> {
         let roles = roles::Binder::new(&table)?;
         let schedule = Schedule::new(&table);
         let names = table.nodes.iter().map(|node| node.name.clone()).collect();
@@ -136,14 +118,19 @@ impl Simulation {
     pub fn run(
         mut self,
         capture: &mut Capture,
-        say: &mut dyn Say,
-    ) -> Result<SimulationResults, Failure> {
+        say: &mut dyn SimulationOutput,
+    ) -> Result<SimulationResults, Error> {
         let mut first = None;
-        while let Some(recorded) = capture.next_packet().map_err(Failure::Capture)? {
+        while let Some(recorded) = capture.next_packet()? {
             let first = *first.get_or_insert(recorded.at_ns);
             let at = ZERO + Nanos(recorded.at_ns.saturating_sub(first));
             if at.saturating_sub(self.now) > GAP_MAX && recorded.at_ns > first {
-                return Err(Failure::Gap(recorded.number));
+                let number = recorded.number;
+                return Err(Error::input_with_hint(
+                    format!("packet {number} comes more than 6 hours after the one before it"),
+                    "packets are processed with the times of the recording: split the file there, \
+                     or correct the time of the packet",
+                ));
             }
             self.backwards += u64::from(recorded.at_ns < first || at < self.now);
             self.pass_time(at.max(self.now), say)?;
@@ -161,7 +148,7 @@ impl Simulation {
     }
 
     /// Does everything that is due until then, each at its time.
-    fn pass_time(&mut self, until: Nanos, say: &mut dyn Say) -> Result<(), Failure> {
+    fn pass_time(&mut self, until: Nanos, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         loop {
             let phases = self.table.phases.iter().flat_map(|phase| [phase.start, phase.end]);
             let scheduled = self.schedule.poll_at().into_iter().chain(phases);
@@ -174,13 +161,13 @@ impl Simulation {
     }
 
     /// Processes one moment: starts and ends rules, and releases packets that are due.
-    fn step(&mut self, now: Nanos, say: &mut dyn Say) -> Result<(), Failure> {
+    fn step(&mut self, now: Nanos, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         self.now = now;
         self.follow_schedule(say)?;
         self.let_out(say)
     }
 
-    fn let_out(&mut self, say: &mut dyn Say) -> Result<(), Failure> {
+    fn let_out(&mut self, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         let (mut edges, mut out) = (Vec::new(), Vec::new());
         let mut silenced = Vec::new();
         let mut release = |release| out.push(release);
@@ -211,13 +198,13 @@ impl Simulation {
             let (src, dst) = (rst.src.socket_addr(), rst.dst.socket_addr());
             let what = format!("a RST from {src} to {dst}, at {}", rst.seq);
             let at = self.now.saturating_sub(ZERO);
-            say.happened(&Happened { at, rule: None, what })?;
+            say.happened(&SimulatedEvent { at, rule: None, what }).map_err(unwritten)?;
         }
         Ok(())
     }
 
     /// Judges a packet, as the verdict loop does.
-    fn take(&mut self, recorded: &Recorded, say: &mut dyn Say) -> Result<(), Failure> {
+    fn take(&mut self, recorded: &Recorded, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         let token = Token { queue: 0, id: to_u32(recorded.number) };
         let (fate, link, rule, extras) = match &recorded.ip {
             None => (Fate::Other, None, None, Extras::default()),
@@ -234,7 +221,8 @@ impl Simulation {
         let (number, link) = (recorded.number, link.map(|link| self.ends(link)));
         let at = self.now.saturating_sub(ZERO);
         let now = self.now;
-        say.packet(&output::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })?;
+        say.packet(&output::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })
+            .map_err(unwritten)?;
         let mut turns = Vec::new();
         self.engine.report_turns(|turned| {
             turns.push(turned);
@@ -328,7 +316,7 @@ impl Simulation {
         }
     }
 
-    fn left(&mut self, release: Release, say: &mut dyn Say) -> io::Result<()> {
+    fn left(&mut self, release: Release, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         let copy = release.token.queue == COPIES;
         let place = to_u16(release.token.id);
         self.parcels.free(if copy { Some(place) } else { release.slot });
@@ -337,10 +325,10 @@ impl Simulation {
         let number = of.unwrap_or(u64::from(release.token.id));
         let at = self.now.saturating_sub(ZERO);
         let (dropped, trimmed) = (release.drop, release.trimmed);
-        say.left(&output::Left { number, at, link, dropped, trimmed, copy })
+        say.left(&output::Released { number, at, link, dropped, trimmed, copy }).map_err(unwritten)
     }
 
-    fn turned(&mut self, turned: &Turned, say: &mut dyn Say) -> Result<(), Failure> {
+    fn turned(&mut self, turned: &Turned, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         let name = |node: NodeId| self.names[usize::from(node.0)].clone();
         let what = match turned.turn {
             Turn::LeaderElected { node, term } => format!("{} leads in term {term}", name(node)),
@@ -349,8 +337,8 @@ impl Simulation {
             }
             Turn::TermChange { .. } | Turn::FirstEntry { .. } => return Ok(()),
         };
-        let happened = Happened { at: turned.at, rule: None, what };
-        Ok(say.happened(&happened)?)
+        let happened = SimulatedEvent { at: turned.at, rule: None, what };
+        say.happened(&happened).map_err(unwritten)
     }
 
     fn ends(&self, link: LinkId) -> [&str; 2] {
@@ -369,9 +357,15 @@ impl Simulation {
 }
 
 /// Reports what a rule does, `at` on the engine's clock.
-fn announce(at: Nanos, rule: &str, what: &str, say: &mut dyn Say) -> Result<(), Failure> {
+fn announce(
+    at: Nanos,
+    rule: &str,
+    what: &str,
+    say: &mut dyn SimulationOutput,
+) -> Result<(), Error> {
     let at = at.saturating_sub(ZERO);
-    Ok(say.happened(&Happened { at, rule: Some(rule.to_owned()), what: what.to_owned() })?)
+    say.happened(&SimulatedEvent { at, rule: Some(rule.to_owned()), what: what.to_owned() })
+        .map_err(unwritten)
 }
 
 /// Whether a node's address does not identify the sender of a packet: other nodes have the same, or

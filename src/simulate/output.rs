@@ -8,6 +8,8 @@ use crate::engine::Extras;
 use crate::results::outcome::RuleOutcome;
 use crate::results::summary;
 use crate::time::Nanos;
+use raftq_common::Error;
+use raftq_common::exit_codes::{ENVIRONMENT, HOLDS};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -38,7 +40,7 @@ pub struct Packet<'a> {
 
 /// A packet that was held, and leaves.
 #[derive(Clone, Copy, Debug)]
-pub struct Left<'a> {
+pub struct Released<'a> {
     /// Its number in the capture.
     pub number: u64,
     /// Time since the first packet.
@@ -55,7 +57,7 @@ pub struct Left<'a> {
 
 /// Something else that happened.
 #[derive(Clone, Debug)]
-pub struct Happened {
+pub struct SimulatedEvent {
     /// Time since the first packet.
     pub at: Nanos,
     /// The rule or fault. `None` for events that were read on the wire.
@@ -65,13 +67,22 @@ pub struct Happened {
 }
 
 /// Receives the output of a simulation.
-pub trait Say {
+pub trait SimulationOutput {
     /// A packet was judged.
     fn packet(&mut self, packet: &Packet<'_>) -> io::Result<()>;
     /// A packet that was held leaves.
-    fn left(&mut self, left: &Left<'_>) -> io::Result<()>;
+    fn left(&mut self, left: &Released<'_>) -> io::Result<()>;
     /// Something happened.
-    fn happened(&mut self, happened: &Happened) -> io::Result<()>;
+    fn happened(&mut self, happened: &SimulatedEvent) -> io::Result<()>;
+}
+
+/// The error of output that cannot be written. A reader that closed the pipe, as `head` does, ends
+/// raftq with the exit code 0.
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+#[must_use]
+pub fn unwritten(error: io::Error) -> Error {
+    let code = if error.kind() == io::ErrorKind::BrokenPipe { HOLDS } else { ENVIRONMENT };
+    Error { code, ..Error::new(format!("the output cannot be written ({error})")) }
 }
 
 /// The format of the output.
@@ -189,7 +200,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-impl<W: Write> Say for Writer<W> {
+impl<W: Write> SimulationOutput for Writer<W> {
     fn packet(&mut self, packet: &Packet<'_>) -> io::Result<()> {
         let Packet { number, at, link, fate, rule, extras, now, zero } = *packet;
         self.packets += 1;
@@ -220,8 +231,8 @@ impl<W: Write> Say for Writer<W> {
         self.line(&number.to_string(), at, &shown(link), &words)
     }
 
-    fn left(&mut self, left: &Left<'_>) -> io::Result<()> {
-        let Left { number, at, link, dropped, trimmed, copy } = *left;
+    fn left(&mut self, left: &Released<'_>) -> io::Result<()> {
+        let Released { number, at, link, dropped, trimmed, copy } = *left;
         if self.summary {
             return Ok(());
         }
@@ -240,8 +251,8 @@ impl<W: Write> Say for Writer<W> {
         self.line("", at, &shown(link), &format!("{who} {number} {what}"))
     }
 
-    fn happened(&mut self, happened: &Happened) -> io::Result<()> {
-        let Happened { at, rule, what } = happened;
+    fn happened(&mut self, happened: &SimulatedEvent) -> io::Result<()> {
+        let SimulatedEvent { at, rule, what } = happened;
         if self.summary {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 //! The leader is known from the messages up to that time. A set that is chosen among all nodes does
 //! not depend on a leader, and is chosen from the seed when it is needed.
 
-use super::{Failure, Say, Simulation, ZERO, announce};
+use super::{Simulation, SimulationOutput, ZERO, announce};
 use crate::control::phases;
 use crate::engine::Silenced;
 use crate::nemesis::binding;
@@ -13,6 +13,7 @@ use crate::rules::Table;
 use crate::rules::table::binding::Draws;
 use crate::rules::table::{NodeBits, OpenSet, OpenSides, ProcessAction};
 use crate::time::Nanos;
+use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::collections::HashSet;
 
@@ -28,7 +29,7 @@ pub(super) struct Binder {
 }
 
 impl Binder {
-    pub(super) fn new(table: &Table) -> Result<Self, Failure> {
+    pub(super) fn new(table: &Table) -> Result<Self, Error> {
         let binder = Self {
             table: table.clone(),
             waiting: HashSet::new(),
@@ -39,11 +40,13 @@ impl Binder {
         let all = rules.chain((0..table.faults.len()).map(Scheduled::Fault));
         let needs = all.filter(|what| binder.needs_leader(*what)).map(|what| binder.name(what));
         if let (None, Some(rule)) = (table.protocol, needs.min()) {
-            return Err(Failure::Rules(format!(
-                "`{rule}` needs the leader, and the cluster has no protocol to find it in the \
-                 packets\n  help: add `protocol:` to `cluster`, or name the node: `--set \
-                 NAME=NODE` for a group"
-            )));
+            return Err(Error::input_with_hint(
+                format!(
+                    "`{rule}` needs the leader, and the cluster has no protocol to find it in the \
+                     packets"
+                ),
+                "add `protocol:` to `cluster`, or name the node: `--set NAME=NODE` for a group",
+            ));
         }
         Ok(binder)
     }
@@ -69,7 +72,7 @@ impl Binder {
 
 impl Simulation {
     /// Starts and ends what the engine does not start and end by itself.
-    pub(super) fn follow_schedule(&mut self, say: &mut dyn Say) -> Result<(), Failure> {
+    pub(super) fn follow_schedule(&mut self, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         let t = self.now.saturating_sub(ZERO);
         let before = (self.looked > Nanos::ZERO).then(|| self.looked.saturating_sub(ZERO));
         for happened in phases::between(&self.table, before, t) {
@@ -85,7 +88,12 @@ impl Simulation {
         Ok(())
     }
 
-    fn begin(&mut self, what: Scheduled, n: u64, say: &mut dyn Say) -> Result<(), Failure> {
+    fn begin(
+        &mut self,
+        what: Scheduled,
+        n: u64,
+        say: &mut dyn SimulationOutput,
+    ) -> Result<(), Error> {
         let name = self.roles.name(what).to_owned();
         let leader = self.engine.leader();
         let needs = self.roles.needs_leader(what);
@@ -133,8 +141,8 @@ impl Simulation {
         action: ProcessAction,
         nodes: &[NodeId],
         by: &str,
-        say: &mut dyn Say,
-    ) -> Result<(), Failure> {
+        say: &mut dyn SimulationOutput,
+    ) -> Result<(), Error> {
         let name = self.roles.table.faults[fault].name.clone();
         let names: Vec<_> =
             nodes.iter().map(|node| self.names[usize::from(node.0)].as_str()).collect();
@@ -144,7 +152,11 @@ impl Simulation {
 
     /// Handles the silence of nodes for a fault. What takes a moment with a real process is over at
     /// once here. Only a host that crashed stays silent until it would be started again.
-    pub(super) fn silenced(&mut self, one: &Silenced, say: &mut dyn Say) -> Result<(), Failure> {
+    pub(super) fn silenced(
+        &mut self,
+        one: &Silenced,
+        say: &mut dyn SimulationOutput,
+    ) -> Result<(), Error> {
         let i = usize::from(one.fault);
         let action = self.roles.table.faults[i].action;
         let nodes: Vec<NodeId> = (0..to_u16(self.names.len()))
@@ -171,7 +183,7 @@ impl Simulation {
         Ok(())
     }
 
-    fn end(&mut self, what: Scheduled, say: &mut dyn Say) -> Result<(), Failure> {
+    fn end(&mut self, what: Scheduled, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         self.schedule.ended(what);
         let Scheduled::Fault(i) = what else { return Ok(()) };
         let fault = &self.roles.table.faults[i];

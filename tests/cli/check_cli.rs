@@ -2,11 +2,12 @@
 
 use raftq_harness::check::Budget;
 use raftq_harness::clock::pause;
+use raftq_testkit::cli::printed;
 use serde_json::Value;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 const HEADER: &str = "{\"raftq_history\":1,\"workload\":\"register\"}\n";
@@ -18,13 +19,10 @@ fn check() -> Command {
 }
 
 fn judged(args: &[&Path]) -> (Option<i32>, String, String) {
-    let output = check().args(args).output();
-    let Output { status, stdout, stderr } = output.expect("raftq runs");
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    (status.code(), text(stdout), text(stderr))
+    printed(check().args(args))
 }
 
-/// A call of one process that starts at `t` and is answered at once.
+/// An operation of one process that starts at `t` and is answered at once.
 fn call(t: u32, f: &str, value: &str) -> String {
     let line = |t: u32, kind: &str| {
         format!(
@@ -116,7 +114,7 @@ fn what_cannot_be_judged_is_reported_and_the_others_are_judged() {
         (file(directory.path(), "empty.jsonl", ""), "empty.jsonl is empty"),
         (file(directory.path(), "notes.txt", "hello\n"), "notes.txt is not a history"),
         (file(directory.path(), "binary", "\u{0}\u{1}\u{2}"), "binary is not a history"),
-        // Line 3 is the first answer; the parser has read to the end of the invalid word.
+        // Line 3 is the first response; the parser has read to the end of the invalid word.
         (broken, "broken.jsonl:3:32: not a line of a history, such as {"),
     ];
     for (path, why) in &refused {
@@ -133,7 +131,7 @@ fn a_file_that_is_cut_within_a_line_is_judged_as_far_as_it_goes() {
     let text = violating();
     let cut = file(directory.path(), "cut.jsonl", &text[..text.len() - 10]);
     let (code, stdout, _) = judged(&[&cut]);
-    // The wrong answer is cut off, and no other read was answered.
+    // The wrong response is cut off, and no other read was answered.
     assert_eq!(code, Some(2), "{stdout}");
     assert!(stdout.contains("none of 1 reads succeeded"), "{stdout}");
     assert!(stdout.contains("note: line 5, the last, is cut off"), "{stdout}");

@@ -6,7 +6,7 @@ use std::process::Command;
 
 const SHIPPED: &str = include_str!("../../adapters/etcd/adapter.yaml");
 
-/// Runs `raftq get` with an empty cache in `folder`.
+/// Runs `raftq get` with an empty cache in `directory`.
 fn get(directory: &Path, what: &str) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftq"));
     command.env("XDG_CACHE_HOME", directory).arg("get").arg(what);
@@ -17,7 +17,7 @@ fn get(directory: &Path, what: &str) -> (Option<i32>, String) {
 #[test]
 fn a_system_is_downloaded_once_and_can_be_started() {
     let directory = tempfile::tempdir().expect("a directory");
-    // The shipped adapter finds the programs of `make setup`. This one has other places.
+    // The shipped adapter finds the binaries of `make setup`. This one has other places.
     let adapter = directory.path().join("own.yaml");
     let text = SHIPPED
         .replace("tool(\"etcd/", "tool(\"own/")
@@ -81,7 +81,7 @@ fn a_release_that_is_too_old_or_has_another_checksum_is_not_kept() {
     fs::write(&adapter, text).expect("a file");
     let (code, said) = get(directory.path(), &adapter.display().to_string());
     assert!(code == Some(5) && said.contains("it is too old (etcd Version: 3."), "{said}");
-    assert!(said.contains("own.yaml:v3.5` downloads its program"), "{said}");
+    assert!(said.contains("own.yaml:v3.5` downloads its binary"), "{said}");
     let (code, said) = get(directory.path(), &format!("{}:3.5", adapter.display()));
     assert!(code == Some(5) && said.contains(".whl has the checksum sha256:"), "{said}");
     assert_eq!(fs::read_dir(directory.path().join("raftq")).expect("the cache").count(), 0);

@@ -78,7 +78,7 @@ fn a_connection_lost_during_a_write_is_not_reopened() {
     stream.write_all(b"PONG\r\n").expect("a client");
     assert!(driver.receive().contains(r#""ready":true"#));
     driver.say(r#"{"id": 1, "op": "write", "key": "k", "value": "v", "limit_ms": 60000}"#);
-    // The server reads the write, and closes the connection without an answer.
+    // The server reads the write, and closes the connection without a response.
     read_until(&mut stream, "$KV.b.k");
     drop(stream);
     assert_eq!(driver.receive(), "", "it ends without a word about the call");

@@ -30,7 +30,7 @@ fn address(node: usize, port: u16) -> SocketAddr {
     SocketAddr::from(([127, high.max(1), low, node as u8], port))
 }
 
-/// Sends one request. Returns status and JSON, or `None` without an answer.
+/// Sends one request. Returns status and JSON, or `None` without a response.
 fn call(node: usize, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
     let mut stream = TcpStream::connect_timeout(&client(node), Duration::from_secs(1)).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(6))).ok()?;

@@ -5,11 +5,11 @@
 
 use raftq::report::story::Story;
 use raftq::report::{REPORT, read_story};
+use raftq_testkit::cli::raftq;
 use serde_json::Value;
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tempfile::TempDir;
 
 fn tests() -> &'static Path {
@@ -73,12 +73,6 @@ fn copy(name: &str) -> TempDir {
         }
     }
     copy
-}
-
-fn raftq(args: &[&str]) -> (Option<i32>, String, String) {
-    let done = Command::new(env!("CARGO_BIN_EXE_raftq")).args(args).output().expect("raftq runs");
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("UTF-8");
-    (done.status.code(), text(done.stdout), text(done.stderr))
 }
 
 fn shown(path: &Path) -> String {

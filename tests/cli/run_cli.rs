@@ -1,22 +1,12 @@
 //! Invalid scenarios and histories are reported without root, and before anything is started.
 
 use raftq_harness::clock::wait_for;
+use raftq_testkit::cli::raftq;
 use raftq_testkit::terminal::Terminal;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
 use std::time::Duration;
-
-fn raftq(args: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_raftq"))
-        .args(args)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output();
-    let Output { status, stdout, stderr } = output.expect("raftq runs");
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    (status.code(), text(stdout), text(stderr))
-}
 
 fn refused(text: &str) -> String {
     let directory = tempfile::tempdir().expect("a directory");
@@ -31,7 +21,7 @@ fn refused(text: &str) -> String {
 fn unknown_adapters_workloads_and_checks_are_bad_input() {
     let message = refused("cluster: { adapter: zookeeper }\nload: { workload: set }\nrules: []\n");
     assert!(
-        message.contains("unknown adapter `zookeeper`") && message.contains("etcd"),
+        message.contains("unknown adapter `zookeeper`") && message.contains("s.yaml:1:21"),
         "{message}"
     );
     let message = refused("cluster: { adapter: etcd:nine }\nload: { workload: set }\nrules: []\n");
@@ -63,12 +53,6 @@ fn rules_that_contradict_themselves_are_refused_in_the_scenario_s_own_lines() {
     ] {
         assert!(message.contains(part), "{part}:\n{message}");
     }
-}
-
-#[test]
-fn an_adapter_that_is_unknown_is_shown_in_its_line() {
-    let message = refused("cluster: { adapter: zookeeper }\nload: { workload: set }\nrules: []\n");
-    assert!(message.contains("s.yaml:1:21"), "{message}");
 }
 
 #[test]
@@ -144,24 +128,6 @@ fn an_attached_raftq_does_nothing_to_processes_and_knows_no_leader() {
         assert!(code == Some(4) || code == Some(5), "{stderr}");
         assert!(stderr.contains(part), "{stderr}");
     }
-}
-
-#[test]
-fn check_reports_violations_in_words_and_by_its_exit_code() {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/tests/histories");
-    let path = |name: &str| own.join(name).display().to_string();
-    let bad = path("a-stale-read-violates-linearizable.jsonl");
-    let (code, stdout, _) = raftq(&["check", &bad]);
-    assert_eq!(code, Some(1));
-    assert!(stdout.contains("> ") && stdout.contains("read k: a"), "{stdout}");
-    let good = path("removed-and-made-again.jsonl");
-    let (code, stdout, _) = raftq(&["check", "--json", &good]);
-    assert_eq!(code, Some(0));
-    let json: serde_json::Value = serde_json::from_str(&stdout).expect("JSON");
-    assert_eq!(json[0]["judgement"]["checks"][0]["verdict"], "holds");
-    let (code, _, stderr) = raftq(&["check", "Cargo.toml"]);
-    assert_eq!(code, Some(4));
-    assert!(stderr.contains("Cargo.toml is not a history"), "{stderr}");
 }
 
 #[test]
@@ -298,6 +264,6 @@ fn alone_on_a_terminal_it_says_where_to_begin() {
         wait_for("text", limit, step, || terminal.text().contains("raftq demo").then_some(()));
     assert!(shown.is_ok(), "{}", terminal.text());
     // Anywhere else the whole help is printed, as before.
-    let (code, _, stderr) = raftq(&[]);
+    let (code, _, stderr) = raftq::<&str>(&[]);
     assert!(code == Some(4) && stderr.contains("Usage:"), "{stderr}");
 }

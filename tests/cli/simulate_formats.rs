@@ -243,7 +243,7 @@ fn files_that_cannot_be_read_are_refused_at_their_packet() {
     assert!(lab.wrong("simple.pcapng").contains("packet 1: it has no time"));
 }
 
-/// For any contents of a file the result is an answer or an error, never a panic.
+/// For any contents of a file the result is a response or an error, never a panic.
 #[test]
 fn damaged_files_never_panic() {
     let lab = Lab::new();
@@ -270,7 +270,7 @@ fn damaged_files_never_panic() {
                 {
                     Ok(capture) => capture,
                     Err(unread) => {
-                        assert!(!unread.why.is_empty());
+                        assert!(!unread.message.is_empty());
                         continue;
                     }
                 };

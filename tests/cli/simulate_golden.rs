@@ -4,6 +4,7 @@
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 
+use raftq_testkit::cli::printed;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,15 +16,10 @@ fn tests() -> PathBuf {
 }
 
 fn simulate(rules: &Path, pcap: &Path, more: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_raftq"))
-        .arg("simulate")
-        .args([rules, pcap])
-        .args(more)
-        .output()
-        .expect("raftq can be started");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {errors}", rules.display());
-    String::from_utf8(output.stdout).expect("the output is UTF-8")
+    let (code, stdout, stderr) =
+        printed(Command::new(raftq_testkit::RAFTQ).arg("simulate").args([rules, pcap]).args(more));
+    assert_eq!(code, Some(0), "{}: {stderr}", rules.display());
+    stdout
 }
 
 /// The result of a rule file, in short form.

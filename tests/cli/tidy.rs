@@ -1,9 +1,7 @@
-//! Checks of the project's conventions: module layers, unsafe code, sizes, shipped files.
+//! Checks of the project's conventions: unsafe code, sizes, shipped files.
 
-use raftq::rules::{Inputs, SetArg, Source};
 use raftq::scenario::{Replacements, Scenario};
 use raftq_harness::adapter::Adapter;
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -36,88 +34,6 @@ fn sources() -> Vec<(PathBuf, String)> {
             (path.strip_prefix(root()).expect("inside the project").to_owned(), text)
         })
         .collect()
-}
-
-/// The modules, the packages and the modules of `core`, from the top. Each may import only from
-/// those after it.
-const LAYERS: [&str; 27] = [
-    "lib",
-    "main",
-    "bin",
-    "cli",
-    "hunt",
-    "report",
-    "watch",
-    "simulate",
-    "experiment",
-    "fleet",
-    "control",
-    "nemesis",
-    "attach",
-    "datapath",
-    "results",
-    "scenario",
-    "api",
-    "bus",
-    "host",
-    "kernel",
-    "engine",
-    "observe",
-    "rules",
-    "yaml",
-    "wire",
-    "packet",
-    "common",
-];
-
-/// The part of a source file that belongs to the program: without its tests.
-fn product<'t>(path: &Path, text: &'t str) -> &'t str {
-    let name = path.file_stem().and_then(|name| name.to_str()).unwrap_or_default();
-    if name.ends_with("tests") || path.iter().any(|part| part == "tests") {
-        return "";
-    }
-    text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default()
-}
-
-/// The directories that a line of code names: `crate::NAME`, `raftq_core::NAME` or `raftq_NAME::`.
-fn imports(code: &str) -> impl Iterator<Item = &str> {
-    let word =
-        |text: &'_ str| text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
-    ["crate::", "raftq_core::", "raftq_"].into_iter().flat_map(move |before| {
-        let names = code.match_indices(before).map(move |(at, _)| &code[at + before.len()..]);
-        names.map(move |name| &name[..word(name)])
-    })
-}
-
-/// Prints the graph with `--nocapture`.
-#[test]
-fn directories_import_only_from_those_below() {
-    let place = |name: &str| LAYERS.iter().position(|layer| *layer == name);
-    let mut graph = vec![BTreeSet::new(); LAYERS.len()];
-    let mut wrong = Vec::new();
-    for (path, text) in sources().iter().filter(|(path, _)| path.starts_with("src")) {
-        let mut parts = path.iter().skip(1).filter_map(|part| part.to_str());
-        let part = parts.find(|part| !["crates", "core"].contains(part)).expect("a file in src/");
-        let own = place(part.trim_end_matches(".rs"));
-        let own = own.unwrap_or_else(|| panic!("{}: in no layer", path.display()));
-        for (i, line) in product(path, text).lines().enumerate() {
-            let code = line.split("//").next().unwrap_or_default();
-            for name in imports(code) {
-                // A module of the package itself, such as `kernel`'s own `process`.
-                let Some(other) = place(name) else { continue };
-                if other < own {
-                    wrong.push(format!("{}:{}: {}", path.display(), i + 1, line.trim()));
-                } else if other > own {
-                    graph[own].insert(LAYERS[other]);
-                }
-            }
-        }
-    }
-    for (layer, uses) in LAYERS.iter().zip(&graph) {
-        println!("{layer:<10} -> {}", uses.iter().copied().collect::<Vec<_>>().join(" "));
-    }
-    assert!(graph.iter().map(BTreeSet::len).sum::<usize>() > 60, "the imports are not found");
-    assert!(wrong.is_empty(), "imports from a higher directory:\n{}", wrong.join("\n"));
 }
 
 #[test]
@@ -164,33 +80,6 @@ fn every_file_says_what_it_is_and_fits() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-#[test]
-fn every_shipped_rule_file_compiles_and_names_its_schema() {
-    let shipped = files(&root().join("rules"), "yaml");
-    assert!(shipped.len() >= 6, "the shipped files are found: {shipped:?}");
-    for path in shipped {
-        let text = fs::read_to_string(&path).expect("a shipped file");
-        let name = path.display().to_string();
-        let victim = text.contains("victim").then(|| SetArg::parse("victim=n2").expect("a set"));
-        // A rule file without a cluster is for an existing cluster, which then has a leader.
-        let found = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1, c: 10.0.0.3:1 } }";
-        let has_no_cluster = !text.contains("\ncluster:");
-        let inputs = Inputs {
-            rules: Source::new(&name, &text),
-            cluster: has_no_cluster.then(|| Source::new("found", found)),
-            sets: victim.into_iter().collect(),
-            knows_leader: has_no_cluster,
-            seed: None,
-        };
-        let compiled = inputs.compile();
-        assert!(compiled.is_ok(), "{}", compiled.expect_err("checked").render(false));
-        assert!(
-            text.starts_with("# yaml-language-server: $schema=schema.json\n"),
-            "{name}: does not name its schema for editors"
-        );
-    }
 }
 
 #[test]

@@ -6,9 +6,9 @@ use proptest::sample::{Index, select, subsequence};
 use raftq::engine::{Changes, Content, Engine, Keep, Limits, Prepared, Release, Token, Verdict};
 use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
 use raftq::rules::table::{
-    Action, Bounds, Delay, Distribution, Dropped, Filter, FlowAge, MessageFilter, Narrow, Node,
-    OpenSet, OpenSides, OpenWord, Order, Place, RoleWord, Rule, Table, Trigger, Unattributed,
-    Window,
+    Action, Bounds, Delay, Distribution, Dropped, Filter, FlowAge, MessageFilter, Node, OpenSet,
+    OpenSides, OpenWord, Order, PacketConditions, Place, RoleWord, Rule, Table, Trigger,
+    Unattributed, Window,
 };
 use raftq::time::Nanos;
 use raftq::wire::{Kind, Message};
@@ -142,11 +142,11 @@ fn filters() -> impl Strategy<Value = Filter> {
             every_nth,
             first,
             message,
-            narrow: Narrow::default(),
+            narrow: PacketConditions::default(),
         })
 }
 
-const KINDS: [Kind; 4] = [Kind::VoteRequest, Kind::Append, Kind::Heartbeat, Kind::AppendAnswer];
+const KINDS: [Kind; 4] = [Kind::VoteRequest, Kind::Append, Kind::Heartbeat, Kind::AppendResponse];
 
 fn messages() -> impl Strategy<Value = Message> {
     (select(KINDS.to_vec()), 1_u64..5, 0_u32..2).prop_map(|(kind, term, entries)| {

@@ -178,7 +178,7 @@ fn what_is_written_is_what_is_asked() {
     );
     let about = |i: usize| table.rules[i].filter.message.expect("messages");
     let kinds: Vec<Kind> = about(0).kinds().collect();
-    assert_eq!(kinds, [Kind::VoteAnswer, Kind::AppendAnswer]);
+    assert_eq!(kinds, [Kind::VoteResponse, Kind::AppendResponse]);
     assert_eq!(about(0).term, Some(Bounds { least: 3, most: u64::MAX }));
     assert_eq!((about(0).granted, about(0).from_role), (Some(false), None));
     assert_eq!(about(1).kinds().count(), Kind::ALL.len());

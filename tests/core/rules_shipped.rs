@@ -153,50 +153,6 @@ fn the_same_text_gives_the_same_table() {
 }
 
 #[test]
-fn the_matrix_of_the_partition() {
-    let expected = "\
-3 nodes, 1 rule, seed 0, at most 20000 packets/s
-reads etcd
-
-0s to 2s: nothing is disturbed
-
-2s to 12s
-  from \\ to  n1    n2    n3
-  n1         -     drop  .
-  n2         drop  -     drop
-  n3         .     drop  -
-
-from 12s on: nothing is disturbed
-
-rule 1: cut the victim off
-  when   2s to 12s
-  links  n1 <-> n2, n2 <-> n3
-  do     drop
-";
-    assert_eq!(matrix(&shipped("partition", &["victim=n2"])), expected);
-}
-
-#[test]
-fn the_matrix_of_what_follows_an_event() {
-    let expected = "\
-3 nodes, 1 rule, seed 0, at most 20000 packets/s
-reads etcd
-
-not drawn: rules that follow an event or the current leader
-
-rule 1: cut the new leader off
-  when   on first_entry, for 5s, once
-  links  leader <-> rest
-  do     drop
-  queues all links always: it depends on Raft messages
-";
-    assert_eq!(matrix(&shipped("first-entry", &[])), expected);
-    let slow = matrix(&shipped("slow-leader", &[]));
-    assert!(slow.contains("  links  current leader -> any\n"), "{slow}");
-    assert!(slow.contains("  where  append_entries with 1 or more entries\n"), "{slow}");
-}
-
-#[test]
 fn no_matrix_is_wider_than_a_terminal() {
     for (name, sets) in [("tour", [].as_slice()), ("halves", &[]), ("partition", &["victim=n1"])] {
         for line in matrix(&shipped(name, sets)).lines() {

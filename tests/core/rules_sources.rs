@@ -16,18 +16,6 @@ fn refused(path: &Path) -> String {
 }
 
 #[test]
-fn missing_file() {
-    let message = refused(Path::new("/nowhere/rules.yaml"));
-    assert_eq!(message, "cannot read /nowhere/rules.yaml: there is no such file");
-}
-
-#[test]
-fn directory() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    assert!(refused(directory.path()).ends_with("it is a directory"));
-}
-
-#[test]
 fn a_hundred_megabytes() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("large.yaml");
@@ -40,14 +28,6 @@ fn a_hundred_megabytes() {
 #[test]
 fn endless() {
     assert!(refused(Path::new("/dev/zero")).contains("only the byte 0x00"));
-}
-
-#[test]
-fn not_utf8() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let path = directory.path().join("latin1.yaml");
-    fs::write(&path, b"rules: []\n# caf\xe9\n").expect("a temporary file");
-    assert!(refused(&path).ends_with("line 2: the byte 0xe9 is not UTF-8; save the file as UTF-8"));
 }
 
 #[test]

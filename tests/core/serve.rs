@@ -40,7 +40,7 @@ fn get(at: SocketAddr, path: &str) -> TcpStream {
     say(at, &format!("GET {path} HTTP/1.1\r\nHost: {at}\r\n\r\n"))
 }
 
-/// Reads the whole answer, which starts with the status code.
+/// Reads the whole response, which starts with the status code.
 fn read(mut stream: &TcpStream) -> String {
     let mut text = String::new();
     stream.read_to_string(&mut text).unwrap_or_else(|e| panic!("{e} behind {text:?}"));
@@ -49,7 +49,7 @@ fn read(mut stream: &TcpStream) -> String {
 
 fn status(answer: &str) -> u16 {
     let code = answer.split(' ').nth(1).and_then(|code| code.parse().ok());
-    code.unwrap_or_else(|| panic!("no answer: {answer:?}"))
+    code.unwrap_or_else(|| panic!("no response: {answer:?}"))
 }
 
 /// Does the main thread's part: answers each call by its command.
@@ -161,7 +161,7 @@ fn a_refused_body_is_answered_although_it_is_still_being_sent() {
     let head = format!("PUT /v1/rules HTTP/1.1\r\nHost: {at}\r\nContent-Length: 9999999\r\n\r\n");
     let mut stream = say(at, &head);
     // The request is refused because of its header; the body that is still being sent must not
-    // destroy the answer.
+    // destroy the response.
     for _ in 0..64 {
         if stream.write_all(&[b'#'; 1 << 14]).is_err() {
             break;

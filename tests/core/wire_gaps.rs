@@ -1,7 +1,7 @@
 //! If reading starts in the middle, or segments are lost, the messages that are still read are
 //! correct: in each direction they are a part, in order, of those of the whole capture. Only what a
 //! message takes from others may be unknown: terms, members and positions that etcd's appends
-//! inherit, and the subject of an answer of hashicorp/raft or NATS if its request was lost.
+//! inherit, and the subject of a response of hashicorp/raft or NATS if its request was lost.
 
 use proptest::prelude::*;
 use raftq::packet::Endpoint;

@@ -46,7 +46,7 @@ fn each_protocol_names_the_candidate_that_got_a_vote() {
         let capture = capture(&name);
         let (decoded, _) = read(&capture, &capture.segments);
         for message in decoded.iter().map(|decoded| &decoded.message) {
-            if message.kind == Kind::VoteAnswer && message.granted == Some(true) {
+            if message.kind == Kind::VoteResponse && message.granted == Some(true) {
                 assert!(message.to.is_some(), "{name}: {message:?}");
                 voted.insert(capture.protocol.name);
             }

@@ -1,4 +1,4 @@
-//! Calls the API of a raftq, and checks every answer against `docs/openapi.yaml`.
+//! Calls the API of a raftq, and checks every response against `docs/openapi.yaml`.
 //!
 //! The schema check supports the keywords that the description uses, and fails on any other, so
 //! that none is ignored.
@@ -31,7 +31,7 @@ pub fn operations(api: &Value) -> Vec<(String, String, Value)> {
     found
 }
 
-/// Sends a request to a control socket. Fails the test unless the description allows the answer.
+/// Sends a request to a control socket. Fails the test unless the description allows the response.
 pub fn call(socket: &Path, method: &str, target: &str, body: Option<&str>) -> (u16, Value) {
     let kind = if method == "PUT" { YAML } else { JSON };
     let body = body.map(|body| (kind, body.as_bytes()));
@@ -45,7 +45,7 @@ pub fn call(socket: &Path, method: &str, target: &str, body: Option<&str>) -> (u
     (status, value)
 }
 
-/// Fails the test unless the description allows this answer.
+/// Fails the test unless the description allows this response.
 pub fn must_be_described(method: &str, target: &str, status: u16, value: &Value) {
     let api = description();
     let path = target.split('?').next().unwrap_or_default();

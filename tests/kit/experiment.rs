@@ -115,12 +115,7 @@ impl Run {
 
     /// Waits until its standard error contains this.
     pub fn await_word(&mut self, word: &str) {
-        let process = &mut self.process;
-        let said = wait_for(word, LIMIT, STEP, || {
-            let over = process.ended().is_some();
-            process.stderr().contains(word).then_some(true).or(over.then_some(false))
-        });
-        assert_eq!(said.as_ref(), Ok(&true), "{word}:\n{}", self.process.stderr());
+        crate::network::await_line(&mut self.process, word, 0, LIMIT);
     }
 
     /// Its running processes: its own, its guardian, its nodes and their children.
@@ -254,7 +249,7 @@ pub fn clean() -> String {
 
 /// An adapter for the embedded cluster whose nodes are shell scripts: each starts a child that
 /// ignores SIGTERM, another one with its own session, and then the real node. It is written to
-/// `folder`. Returns its path.
+/// `directory`. Returns its path.
 #[must_use]
 pub fn script_adapter(directory: &Scratch) -> PathBuf {
     let stubborn = "trap '' TERM; while :; do sleep 1; done";

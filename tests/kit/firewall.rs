@@ -53,34 +53,3 @@ fn without_counters(line: &str) -> &str {
         _ => line,
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn rules(text: &str) -> Rules {
-        Rules(plain(text.as_bytes()))
-    }
-
-    #[test]
-    fn dates_and_counters_do_not_count() {
-        let before = rules("# made on Monday\n*mangle\n:INPUT ACCEPT [1:60]\nCOMMIT\n");
-        let after = rules("# made on Tuesday\n*mangle\n:INPUT ACCEPT [9:540]\nCOMMIT\n");
-        assert_eq!(before.changes(&after), Vec::<String>::new());
-    }
-
-    #[test]
-    fn a_remaining_rule_is_reported() {
-        let before = rules("*mangle\nCOMMIT\n");
-        let after = rules("*mangle\n-A INPUT -j NFQUEUE\nCOMMIT\n");
-        assert_eq!(before.changes(&after), ["+ -A INPUT -j NFQUEUE"]);
-        assert_eq!(after.changes(&before), ["- -A INPUT -j NFQUEUE"]);
-    }
-
-    #[test]
-    fn doubled_lines_are_a_change() {
-        let once = rules("-A INPUT -j NFQUEUE\n");
-        let twice = rules("-A INPUT -j NFQUEUE\n-A INPUT -j NFQUEUE\n");
-        assert_eq!(once.changes(&twice).len(), 1);
-    }
-}

@@ -16,7 +16,7 @@
 //!
 //! ```text
 //! engine       scripts for the engine, and its naive twin; allocator: counts allocations
-//! captures     recorded traffic of real clusters
+//! captures     recorded traffic of real clusters; cli: runs a command of raftq
 //! api          calls that are checked against `docs/openapi.yaml`; metrics: parses them
 //! reports      invented runs, and a browser; terminal: a terminal without a display
 //! ```
@@ -33,6 +33,7 @@ pub mod allocator;
 pub mod api;
 pub mod bulk;
 pub mod captures;
+pub mod cli;
 pub mod containers;
 pub mod engine;
 pub mod etcd;

@@ -163,7 +163,7 @@ pub fn transfers(
                     let stream = net.node(from).inside(|| TcpStream::connect(at)).expect("inside");
                     let mut stream = stream.expect("it listens");
                     stream.write_all(sent).expect("written");
-                    // The answer means that all bytes were read. The connection is still open, so
+                    // The response means that all bytes were read. The connection is still open, so
                     // that its statistics can be read.
                     stream.read_exact(&mut [0; 1]).expect("it is not reset");
                     min_rtt(net.node(from), stream.local_addr().expect("bound"))

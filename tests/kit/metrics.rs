@@ -175,9 +175,9 @@ impl Prometheus {
         prometheus
     }
 
-    /// The answer to a query.
+    /// The response to a query.
     pub fn ask(&self, query: &str) -> Value {
-        self.try_ask(query).unwrap_or_else(|| panic!("no answer to {query}"))
+        self.try_ask(query).unwrap_or_else(|| panic!("no response to {query}"))
     }
 
     fn try_ask(&self, query: &str) -> Option<Value> {

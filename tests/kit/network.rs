@@ -85,6 +85,14 @@ impl Net {
         Self { shape, home, nodes }
     }
 
+    /// The same with strict reverse path filters, which packets that raftq injects have to pass.
+    pub fn strict(shape: Shape, nodes: usize) -> Self {
+        let net = Self::new(shape, nodes);
+        let settings = ["-qw", "net.ipv4.conf.all.rp_filter=1", "net.ipv4.conf.lo.rp_filter=1"];
+        (0..nodes).for_each(|i| drop(net.node(i).run("sysctl", &settings).expect("sysctl")));
+        net
+    }
+
     pub fn node(&self, i: usize) -> &Namespace {
         match &self.home {
             Home::Bridged(net) => &net.nodes()[i],
@@ -308,21 +316,26 @@ impl<'n> Raftq<'n> {
 
     /// Waits for the `n`-th line with these words, counted from 0, and returns it.
     pub fn await_nth(&mut self, words: &str, n: usize) -> String {
-        let line = wait_for(words, LIMIT, STEP, || {
-            // Check this before reading: the output of an ended process is complete.
-            let ended = self.process.ended();
-            let text = self.process.stderr();
-            let whole = &text[..text.rfind('\n').map_or(0, |at| at + 1)];
-            let line = whole.lines().filter(|line| line.contains(words)).nth(n).map(str::to_owned);
-            line.map(Ok).or_else(|| ended.map(Err))
-        });
-        match line {
-            Ok(Ok(line)) => line,
-            Ok(Err(status)) => {
-                panic!("raftq ended ({status}) without {words:?}:\n{}", self.stderr())
-            }
-            Err(e) => panic!("{e}:\n{}", self.stderr()),
+        await_line(&mut self.process, words, n, LIMIT)
+    }
+}
+
+/// Waits for the `n`-th line with these words on the standard error of a process, counted from 0.
+pub fn await_line(process: &mut Process, words: &str, n: usize, limit: Duration) -> String {
+    let line = wait_for(words, limit, STEP, || {
+        // Check this before reading: the output of an ended process is complete.
+        let ended = process.ended();
+        let text = process.stderr();
+        let whole = &text[..text.rfind('\n').map_or(0, |at| at + 1)];
+        let line = whole.lines().filter(|line| line.contains(words)).nth(n).map(str::to_owned);
+        line.map(Ok).or_else(|| ended.map(Err))
+    });
+    match line {
+        Ok(Ok(line)) => line,
+        Ok(Err(status)) => {
+            panic!("raftq ended ({status}) without {words:?}:\n{}", process.stderr())
         }
+        Err(e) => panic!("{e}:\n{}", process.stderr()),
     }
 }
 

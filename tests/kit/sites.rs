@@ -9,13 +9,13 @@ use raftq::kernel::net::netns::NetNs;
 use raftq::kernel::net::topology::Family;
 use raftq::packet::Endpoint;
 use raftq::rules::table::{Node, Place};
-use raftq::time::Nanos;
-use raftq_common::clock;
+use raftq_common::clock::wait_for;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 pub const FLAVOURS: [Flavour; 2] = [Flavour::Nft, Flavour::Legacy];
 
@@ -195,11 +195,8 @@ pub fn receive(socket: &UdpSocket, limit_ms: u16) -> Option<SocketAddr> {
 
 /// Checks a condition repeatedly until it holds. Fails the test after ten seconds.
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = clock::now_ns() + Nanos::from_secs(10);
-    while !holds() {
-        assert!(clock::now_ns() < limit, "waited ten seconds: {what}");
-        poll(&mut [], PollTimeout::from(5u8)).expect("poll");
-    }
+    let (limit, step) = (Duration::from_secs(10), Duration::from_millis(5));
+    wait_for(what, limit, step, || holds().then_some(())).unwrap_or_else(|e| panic!("{e}"));
 }
 
 /// Runs a shell command and returns its output. Fails the test if the command fails.

@@ -311,7 +311,7 @@ fn a_second_raftq_on_the_same_cluster_is_refused() {
     let pid = first.process().pid();
     let reason = format!("another raftq (pid {pid}) already controls this cluster");
     assert!(second.stderr.contains(&reason), "{second}");
-    assert!(second.stderr.contains(&format!("kill {pid}")), "a way out\n{second}");
+    assert!(second.stderr.contains(&format!("kill {pid}")), "a hint\n{second}");
     must_be_cut(&mut asker);
     first.interrupt().must_be_clean(0);
     must_be_healed(&mut asker);
@@ -425,19 +425,14 @@ fn without_privileges_it_says_so() {
         let output = Command::new("setpriv")
             .args(["--reuid=65534", "--regid=65534", "--clear-groups", "--"])
             .arg(file("raftq"))
-            .args([
-                "--for".as_ref(),
-                "5s".as_ref(),
-                "--rules".as_ref(),
-                file("rules.yaml").as_os_str(),
-            ])
-            .args(["--cluster".as_ref(), file("cluster.yaml").as_os_str()])
+            .args(["--for", "5s", "--rules", "rules.yaml", "--cluster", "cluster.yaml"])
+            .current_dir(directory.path())
             .env_remove("RAFTQ_RUN_DIR")
             .output()
             .expect("setpriv of util-linux");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(5), "{said}");
-        assert!(said.contains("root"), "the way out is missing: {said}");
+        assert!(said.contains("NET_ADMIN") && said.contains("run: sudo raftq"), "{said}");
         assert!(!said.contains("panicked") && said.lines().count() <= 4, "{said}");
         before.must_be_back(&said);
     }

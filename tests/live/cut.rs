@@ -168,7 +168,7 @@ fn connections_old_and_new(shape: Shape, args: &[&str]) {
         wires.iter().map(|wire| net.talk("ask", *wire, (0, 1), &again)).collect();
     for (probe, wire) in old.iter_mut().zip(&wires) {
         let events = await_more(probe, What::TimedOut, 3, cut_us);
-        // The answer to a request from before the cut may be reported after its start.
+        // The response to a request from before the cut may be reported after its start.
         let answered = between(&events, What::Answered, cut_us, u64::MAX).len();
         assert!(answered <= 1, "{wire:?}: {answered} answers came through the cut");
     }

@@ -10,7 +10,6 @@ mod harness_cleanup;
 mod heal;
 mod hold;
 mod host;
-mod inject;
 mod lock_held;
 mod mark;
 mod mixed;

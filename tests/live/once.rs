@@ -150,7 +150,7 @@ fn every_datagram_is_queued_once_by_the_nfq_crate() {
 
 #[test]
 fn every_datagram_is_queued_once_by_legacy_iptables() {
-    for shape in [Shape::Namespaces, Shape::Ports] {
+    for shape in Shape::ALL {
         datagrams(shape, &["--iptables", "legacy"]);
     }
 }

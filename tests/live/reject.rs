@@ -49,7 +49,7 @@ fn rejects(
 #[test]
 fn a_dial_fails_at_once_with_the_word_that_was_chosen() {
     for shape in Shape::ALL {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         for &family in net.families() {
             for (word, errnos) in WORDS {
                 let again = counters(&net, 1, "TcpRetransSegs");
@@ -72,7 +72,7 @@ fn a_dial_fails_at_once_with_the_word_that_was_chosen() {
 #[test]
 fn a_datagram_is_refused_at_its_socket() {
     for shape in Shape::ALL {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         for &family in net.families() {
             for (word, errnos) in &WORDS[..4] {
                 let errno = errnos[usize::from(family == Family::V6)];
@@ -107,7 +107,7 @@ fn a_datagram_is_refused_at_its_socket() {
 #[test]
 fn an_open_connection_is_ended_only_by_a_rst() {
     for shape in Shape::ALL {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         for &family in net.families() {
             let _server = net.serve(1, "tcp", family);
             let rules = |word: &str| {

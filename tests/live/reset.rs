@@ -9,7 +9,7 @@ use std::io::Write as _;
 /// Runs a test in every shape, with every family, and a sink on n2.
 fn everywhere(test: impl Fn(&Net, Family, Probe)) {
     for shape in Shape::ALL {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         for &family in net.families() {
             let at = net.peer(1, family);
             let sink = Probe::listen(net.node(1), "sink", "tcp", at).expect("it listens");
@@ -56,7 +56,7 @@ fn a_reset_takes_the_place_of_the_earliest_that_is_held() {
         - { name: cut, from: n1, to: n2, where: { contains: END }, do: reset }\n  \
         - { name: late, from: n1, to: n2, where: { payload: \">0\" }, do: { delay: 3s } }\n";
     for shape in [Shape::Namespaces, Shape::Bridge] {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         for &family in net.families() {
             let raftq = Raftq::attach(&net, rules, &["--json"]);
             let mut pair = pair(&net, (0, 1), family);

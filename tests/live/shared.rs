@@ -17,8 +17,8 @@ const SIZE: usize = 600;
 /// Runs a test with every way to share a loopback, and every family there.
 fn everywhere(test: impl Fn(&Net, Family)) {
     for shape in [Shape::Ports, Shape::Addresses] {
-        for &family in Net::new(shape, 2).families() {
-            test(&Net::new(shape, 2), family);
+        for &family in Net::strict(shape, 2).families() {
+            test(&Net::strict(shape, 2), family);
         }
     }
 }

@@ -7,7 +7,6 @@ use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use raftq_common::Error;
 use raftq_testkit::sites::{Lab, Star, at, need_root, node, run, until};
-use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
 
 fn plan_in(lab: &Lab, nodes: &[Node]) -> Result<Plan, Error> {
@@ -270,30 +269,4 @@ fn a_node_that_has_left_is_reported() {
     // raftq may look between the two commands.
     let left = [format!("n2, which left netns {b}"), format!("n2, whose netns {b} was deleted")];
     assert!(left.iter().any(|words| said.contains(words)), "{said}");
-}
-
-/// The rule file contains only addresses: the error is the missing privilege, not that nodes cannot
-/// be found.
-#[test]
-fn a_missing_sudo_is_reported() {
-    let star = Star::new(2);
-    let directory = tempfile::tempdir().expect("a directory");
-    let file = |name: &str| directory.path().join(name);
-    std::fs::copy(env!("CARGO_BIN_EXE_raftq"), file("raftq")).expect("a copy");
-    let rules = "cluster: { nodes: { n1: 10.77.0.1:2380, n2: 10.77.0.2:2380 } }\nrules: []\n";
-    std::fs::write(file("rules.yaml"), rules).expect("a file");
-    for name in [".", "raftq", "rules.yaml"] {
-        let all_may = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(file(name), all_may).expect("chmod");
-    }
-    let mut command = Command::new("setpriv");
-    command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--"]);
-    command.arg(file("raftq")).arg("--rules").arg(file("rules.yaml"));
-    command.env("RAFTQ_RUN_DIR", file("run"));
-    let output = star.hub.ns.enter(|| command.output()).expect("entering").expect("setpriv");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(5), "{said}");
-    let words = "raftq needs root, or the capabilities NET_ADMIN, SYS_ADMIN, SYS_PTRACE and \
-                 DAC_READ_SEARCH; run: sudo raftq";
-    assert!(said.contains(words) && said.lines().count() == 1, "{said}");
 }

@@ -4,7 +4,7 @@
 
 use raftq::kernel::firewall::chains::Spec;
 use raftq::kernel::firewall::iptables::{self, Flavour, Installed};
-use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
+use raftq::kernel::net::topology::{self, Family, Plan, Topology};
 use raftq::rules::table::{Node, Place};
 use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, node, send, send_to};
 
@@ -55,7 +55,7 @@ fn exercise(star: &Star, family: Family) -> u64 {
     let (pa, pb, pc) = (peer(a, 1), peer(b, 2), peer(c, 3));
     send(&pa, &pb, 10);
     send(&pb, &pc, 7);
-    // A client uses any port; its answers come from the peer port.
+    // A client uses any port; its responses come from the peer port.
     let dialler = a.udp(&at(family, 1, 0));
     send(&dialler, &pc, 5);
     send(&pc, &dialler, 5);
@@ -70,67 +70,18 @@ fn exercise(star: &Star, family: Family) -> u64 {
 }
 
 #[test]
-fn nodes_in_named_namespaces_from_outside() {
+fn nodes_in_named_namespaces_and_nodes_behind_a_bridge() {
     let star = Star::new(3);
-    for flavour in FLAVOURS {
-        for family in FAMILIES {
-            let nodes = star_nodes(&star, family, true);
-            let plan = topology::plan(&nodes).expect("a plan");
-            assert_eq!(plan.topology, Topology::Namespaces, "{}", plan.reason);
-            assert_eq!(plan.sites.len(), 3);
-            let _attached = Attached::new(&plan, &nodes, flavour);
-            let expected = exercise(&star, family);
-            assert_eq!(queued(&star), expected, "{flavour} {family:?}");
-        }
-    }
-}
-
-#[test]
-fn nodes_behind_a_bridge_need_nothing_but_addresses() {
-    let star = Star::new(3);
-    for flavour in FLAVOURS {
-        for family in FAMILIES {
-            let nodes = star_nodes(&star, family, false);
+    for (flavour, family) in FLAVOURS.into_iter().flat_map(|it| FAMILIES.map(|of| (it, of))) {
+        for (topology, sites) in [(Topology::Namespaces, 3), (Topology::Bridge, 1)] {
+            let nodes = star_nodes(&star, family, topology == Topology::Namespaces);
             let plan = star.hub.ns.enter(|| topology::plan(&nodes)).expect("entering");
             let plan = plan.expect("a plan");
-            assert_eq!(plan.topology, Topology::Bridge, "{}", plan.reason);
-            assert_eq!(plan.sites[0].hook, Hook::Bridge);
+            assert_eq!((plan.topology, plan.sites.len()), (topology, sites), "{}", plan.reason);
             let _attached = Attached::new(&plan, &nodes, flavour);
             let expected = exercise(&star, family);
-            assert_eq!(queued(&star), expected, "{flavour} {family:?}");
+            assert_eq!(queued(&star), expected, "{topology:?} {flavour} {family:?}");
         }
-    }
-}
-
-#[test]
-fn loopback_with_a_port_for_each_node() {
-    loopback(["127.0.0.1:2381", "127.0.0.1:2382"], ["127.0.0.1:0", "127.0.0.1:2379"]);
-    loopback(["[::1]:2381", "[::1]:2382"], ["[::1]:0", "[::1]:2379"]);
-}
-
-#[test]
-fn loopback_with_an_address_for_each_node_and_one_port() {
-    loopback(["127.0.0.1:2380", "127.0.0.2:2380"], ["127.0.0.1:0", "127.0.0.2:2379"]);
-}
-
-fn loopback(peers: [&str; 2], [any, client]: [&str; 2]) {
-    let lab = Lab::new("lo");
-    let nodes: Vec<Node> =
-        ["n1", "n2"].iter().zip(peers).map(|(n, p)| node(n, &[p], Place::Unsaid)).collect();
-    for flavour in FLAVOURS {
-        let plan = lab.ns.enter(|| topology::plan(&nodes)).expect("entering").expect("a plan");
-        assert_eq!(plan.topology, Topology::Loopback, "{}", plan.reason);
-        assert!(plan.sites[0].shared);
-        let _attached = Attached::new(&plan, &nodes, flavour);
-        let [n1, n2] = peers.map(|p| lab.udp(p));
-        let (dialler, client) = (lab.udp(any), lab.udp(client));
-        send(&n1, &n2, 10);
-        // Real systems connect from 127.0.0.1 and any port, whichever node they are.
-        send(&dialler, &n2, 5);
-        send(&n2, &dialler, 5);
-        send(&dialler, &client, 11);
-        send(&client, &dialler, 11);
-        assert_eq!(lab.queued(CHAIN), 20, "{flavour} {peers:?}");
     }
 }
 

@@ -57,7 +57,7 @@ fn a_switched_rule_cuts_from_the_reported_time_until_it_is_switched_off() {
     assert!(cut >= 9 && passed >= 15, "{cut} were cut and {passed} passed");
 }
 
-/// The time between two answers, in seconds on the rules' clock.
+/// The time between two responses, in seconds on the rules' clock.
 fn span(from: &Value, to: &Value) -> (f64, f64) {
     let at = |answer: &Value| answer["in_force_s"].as_f64().expect("a time");
     let span = (at(from), at(to));

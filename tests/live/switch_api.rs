@@ -273,8 +273,8 @@ fn calls_that_are_under_way_at_the_end_are_answered() {
                         let mut answer = String::new();
                         let sent = stream.write_all(all.as_bytes());
                         let got = stream.read_to_string(&mut answer);
-                        // The connection was not accepted, or has its complete answer: no answer is
-                        // cut off.
+                        // The connection was not accepted, or has its complete answer: no response
+                        // is cut off.
                         let whole = answer.contains("\r\n\r\n{") && answer.ends_with("}\n");
                         assert!(whole || answer.is_empty(), "{sent:?} {got:?} {answer}");
                         answers.push(answer.split(' ').nth(1).map(str::to_owned));

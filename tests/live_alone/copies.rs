@@ -28,7 +28,7 @@ fn by_number(got: &[Got]) -> HashMap<u32, Vec<Duration>> {
 /// About every third datagram has two copies, 40 ms after it.
 fn datagrams_twice(shape: Shape, family: Family, size: usize) {
     const N: u32 = 600;
-    let net = Net::new(shape, 2);
+    let net = Net::strict(shape, 2);
     let what = "{ duplicate: { chance: 30%, count: 2, delay: 40ms } }";
     let raftq = Raftq::attach(&net, &one_rule("twice", what), &["--json"]);
     let sink = Sink::open(&net, 1, family);
@@ -60,13 +60,9 @@ fn datagrams_twice(shape: Shape, family: Family, size: usize) {
 }
 
 #[test]
-fn datagrams_arrive_as_often_as_asked_in_namespaces() {
+fn datagrams_arrive_as_often_as_asked_in_namespaces_and_behind_a_bridge() {
     datagrams_twice(Shape::Namespaces, Family::V4, 64);
     datagrams_twice(Shape::Namespaces, Family::V6, 1_200);
-}
-
-#[test]
-fn datagrams_arrive_as_often_as_asked_behind_a_bridge() {
     datagrams_twice(Shape::Bridge, Family::V4, 1_200);
     datagrams_twice(Shape::Bridge, Family::V6, 64);
 }
@@ -87,7 +83,7 @@ fn copies_to_an_unknown_receiver_are_reported() {
 }
 
 fn bulk_twice(shape: Shape, family: Family) {
-    let net = Net::new(shape, 2);
+    let net = Net::strict(shape, 2);
     let rules = "seed: 9\nrules:\n  - { name: twice, from: n1, to: n2, where: { payload: '>0' }, \
                  do: { duplicate: 3% } }\n";
     let raftq = Raftq::attach(&net, rules, &["--json"]);
@@ -113,13 +109,9 @@ fn bulk_twice(shape: Shape, family: Family) {
 }
 
 #[test]
-fn tcp_reports_duplicates_in_namespaces() {
+fn tcp_reports_duplicates_in_namespaces_and_behind_a_bridge() {
     bulk_twice(Shape::Namespaces, Family::V4);
     bulk_twice(Shape::Namespaces, Family::V6);
-}
-
-#[test]
-fn tcp_reports_duplicates_behind_a_bridge() {
     bulk_twice(Shape::Bridge, Family::V4);
     bulk_twice(Shape::Bridge, Family::V6);
 }
@@ -130,7 +122,7 @@ fn tcp_reports_duplicates_behind_a_bridge() {
 fn of_a_gap_the_last_overtakes() {
     const N: u32 = 200;
     for (shape, family) in [(Shape::Namespaces, Family::V4), (Shape::Bridge, Family::V6)] {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         let what = "[{ delay: 50ms }, { reorder: { gap: 4 } }]";
         let raftq = Raftq::attach(&net, &one_rule("overtake", what), &["--json"]);
         let sink = Sink::open(&net, 1, family);
@@ -161,7 +153,7 @@ fn of_a_gap_the_last_overtakes() {
 #[test]
 fn bulk_that_is_reordered_arrives_out_of_order_and_whole() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
-        let net = Net::new(shape, 2);
+        let net = Net::strict(shape, 2);
         let rules = "seed: 9\nrules:\n  - { name: overtake, from: n1, to: n2, do: \
                      [{ delay: 10ms }, { reorder: 5% }] }\n";
         let raftq = Raftq::attach(&net, rules, &["--json"]);

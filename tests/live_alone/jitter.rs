@@ -40,13 +40,9 @@ fn bulk_is_only_late(shape: Shape, family: Family) {
 }
 
 #[test]
-fn ordered_jitter_costs_bulk_nothing_but_time_in_namespaces() {
+fn ordered_jitter_costs_bulk_nothing_but_time_in_namespaces_and_behind_a_bridge() {
     bulk_is_only_late(Shape::Namespaces, Family::V4);
     bulk_is_only_late(Shape::Namespaces, Family::V6);
-}
-
-#[test]
-fn ordered_jitter_costs_bulk_nothing_but_time_behind_a_bridge() {
     bulk_is_only_late(Shape::Bridge, Family::V4);
 }
 

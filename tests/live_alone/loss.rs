@@ -46,14 +46,10 @@ fn within(of: u64, share: f64, hits: u64) -> bool {
 }
 
 #[test]
-fn what_tcp_loses_it_sends_again_in_namespaces() {
+fn what_tcp_loses_it_sends_again_in_namespaces_and_behind_a_bridge() {
     for family in [Family::V4, Family::V6] {
         loses_of_bulk(Shape::Namespaces, family);
     }
-}
-
-#[test]
-fn what_tcp_loses_it_sends_again_behind_a_bridge() {
     for family in [Family::V4, Family::V6] {
         loses_of_bulk(Shape::Bridge, family);
     }

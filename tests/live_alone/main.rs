@@ -10,7 +10,6 @@ mod jitter;
 mod loss;
 mod rate;
 mod replay;
-mod segments;
 mod starved;
 mod switch_bulk;
 mod trigger;

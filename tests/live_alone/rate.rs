@@ -32,13 +32,9 @@ fn fills(shape: Shape, family: Family) {
 }
 
 #[test]
-fn bulk_fills_a_bottleneck_in_namespaces() {
+fn bulk_fills_a_bottleneck_in_namespaces_and_behind_a_bridge() {
     fills(Shape::Namespaces, Family::V4);
     fills(Shape::Namespaces, Family::V6);
-}
-
-#[test]
-fn bulk_fills_a_bottleneck_behind_a_bridge() {
     fills(Shape::Bridge, Family::V4);
 }
 

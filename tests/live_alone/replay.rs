@@ -1,5 +1,5 @@
 //! A run is repeated from its directory: the same schedule with the same random choices, and the
-//! same calls of the same clients, however the system reacts.
+//! same operations of the same clients, however the system reacts.
 
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{RAFTQ, Ran, root, run_text};

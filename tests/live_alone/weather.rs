@@ -56,13 +56,9 @@ fn in_all_weathers(shape: Shape, family: Family) {
 }
 
 #[test]
-fn bulk_comes_through_all_weathers_in_namespaces() {
+fn bulk_comes_through_all_weathers_in_namespaces_and_behind_a_bridge() {
     in_all_weathers(Shape::Namespaces, Family::V4);
     in_all_weathers(Shape::Namespaces, Family::V6);
-}
-
-#[test]
-fn bulk_comes_through_all_weathers_behind_a_bridge() {
     in_all_weathers(Shape::Bridge, Family::V4);
     in_all_weathers(Shape::Bridge, Family::V6);
 }

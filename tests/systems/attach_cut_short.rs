@@ -63,8 +63,7 @@ fn killed_with_its_guardian_while_the_rules_go_in_and_cleaned() {
 
 #[test]
 fn asked_to_end_while_the_rules_go_in() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(3);
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
         let gate = Gate::closed(&lab, 0..3);
         let mut raftq = start(&lab, "raftq", Some(&gate), &rules);
@@ -108,15 +107,12 @@ fn stopped_while_the_rules_go_in() {
     gate.open();
     raftq.await_line("rules were added although", 1);
     lab.await_firewall_as_before();
-    raftq.signal(Signal::SIGCONT);
-    assert_eq!(raftq.exit_code(), Some(5));
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGCONT, Some(5), &lab);
 }
 
 #[test]
 fn killed_at_any_moment_of_its_attach() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(3);
     // An attach takes about a tenth of a second.
     for step in 0..30 {
         let mut raftq = start(&lab, "raftq", None, &rules);
@@ -135,8 +131,7 @@ fn killed_at_any_moment_of_its_attach() {
 
 #[test]
 fn two_at_the_same_time() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(3);
     for _ in 0..3 {
         let mut both = ["one", "two"].map(|name| start(&lab, name, None, &rules));
         let refused = wait_for("one to be refused", SOON, STEP, || {

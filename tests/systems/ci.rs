@@ -23,7 +23,8 @@ fn scripts() -> [(&'static str, String); 2] {
     [("github.yml", text(&step["run"])), ("gitlab.yml", text(&gitlab["raftq"]["script"][0]))]
 }
 
-/// Runs a script in `folder`, with this program as `raftq`. Returns its exit code and its output.
+/// Runs a script in `directory`, with this program as `raftq`. Returns its exit code and its
+/// output.
 fn job(directory: &Path, script: &str, raftq: &str) -> (Option<i32>, String) {
     let bin = directory.join("bin");
     fs::create_dir_all(&bin).expect("a directory");

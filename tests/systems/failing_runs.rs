@@ -146,7 +146,7 @@ fn unknown_answers_are_no_success() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let file = directory.path().join("a.yaml");
     let own = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
-    // The answer there is not JSON.
+    // The response there is not JSON.
     fs::write(&file, own.replace("\"/kv", "\"/nowhere")).expect("an adapter");
     let text = format!(
         "cluster: {{ adapter: {} }}\nload: {{ workload: register, clients: 2, rate: 50 }}\n\
@@ -157,7 +157,7 @@ fn unknown_answers_are_no_success() {
     no_orphans();
     let said = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("no call was ever answered: "), "{said}");
+    assert!(said.contains("no operation was ever answered: "), "{said}");
     assert!(said.contains("no write ever succeeded"), "{said}");
     // The messages between nodes are still judged.
     let held: Vec<&str> = said.lines().filter(|line| line.starts_with("  holds")).collect();
@@ -323,7 +323,7 @@ fn a_narrow_terminal_shows_phase_time_left_and_throughput_in_one_line() {
     assert!(lines.iter().any(|line| line.contains("\u{1b}[1m")), "a terminal has colours");
     let lines: Vec<String> =
         lines.into_iter().map(|line| anstream::adapter::strip_str(line).to_string()).collect();
-    let lines: Vec<&String> = lines.iter().filter(|line| line.contains("calls/s")).collect();
+    let lines: Vec<&String> = lines.iter().filter(|line| line.contains("ops/s")).collect();
     for (phase, part) in
         [("warming up", " s left"), ("faults", "[the lea"), ("settling", " s left")]
     {

@@ -65,8 +65,8 @@ fn a_restarted_node_is_still_that_node() {
     }
 }
 
-/// Whether a connection to node `i` waits for the answer to its SYN. In a cut between one node and
-/// the others, only that node's connections to them wait, and theirs to it.
+/// Whether a connection to node `i` waits for the response to its SYN. In a cut between one node
+/// and the others, only that node's connections to them wait, and theirs to it.
 fn dials(etcd: &Etcd, i: usize) -> bool {
     let peer = format!("{}", etcd.peer(i));
     let args = ["-Htn", "state", "syn-sent", "dst", &peer];

@@ -21,7 +21,8 @@ fn metrics(socket: &Path) -> Exposition {
     Exposition::read(answer.as_str().expect("text"))
 }
 
-/// Sends a request on the loopback as Prometheus does. Returns the head and the body of the answer.
+/// Sends a request on the loopback as Prometheus does. Returns the head and the body of the
+/// response.
 fn scrape(at: &str, accept: &str) -> (String, String) {
     let mut stream = TcpStream::connect(at).expect("it listens");
     write!(stream, "GET /metrics HTTP/1.1\r\nHost: {at}\r\nAccept: {accept}\r\n\r\n")

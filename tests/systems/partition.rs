@@ -50,7 +50,7 @@ fn must_hold(etcd: &Etcd, inside: Option<&Namespace>, args: &[&str]) {
         let lost = etcd.start_write(old, "asked of the isolated node", &value, ISOLATED_MAX);
         let kept = etcd.write(new, "written by the majority", &value, WRITE_MAX);
         let taken = lost.wait().is_ok();
-        // The return of the old leader may cause an election, in which a write gets no answer.
+        // The return of the old leader may cause an election, in which a write gets no response.
         unsure = kept.is_err();
         writes += u32::from(kept.is_ok());
         assert!(!unsure || ended(&raftq), "a write at the majority failed: {kept:?}");
@@ -60,7 +60,7 @@ fn must_hold(etcd: &Etcd, inside: Option<&Namespace>, args: &[&str]) {
     let kept = etcd.agree("written by the majority");
     let allowed = [Some(writes.to_string()), unsure.then(|| (writes + 1).to_string())];
     assert!(kept.is_some() && allowed.contains(&kept), "{kept:?} after {writes} writes");
-    // A write without an answer was applied everywhere or nowhere.
+    // A write without a response was applied everywhere or nowhere.
     etcd.agree("asked of the isolated node");
     must_be_reported(&raftq.interrupt());
 }

@@ -186,7 +186,7 @@ fn calls_are_all_there(story: &Value, summary: &Value, out: &Path) {
     let shown: Vec<i64> = list(&calls["begin"]).iter().map(number).collect();
     assert_eq!(shown, sorted);
     for (name, column) in calls.as_object().expect("columns") {
-        // No call is left out: each one is shown separately.
+        // No operation is left out: each one is shown separately.
         let expected = if name == "weight" { 0 } else { sorted.len() };
         assert_eq!(list(column).len(), expected, "{name}");
     }

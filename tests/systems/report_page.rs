@@ -463,7 +463,7 @@ fn a_hundred_thousand_calls_and_a_million_messages_are_thinned_to_pixels() {
         };
         announced("the whole run").await;
         // The limit is for 1,150 pixels in the lanes of 48 clients and a few others, whatever the
-        // number of calls.
+        // number of operations.
         let bound = 1_150.0 * 60.0;
         assert!(number(&client, &format!("{TIMELINE}.primitives")).await < bound);
         let points = "document.querySelector('.uplot').dataset.points";

@@ -56,7 +56,7 @@ fn a_leader_that_is_cut_off_and_answers_from_memory_is_caught() {
     assert_eq!(ran.code, Some(1), "{}{}", ran.stdout, ran.stderr);
     // Evidence is wrapped at the line width.
     let words = ran.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("is impossible. Some order of the calls"), "{}", ran.stdout);
+    assert!(words.contains("is impossible. Some order of the operations"), "{}", ran.stdout);
     let summary = stored(&ran.out);
     let cut = &summary.network.rules[0];
     assert_eq!(cut.activations, 2, "the cut came and went: {cut:?}");
@@ -122,7 +122,7 @@ fn after_a_sigkill_no_node_runs_on_and_clean_removes_the_rest() {
         .expect("no orphan");
     let _ = clean();
     run.nothing_is_left();
-    // The calls made until then can still be judged.
+    // The operations made until then can still be judged.
     let check = Command::new(RAFTQ).arg("check").arg(&history).output().expect("raftq runs");
     assert_eq!(check.status.code(), Some(0), "{}", String::from_utf8_lossy(&check.stdout));
 }

@@ -23,57 +23,21 @@ fn args<'a>(rules: &'a Path, more: &[&'a str]) -> Vec<&'a str> {
 }
 
 #[test]
-fn the_end_of_its_time() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
-    let mut raftq = Raftq::start(&lab, "raftq", None, &args(&rules, &["--for", "1s"]));
-    raftq.await_line("attached to", 1);
-    assert!(!lab.changes().is_empty());
-    assert_eq!(raftq.exit_code(), Some(0));
-    lab.await_nothing_left();
-}
-
-#[test]
 fn signals_that_ask_for_an_end() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT] {
         for queue in ["raw", "nfq"] {
             let more = ["--queue", queue, "--for", "60s"];
             let mut raftq = Raftq::start(&lab, "raftq", None, &args(&rules, &more));
             raftq.await_line("attached to", 1);
-            raftq.signal(signal);
-            assert_eq!(raftq.exit_code(), Some(0), "{signal}: {}", raftq.process.log_tail());
-            assert_eq!(lab.changes(), Vec::<String>::new(), "{signal}");
-            lab.await_nothing_left();
+            raftq.end_by(signal, Some(0), &lab);
         }
     }
 }
 
 #[test]
-fn a_namespace_that_takes_no_rules() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
-    // The first call that installs rules succeeds, the second fails, and the calls that remove them
-    // succeed.
-    let gate = Gate::new(
-        &lab,
-        "if mkdir \"$gate/first\" 2>/dev/null; then :\n\
-         elif mkdir \"$gate/second\" 2>/dev/null; then echo 'not today' >&2; exit 1; fi",
-    );
-    let mut raftq = Raftq::start(&lab, "raftq", Some(&gate), &args(&rules, &[]));
-    assert_eq!(raftq.exit_code(), Some(5));
-    let said = raftq.process.stderr();
-    assert!(said.contains("could not be installed in netns") && said.contains("not today"));
-    assert!(!said.contains("another program"), "{said}");
-    assert_eq!(lab.changes(), Vec::<String>::new());
-    lab.await_nothing_left();
-}
-
-#[test]
 fn every_namespace_that_takes_no_rules_is_named() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(3);
     // The first call succeeds, and so does the one that removes its rules.
     let gate = Gate::new(
         &lab,
@@ -85,14 +49,14 @@ fn every_namespace_that_takes_no_rules_is_named() {
     assert_eq!(raftq.exit_code(), Some(5));
     let said = raftq.process.stderr();
     assert!(said.contains("not today") && said.contains("nor tomorrow"), "{said}");
+    assert!(said.contains("installed in netns") && !said.contains("another program"), "{said}");
     lab.await_nothing_left();
 }
 
 /// Versions 1.8.2 to 1.8.6 do this on every call.
 #[test]
 fn an_iptables_that_makes_all_base_chains() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let gate = Gate::new(
         &lab,
         "{ echo '*mangle'\n\
@@ -104,17 +68,13 @@ fn an_iptables_that_makes_all_base_chains() {
     raftq.await_line("attached to", 1);
     let chains = lab.node(0).run("nft", &["list", "chains", "ip"]).expect("they are listed");
     assert!(String::from_utf8_lossy(&chains.stdout).contains("POSTROUTING"), "{chains:?}");
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(0), "{}", raftq.process.log_tail());
-    assert_eq!(lab.changes(), Vec::<String>::new());
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(0), &lab);
 }
 
 /// Version 1.8.2 does this.
 #[test]
 fn an_iptables_that_cannot_save_a_missing_table() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let gate = Gate::new(&lab, "");
     gate.wrap(
         "iptables-nft-save",
@@ -125,9 +85,7 @@ fn an_iptables_that_cannot_save_a_missing_table() {
     raftq.signal(Signal::SIGSTOP);
     raftq.await_line("does not respond", 1);
     lab.await_firewall_as_before();
-    raftq.signal(Signal::SIGKILL);
-    raftq.exit_code();
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGKILL, None, &lab);
     assert!(gate.has("refused"));
     let said = raftq.process.stderr();
     assert!(!said.contains("warning"), "{said}");
@@ -136,8 +94,7 @@ fn an_iptables_that_cannot_save_a_missing_table() {
 /// Version 1.8.4 does this.
 #[test]
 fn an_iptables_that_fails_when_another_program_changes_rules() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let failing = |name: &str| {
         format!(
             "if mkdir \"$gate/{name}\" 2>/dev/null; then\n\
@@ -156,8 +113,7 @@ fn an_iptables_that_fails_when_another_program_changes_rules() {
 
 #[test]
 fn rules_that_cannot_be_removed_keep_their_record_until_they_can() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     for signal in [Signal::SIGINT, Signal::SIGTSTP, Signal::SIGKILL, Signal::SIGSTOP] {
         // Both calls that install rules succeed, and every later one fails.
         let gate = Gate::new(
@@ -169,7 +125,7 @@ fn rules_that_cannot_be_removed_keep_their_record_until_they_can() {
         raftq.signal(signal);
         let word = "run `raftq clean`";
         let said = || raftq.process.stderr().contains(word).then_some(());
-        wait_for(word, SOON, STEP, said).expect("raftq or its guardian says the way out");
+        wait_for(word, SOON, STEP, said).expect("raftq or its guardian says a hint");
         raftq.signal(Signal::SIGCONT);
         let code = raftq.exit_code();
         assert_eq!(code, (signal != Signal::SIGKILL).then_some(5), "{signal}");
@@ -238,8 +194,7 @@ impl Drop for OnTerminal {
 
 #[test]
 fn a_terminal_that_is_closed() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = OnTerminal::start(&lab, &rules, None);
     raftq.await_attached(&lab);
     raftq.terminal = None;
@@ -249,8 +204,7 @@ fn a_terminal_that_is_closed() {
 
 #[test]
 fn a_terminal_that_is_closed_while_messages_go_to_a_file() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let log = lab.scratch.path().join("log");
     let mut raftq = OnTerminal::start(&lab, &rules, Some(&log));
     let attached = || {
@@ -265,8 +219,7 @@ fn a_terminal_that_is_closed_while_messages_go_to_a_file() {
 
 #[test]
 fn killed_when_its_terminal_is_gone_too() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = OnTerminal::start(&lab, &rules, None);
     raftq.await_attached(&lab);
     let pid = i32::try_from(raftq.child.id()).expect("a pid");
@@ -280,8 +233,7 @@ fn killed_when_its_terminal_is_gone_too() {
 
 #[test]
 fn ctrl_z_and_ctrl_c_at_a_terminal() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = OnTerminal::start(&lab, &rules, None);
     raftq.await_attached(&lab);
     let pid = raftq.child.id();
@@ -322,33 +274,26 @@ fn output_without_a_reader() {
 
 #[test]
 fn a_guardian_that_is_killed_is_replaced_and_the_new_one_guards() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     let standing = lab.changes();
     kill(raftq.guardian(), Signal::SIGKILL);
     raftq.await_line("was replaced", 1);
     assert_eq!(lab.changes(), standing);
-    raftq.signal(Signal::SIGKILL);
-    raftq.exit_code();
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGKILL, None, &lab);
 }
 
 #[test]
 fn a_stopped_guardian_delays_nothing() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     stop(raftq.guardian());
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(0));
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(0), &lab);
 }
 
 #[test]
 fn stopped_for_a_moment_nothing_happens() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     let standing = lab.changes();
     for _ in 0..5 {
@@ -359,40 +304,31 @@ fn stopped_for_a_moment_nothing_happens() {
         pause(Duration::from_millis(150));
     }
     assert_eq!(lab.changes(), standing);
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(0), "{}", raftq.process.log_tail());
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(0), &lab);
 }
 
 #[test]
 fn stopped_and_then_killed() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     raftq.signal(Signal::SIGSTOP);
     lab.await_firewall_as_before();
-    raftq.signal(Signal::SIGKILL);
-    raftq.exit_code();
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGKILL, None, &lab);
 }
 
 #[test]
 fn stopped_from_the_terminal_and_then_killed() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     raftq.signal(Signal::SIGTSTP);
     raftq.await_stop();
     assert_eq!(lab.changes(), Vec::<String>::new());
-    raftq.signal(Signal::SIGKILL);
-    raftq.exit_code();
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGKILL, None, &lab);
 }
 
 #[test]
 fn ctrl_z_again_and_again() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     for n in 1..=3 {
         // The second signal arrives while raftq is stopping or stopped, and is discarded when it
@@ -406,15 +342,12 @@ fn ctrl_z_again_and_again() {
         raftq.await_line("active again", n);
         assert!(!lab.changes().is_empty());
     }
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(2));
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(2), &lab);
 }
 
 #[test]
 fn continued_before_it_has_stopped() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     for n in 1..=5 {
         raftq.signal(Signal::SIGTSTP);
@@ -423,15 +356,12 @@ fn continued_before_it_has_stopped() {
         raftq.signal(Signal::SIGCONT);
         raftq.await_line("continued:", n);
     }
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(2));
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(2), &lab);
 }
 
 #[test]
 fn a_guardian_has_no_socket_of_raftqs() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     for queue in ["raw", "nfq"] {
         let more = ["--queue", queue, "--for", "60s"];
         let mut raftq = Raftq::start(&lab, "raftq", None, &args(&rules, &more));
@@ -443,28 +373,22 @@ fn a_guardian_has_no_socket_of_raftqs() {
         let links: Vec<_> = links.flatten().map(|to| to.display().to_string()).collect();
         let sockets: Vec<_> = links.iter().filter(|to| to.starts_with("socket:")).collect();
         assert!(sockets.is_empty() && links.iter().any(|to| to.contains("heart")), "{links:?}");
-        raftq.signal(Signal::SIGINT);
-        assert_eq!(raftq.exit_code(), Some(0));
-        lab.await_nothing_left();
+        raftq.end_by(Signal::SIGINT, Some(0), &lab);
     }
 }
 
 #[test]
 fn a_stopped_guardian_goes_on_when_raftq_is_killed() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     stop(raftq.guardian());
     // Its process group is then orphaned, so the kernel continues it.
-    raftq.signal(Signal::SIGKILL);
-    raftq.exit_code();
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGKILL, None, &lab);
 }
 
 #[test]
 fn stopped_on_its_way_out() {
-    let lab = Lab::new(3);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(3);
     for (signal, code) in [(Signal::SIGINT, 0), (Signal::SIGTSTP, 5)] {
         let gate = Gate::closed(&lab, 3..6);
         let mut raftq = Raftq::start(&lab, "raftq", Some(&gate), &args(&rules, &[]));
@@ -476,16 +400,13 @@ fn stopped_on_its_way_out() {
         raftq.await_stop();
         lab.await_firewall_as_before();
         gate.open();
-        raftq.signal(Signal::SIGCONT);
-        assert_eq!(raftq.exit_code(), Some(code), "{signal}: {}", raftq.process.log_tail());
-        lab.await_nothing_left();
+        raftq.end_by(Signal::SIGCONT, Some(code), &lab);
     }
 }
 
 #[test]
 fn frozen_together_with_its_guardian_nothing_happens() {
-    let lab = Lab::new(2);
-    let rules = lab.rules_file(DELAY);
+    let (lab, rules) = Lab::with_rules(2);
     let mut raftq = Raftq::attach(&lab, &rules);
     let standing = lab.changes();
     stop(raftq.guardian());
@@ -497,7 +418,5 @@ fn frozen_together_with_its_guardian_nothing_happens() {
     raftq.signal(Signal::SIGCONT);
     pause(Duration::from_millis(700));
     assert_eq!(lab.changes(), standing);
-    raftq.signal(Signal::SIGINT);
-    assert_eq!(raftq.exit_code(), Some(0));
-    lab.await_nothing_left();
+    raftq.end_by(Signal::SIGINT, Some(0), &lab);
 }

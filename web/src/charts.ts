@@ -25,13 +25,13 @@ export function charts(m: Model, view: View, margins: Margins): Charts {
       "figcaption",
       {},
       h("strong", {}, "Latency"),
-      " of each call when it was answered or refused; p50, p90, p99 of answers. Log scale.",
+      " of each operation when it completed; p50, p90, p99 of those that succeeded. Log scale.",
     ),
   );
   const throughput = h(
     "figure",
     { class: "chart" },
-    h("figcaption", {}, h("strong", {}, "Calls a second"), " by result."),
+    h("figcaption", {}, h("strong", {}, "Operations a second"), " by result."),
   );
   const said = h("p", { class: "status" });
   const element = h("div", { class: "charts" }, latency, throughput, said);

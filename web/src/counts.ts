@@ -22,10 +22,10 @@ export function callsInView(m: Model, from: number, to: number): string {
 /** The number of calls that these represent, in words. */
 export function callsOf(m: Model, index: ArrayLike<number>, first: number, last: number): string {
   const { weight } = m;
-  if (!weight) return plural(last - first, "call");
+  if (!weight) return plural(last - first, "operation");
   let n = 0;
   for (let i = first; i < last; i++) n += weight[index[i]];
-  return `about ${plural(n, "call")}`;
+  return `about ${plural(n, "operation")}`;
 }
 
 /** The words after a count of messages or packets if some of them were left out. */

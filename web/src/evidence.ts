@@ -47,9 +47,9 @@ export function contradictions(m: Model, go: Goto): HTMLElement | null {
     h(
       "p",
       { class: "soft" },
-      "A bar is a call, from when it began to when it was answered. Each row is a " +
-        "process. The order of begins and answers is exact; distances are not to scale. " +
-        "Nothing can have happened that explains all of these answers together.",
+      "A bar is an operation, from its request to its response. Each row is a " +
+        "process. The order of requests and responses is exact; distances are not to scale. " +
+        "Nothing can have happened that explains all of these responses together.",
     ),
     ...evidence.map((one, i) => contradiction(one, i, go)),
   );
@@ -95,14 +95,14 @@ function contradiction(one: Evidence, i: number, go: Goto): HTMLElement {
     h(
       "details",
       { open: one.lines.length <= 12 },
-      h("summary", {}, `The ${one.lines.length} calls as a table`),
+      h("summary", {}, `The ${one.lines.length} operations as a table`),
       h(
         "div",
         {
           class: "scroll",
           tabindex: 0,
           role: "region",
-          "aria-label": "Calls of the contradiction",
+          "aria-label": "Operations of the contradiction",
         },
         h(
           "table",
@@ -113,7 +113,7 @@ function contradiction(one: Evidence, i: number, go: Goto): HTMLElement {
             h(
               "tr",
               {},
-              ...["Began", "Took", "Process", "Node", "Call"].map((name) =>
+              ...["Began", "Took", "Process", "Node", "Operation"].map((name) =>
                 h("th", { scope: "col" }, name),
               ),
             ),

@@ -187,7 +187,7 @@ export function ofCall(m: Model, call: number): Item {
     from: begin,
     to: end < 0 ? begin : end,
     nodes: node < 0 ? [] : [node],
-    title: texts[calls.text[call]] ?? `${functions[calls.f[call]] ?? "call"}${key}`,
+    title: texts[calls.text[call]] ?? `${functions[calls.f[call]] ?? "operation"}${key}`,
     lines: [
       `${lanes[calls.lane[call]]?.name ?? "a client"}${asked}`,
       `${OUTCOMES[calls.outcome[call]] ?? ""}, ${took}`,

@@ -1,6 +1,6 @@
 //! Deliberate bugs, which show that the checks find them.
 //!
-//! Each one acts at the border of the crate: on a message, on stored data, or on an answer. The
+//! Each one acts at the border of the crate: on a message, on stored data, or on a response. The
 //! crate itself is unmodified. A node without `--bug` runs none of this code.
 //!
 //! Some bugs break what the crate relies on, so that it would panic: a log that contradicts
@@ -201,7 +201,7 @@ impl Bugs {
         let other = all.iter().copied().find(|id| *id != sent.from)?;
         let silent =
             |id: &u64| self.last_message.get(id).is_none_or(|at| now.saturating_sub(*at) > SILENT);
-        // Only one answer is made up, and only for a node that does not answer itself.
+        // Only one response is made up, and only for a node that does not answer itself.
         if sent.to != other || !silent(&other) {
             return None;
         }

@@ -1,10 +1,10 @@
 //! The one thread that owns the Raft state: inputs in; messages, disk writes and answers out.
 //!
-//! Each round follows the order that the crate requires: what a message or an answer promises is on
-//! disk before it is sent. The node ends if a write to disk fails.
+//! Each round follows the order that the crate requires: what a message or a response promises is
+//! on disk before it is sent. The node ends if a write to disk fails.
 
 mod admin;
-mod stored;
+mod persistence;
 
 use crate::bugs::{Bug, Bugs, FLUSH_EVERY};
 use crate::clock;
@@ -53,7 +53,7 @@ pub(crate) struct Core {
     transfers: Vec<Transfer>,
     /// Set when the members changed: the next snapshot that is sent has to include the change.
     snapshot_due: bool,
-    /// Answers that `small-quorum` made up for other nodes; always empty in a healthy node.
+    /// Responses that `small-quorum` made up for other nodes; always empty in a healthy node.
     made_up: Vec<Message>,
 }
 
@@ -227,7 +227,7 @@ impl Core {
     }
 
     fn ask_index(&mut self, number: u64) {
-        // Only this process may recognise the answer. Otherwise an answer to an earlier process
+        // Only this process may recognise the response. Otherwise a response to an earlier process
         // would count.
         let context = [self.id, self.life, number].map(u64::to_be_bytes).concat();
         self.node.read_index(context);
@@ -367,7 +367,7 @@ impl Core {
         let now = (raft.state, raft.term, raft.leader_id);
         if now != self.logged {
             self.logged = now;
-            let leader = self.machine.members.name(now.2).unwrap_or("nobody");
+            let leader = self.machine.members.name(now.2).unwrap_or("no node");
             log::info!("{} in term {}, led by {leader}", role(now.0), now.1);
         }
     }

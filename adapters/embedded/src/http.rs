@@ -1,4 +1,4 @@
-//! The HTTP API: turns requests into tasks for the core, and its answers into JSON.
+//! The HTTP API: turns requests into tasks for the core, and its responses into JSON.
 //!
 //! | request | effect | answer |
 //! | --- | --- | --- |
@@ -204,7 +204,7 @@ fn respond(request: Request, answer: &Outcome) {
 fn write_json(request: Request, status: u16, body: &Value) {
     let json = Header::from_bytes("Content-Type", "application/json").expect("a plain header");
     let response = Response::from_string(body.to_string());
-    // An error means that the client is gone and needs no answer.
+    // An error means that the client is gone and needs no response.
     let _ = request.respond(response.with_status_code(status).with_header(json));
 }
 

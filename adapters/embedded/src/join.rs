@@ -7,7 +7,7 @@
 //! answer    "id <id>\n", or "not yet: <why>\n"
 //! ```
 //!
-//! The member that was asked proposes a *claim* to the cluster. The answer is therefore what a
+//! The member that was asked proposes a *claim* to the cluster. The response is therefore what a
 //! majority agreed on after the question, never the outdated list of one member: no node comes back
 //! under the id of a member that was removed or whose data was wiped.
 
@@ -93,7 +93,7 @@ fn ask(own: SocketAddr, to: SocketAddr, question: &str) -> io::Result<u64> {
     id.ok_or_else(|| io::Error::other(line.trim()))
 }
 
-/// The member's side: waits for the answer of the core, and sends it.
+/// The member's side: waits for the response of the core, and sends it.
 pub(crate) fn answer(mut stream: &TcpStream, answer: &Receiver<Outcome>) -> io::Result<()> {
     let line = match answer.recv_deadline(clock::now() + ANSWER_MAX) {
         Ok(Outcome::Joined(id)) => format!("id {id}\n"),

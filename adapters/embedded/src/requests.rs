@@ -54,7 +54,7 @@ pub(crate) enum Admin {
     Compact,
 }
 
-/// An answer from the core.
+/// A response from the core.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Outcome {
     /// Whether the condition of a change held.
@@ -75,7 +75,7 @@ pub(crate) enum Outcome {
     TimedOut,
 }
 
-/// The destination of the answer to one request. If it is dropped, the answer is that the node
+/// The destination of the response to one request. If it is dropped, the response is that the node
 /// ends.
 pub(crate) struct Reply(pub(crate) To);
 
@@ -91,15 +91,15 @@ impl std::fmt::Debug for Reply {
 }
 
 impl Reply {
-    /// A reply to a joining node, with the receiver of the answer.
+    /// A reply to a joining node, with the receiver of the response.
     pub(crate) fn to_joining() -> (Self, Receiver<Outcome>) {
         let (sender, answer) = bounded(1);
         (Self(To::Joining(sender)), answer)
     }
 
-    /// Sends the answer. The core does not wait until the client has read it.
+    /// Sends the response. The core does not wait until the client has read it.
     pub(crate) fn send(self, answer: Outcome) {
-        // An error means that the receiver is gone and needs no answer.
+        // An error means that the receiver is gone and needs no response.
         let _ = match self.0 {
             To::Client(request, writers) => writers.send((request, answer)).is_ok(),
             To::Joining(sender) => sender.send(answer).is_ok(),

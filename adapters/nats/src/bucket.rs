@@ -118,7 +118,7 @@ impl Bucket {
     }
 
     /// Creates the bucket unless it exists; creating it again changes nothing. The request is built
-    /// by hand, since the client library first asks for the account, and cannot parse the answers
+    /// by hand, since the client library first asks for the account, and cannot parse the responses
     /// of 2.9 servers.
     async fn prepare(&self) -> Outcome {
         let config = Config {

@@ -63,7 +63,7 @@ async fn serve() -> io::Result<()> {
         tokio::task::spawn_local(async move {
             let limit = Duration::from_millis(asked.limit_ms);
             let outcome = tokio::time::timeout(limit, bucket.perform(&asked.request, limit)).await;
-            let outcome = outcome.unwrap_or_else(|_| Outcome::unknown("no answer in time"));
+            let outcome = outcome.unwrap_or_else(|_| Outcome::unknown("no response in time"));
             say(&outcome.line(asked.id));
         });
     }

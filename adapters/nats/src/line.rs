@@ -75,7 +75,7 @@ impl Outcome {
         Self::Unknown(why.into())
     }
 
-    /// The answer line for call `id`.
+    /// The response line for call `id`.
     pub(crate) fn line(&self, id: u64) -> Value {
         match self {
             Self::Done => json!({ "id": id, "is": "done" }),

@@ -13,7 +13,7 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// Starts to answer requests, and prints `ready`. Each answer includes `lost`, the datagrams
+    /// Starts to answer requests, and prints `ready`. Each response includes `lost`, the datagrams
     /// that the socket itself dropped: a measurement with such losses does not show what the queue
     /// does.
     pub(crate) fn start(lost: impl Fn() -> u64 + Send + 'static) -> Self {

@@ -4,19 +4,19 @@
 pub use super::file::Admin;
 use super::file::AskedNode;
 use super::session::NodeSession;
-use super::{Adapter, NodePlace, about, wrong};
-use crate::Result;
+use super::{Adapter, NodePlace, about};
 use crate::system::{Failure, Response};
+use crate::{Error, Result};
 use minijinja::{Value, context};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The node that receives a call, and the node that it is about. Nodes are counted from 0.
+/// The node that receives a request, and the node that it is about. Nodes are counted from 0.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'s> {
-    /// The node that receives the call.
+    /// The node that receives the request.
     pub asked: usize,
-    /// The node that the call is about.
+    /// The node that the request is about.
     pub target: usize,
     /// The ID of `target` as a member, as it last reported it.
     pub member: Option<&'s str>,
@@ -42,30 +42,30 @@ impl Joining {
 }
 
 impl Adapter {
-    /// Whether the adapter defines this call.
+    /// Whether the adapter defines this request.
     #[must_use]
     pub fn offers(&self, what: Admin) -> bool {
         self.inner.file.admin.contains_key(&what)
     }
 
-    /// Whether the call goes to the node that it is about, instead of the leader.
+    /// Whether the request goes to the node that it is about, instead of the leader.
     #[must_use]
     pub fn asks_target(&self, what: Admin) -> bool {
         let call = self.inner.file.admin.get(&what);
         call.is_some_and(|call| call.at == AskedNode::Target)
     }
 
-    /// Makes such a call once. Returns an error if the adapter does not define the call, or if it
-    /// cannot be made.
+    /// Makes such a request once. Returns an error if the adapter does not define the request, or
+    /// if it cannot be made.
     pub fn administer(
         &self,
         what: Admin,
         nodes: &[NodePlace],
         subject: Subject<'_>,
         limit: Duration,
-    ) -> Result<std::result::Result<Response, Failure>> {
+    ) -> Result<Result<Response, Failure>> {
         let call = self.inner.file.admin.get(&what);
-        let call = call.ok_or_else(|| wrong(not_offered(self.name(), what)))?;
+        let call = call.ok_or_else(|| Error::new(not_offered(self.name(), what)))?;
         let mut session =
             NodeSession::new(self, nodes, subject.asked)?.about(target(nodes, subject));
         // For drivers, which do not use templates.
@@ -76,12 +76,12 @@ impl Adapter {
     }
 }
 
-/// The error message for a call that the adapter does not define.
+/// The error message for a request that the adapter does not define.
 fn not_offered(adapter: &str, what: Admin) -> String {
     format!("the adapter {adapter} does not offer `{what}`")
 }
 
-/// The node that a call is about, with its ID if it has reported one. A template that uses an
+/// The node that a request is about, with its ID if it has reported one. A template that uses an
 /// unknown ID is an error.
 fn target(nodes: &[NodePlace], subject: Subject<'_>) -> Value {
     let target = about(nodes, subject.target);

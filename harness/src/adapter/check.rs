@@ -6,7 +6,7 @@
 //! alone into the plain file. Only the parts of JSON schema that `schemars` generates for our types
 //! are supported.
 
-use super::file::{AdapterFile, Ask, Length, NodeFields, Template};
+use super::file::{AdapterFile, Length, NodeFields, RequestSpec, Template};
 use super::get::{self, Package};
 use super::program::numbers;
 use super::template::Templates;
@@ -294,7 +294,7 @@ impl<'t> Checker<'t> {
         for (path, ask) in file.asks() {
             let (name, here) = (path.join("."), |key| [&path[..], &[key]].concat());
             if ask.line().is_some() && file.base.is_none() {
-                let what = "an HTTP call needs `base` at the top of the file";
+                let what = "an HTTP request needs `base` at the top of the file";
                 self.wrong(tree.place(&path), &name, what);
             }
             if ask.driver.is_some() && file.driver.is_none() {
@@ -307,7 +307,7 @@ impl<'t> Checker<'t> {
             let says = answers.is_some_and(|call| call.get("answers").is_some());
             match (says, ask.driver.is_some()) {
                 (true, true) => {
-                    let what = "a driver reports what its answers mean; leave `answers` out";
+                    let what = "a driver reports what its responses mean; leave `answers` out";
                     self.wrong(tree.place(&here("answers")), &name, what);
                 }
                 (false, false) if path != ["status"] => {
@@ -349,21 +349,21 @@ impl<'t> Checker<'t> {
         self.wrong(tree.place(&["node", "min_version"]), "node.min_version", what);
     }
 
-    /// Answers to `admin` calls cannot contain data, because nothing would use it.
+    /// Responses to `admin` calls cannot contain data, because nothing would use it.
     fn has_no_data(&mut self, tree: &Tree, file: &AdapterFile) {
         for (what, call) in &file.admin {
             if call.answers.iter().any(|meaning| meaning.is.is_none()) {
                 let path = ["admin", what.word(), "answers"];
                 let key = format!("admin.{what}");
-                self.wrong(tree.place(&path), &key, "its answers have no data; write `is`");
+                self.wrong(tree.place(&path), &key, "its responses have no data; write `is`");
             }
         }
     }
 
-    fn only_with(&mut self, tree: &Tree, ask: &Ask, path: &[&str]) {
+    fn only_with(&mut self, tree: &Tree, ask: &RequestSpec, path: &[&str]) {
         for (key, there, with, fits) in [
-            ("body", ask.body.is_some(), "an HTTP call", ask.line().is_some()),
-            ("headers", !ask.headers.is_empty(), "an HTTP call", ask.line().is_some()),
+            ("body", ask.body.is_some(), "an HTTP request", ask.line().is_some()),
+            ("headers", !ask.headers.is_empty(), "an HTTP request", ask.line().is_some()),
             ("stdin", ask.stdin.is_some(), "a command", ask.command.is_some()),
         ] {
             if there && !fits {

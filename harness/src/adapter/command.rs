@@ -1,13 +1,14 @@
-//! Makes calls by running a program once per call, with a time limit.
+//! Makes calls by running a program once per request, with a time limit.
 //!
 //! The program runs in the namespace of the calling thread and dies with raftq. After the time
-//! limit it is killed, with everything in its process group, and the result of the call is unknown.
-//! Its input is a file in memory, and its output is read while it runs, so that neither side can
-//! block the other.
+//! limit it is killed, with everything in its process group, and the result of the request is
+//! unknown. Its input is a file in memory, and its output is read while it runs, so that neither
+//! side can block the other.
 
-use super::response::{Answered, Silent};
+use super::response::RawResponse;
 use crate::clock::Deadline;
 use crate::process::{PWD, start_bound};
+use crate::system::Failure;
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, killpg};
@@ -21,7 +22,7 @@ use std::path::Path;
 use std::process::{Child, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// The limit of a program's output. A program that prints more cannot be answering a call.
+/// The limit of a program's output. A program that prints more cannot be answering a request.
 const OUTPUT_MAX_BYTES: usize = 16 << 20;
 
 /// Runs a program until it ends, in `directory` or else in raftq's working directory.
@@ -31,9 +32,9 @@ pub(super) fn run(
     stdin: Option<&str>,
     directory: Option<&Path>,
     limit: Duration,
-) -> Result<Answered, Silent> {
+) -> Result<RawResponse, Failure> {
     let deadline = Deadline::after(limit);
-    let not_started = |e: io::Error| Silent::NotSent(format!("{}: {e}", program.display()));
+    let not_started = |e: io::Error| Failure::NotDone(format!("{}: {e}", program.display()));
     let input = match stdin {
         Some(text) => Stdio::from(in_memory(text).map_err(not_started)?),
         None => Stdio::null(),
@@ -44,7 +45,7 @@ pub(super) fn run(
         command.current_dir(directory).env(PWD, directory);
     }
     let running = Running(Some(start_bound(command).map_err(not_started)?));
-    running.finish(deadline).map_err(|e| Silent::Unknown(format!("{}: {e}", program.display())))
+    running.finish(deadline).map_err(|e| Failure::Unknown(format!("{}: {e}", program.display())))
 }
 
 fn in_memory(text: &str) -> io::Result<File> {
@@ -60,7 +61,7 @@ struct Running(Option<Child>);
 impl Running {
     /// Returns the program's output and exit code, or an error if it takes too long or prints too
     /// much.
-    fn finish(mut self, deadline: Deadline) -> io::Result<Answered> {
+    fn finish(mut self, deadline: Deadline) -> io::Result<RawResponse> {
         let child = self.0.as_mut().expect("ended once only");
         let pidfd = pidfd_open(rustix::process::Pid::from_child(child), PidfdFlags::empty())?;
         let mut out = Output::new(child.stdout.take().expect("asked to be a pipe"))?;
@@ -79,7 +80,7 @@ impl Running {
             if ended {
                 let status = self.end()?;
                 let (stdout, stderr) = (out.text(), err.text());
-                return Ok(Answered::Command { exit: status.code(), stdout, stderr });
+                return Ok(RawResponse::Command { exit: status.code(), stdout, stderr });
             }
             if deadline.passed() {
                 return Err(io::Error::other("it did not finish in time"));

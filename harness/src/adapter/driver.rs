@@ -1,10 +1,10 @@
 //! Makes calls through a driver: a process that communicates in JSON lines on its standard input
 //! and output. `adapters/README.md` describes the protocol.
 //!
-//! Calls have ids, so that an answer that arrives after its call timed out is never used for the
-//! next call. If a driver ends or sends an invalid answer, it is killed, and the results of all its
-//! pending calls are unknown. The next call starts another driver. If a call was not sent, because
-//! the driver was not ready or had ended, it certainly had no effect.
+//! Calls have ids, so that a response that arrives after its request timed out is never used for
+//! the next call. If a driver ends or sends an invalid answer, it is killed, and the results of all
+//! its pending calls are unknown. The next call starts another driver. If a request was not sent,
+//! because the driver was not ready or had ended, it certainly had no effect.
 
 use super::log::CleanLog;
 use super::secret::Secrets;
@@ -65,9 +65,9 @@ struct Shared {
 struct State {
     /// Whether the driver has reported that it is ready.
     ready: bool,
-    /// Why no more calls can be made.
+    /// Why no more requests can be made.
     broken: Option<String>,
-    /// The id of the last call.
+    /// The id of the last request.
     last: u64,
     /// The pending calls, by id.
     waiting: HashMap<u64, Sender<Map<String, Value>>>,
@@ -104,7 +104,7 @@ impl Driver {
         Ok(made)
     }
 
-    /// Waits until the driver is ready for calls.
+    /// Waits until the driver is ready for requests.
     pub(super) fn wait_ready(&self, deadline: Deadline) -> Result<(), String> {
         let mut state = self.shared.lock();
         loop {
@@ -127,14 +127,14 @@ impl Driver {
         self.shared.lock().broken.is_none()
     }
 
-    /// Makes a call. Once it is in the queue, its result is unknown until the driver answers.
+    /// Makes a request. Once it is in the queue, its result is unknown until the driver answers.
     pub(super) fn call(
         &self,
         op: &str,
         mut fields: Map<String, Value>,
         deadline: Deadline,
     ) -> Result<Map<String, Value>, Failure> {
-        let (answer, answered) = bounded(1);
+        let (answer, raw) = bounded(1);
         let id = self.shared.enter(answer).map_err(Failure::NotDone)?;
         let left = u64::try_from(deadline.left().as_millis()).unwrap_or(u64::MAX);
         fields.insert("id".into(), id.into());
@@ -144,10 +144,10 @@ impl Driver {
             self.shared.lock().waiting.remove(&id);
             return Err(Failure::NotDone(why));
         }
-        match answered.recv_timeout(deadline.left()) {
+        match raw.recv_timeout(deadline.left()) {
             Ok(answer) => Ok(answer),
             Err(RecvTimeoutError::Timeout) => {
-                // An answer that still arrives is ignored.
+                // A response that still arrives is ignored.
                 self.shared.lock().waiting.remove(&id);
                 Err(Failure::Unknown("the driver did not answer in time".into()))
             }
@@ -184,7 +184,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Assigns an id to a call and registers it as pending.
+    /// Assigns an id to a request and registers it as pending.
     fn enter(&self, answer: Sender<Map<String, Value>>) -> Result<u64, String> {
         let mut state = self.lock();
         if let Some(why) = &state.broken {
@@ -211,7 +211,7 @@ impl Shared {
         };
         let mut state = self.lock();
         state.broken = Some(why);
-        // Dropping the senders wakes all callers that wait for an answer.
+        // Dropping the senders wakes all callers that wait for a response.
         state.waiting.clear();
         drop(state);
         self.changed.notify_all();
@@ -229,9 +229,9 @@ impl Shared {
         }
         let id = line.get("id").and_then(Value::as_u64).ok_or("answered without an id")?;
         if id == 0 || id > state.last {
-            return Err("answered a call that raftq did not make");
+            return Err("responded to a request that raftq did not make");
         }
-        // If the call is no longer pending, the answer is late and is ignored.
+        // If the request is no longer pending, the response is late and is ignored.
         if let Some(answer) = state.waiting.remove(&id) {
             let _ = answer.send(line);
         }

@@ -39,25 +39,25 @@ pub(super) struct AdapterFile {
     pub(super) secrets: BTreeMap<String, SecretFields>,
     /// A program that makes calls for which neither HTTP nor a command is enough.
     pub(super) driver: Option<DriverFields>,
-    /// A call that is repeated through each node until it succeeds. Only then is a node accepted as
-    /// the leader.
-    pub(super) prepare: Option<PlainCall>,
+    /// A request that is repeated through each node until it succeeds. Only then is a node accepted
+    /// as the leader.
+    pub(super) prepare: Option<PlainRequest>,
     /// How to read the state of a node.
     pub(super) status: StatusFields,
     /// How to read the list of all members from any one of them.
     pub(super) members: Option<MembersFields>,
-    /// The calls that clients can make.
+    /// The requests that clients can make.
     #[schemars(extend("propertyNames" = {
         "enum": ["read", "write", "cas", "create", "remove", "list"]
     }))]
-    pub(super) operations: BTreeMap<Operation, Call>,
+    pub(super) operations: BTreeMap<Operation, OperationSpec>,
     /// Calls for transactions, watches, locks, and the comparison of replicas.
     #[serde(default)]
     #[schemars(extend("propertyNames" = { "enum": [
         "txn", "local_read", "local_list", "digest", "change", "read_at", "compact_at", "watch",
         "grant", "lock", "renew", "revoke"
     ] }))]
-    pub(super) extras: BTreeMap<Extra, PlainCall>,
+    pub(super) extras: BTreeMap<Extra, PlainRequest>,
     /// What the system promises for `txn`. Default: strict-serializable.
     pub(super) isolation: Option<Isolation>,
     /// Calls about the cluster itself.
@@ -65,7 +65,7 @@ pub(super) struct AdapterFile {
     #[schemars(extend("propertyNames" = {
         "enum": ["add", "remove", "transfer", "compact", "defragment", "add_learner", "promote"]
     }))]
-    pub(super) admin: BTreeMap<Admin, AdminCall>,
+    pub(super) admin: BTreeMap<Admin, AdminRequest>,
     /// Named variants, each with its changes to the keys above.
     #[serde(default)]
     pub(super) variants: BTreeMap<String, Map<String, Value>>,
@@ -139,13 +139,13 @@ pub(super) struct DriverFields {
     pub(super) options: Map<String, Value>,
 }
 
-/// How a call is made: exactly one of `get`, `put`, `post`, `delete`, `command` and `driver`.
+/// How a request is made: exactly one of `get`, `put`, `post`, `delete`, `command` and `driver`.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[schemars(extend("oneOf" = [
     { "required": ["get"] }, { "required": ["put"] }, { "required": ["post"] },
     { "required": ["delete"] }, { "required": ["command"] }, { "required": ["driver"] }
 ]))]
-pub(super) struct Ask {
+pub(super) struct RequestSpec {
     /// The path of an HTTP GET.
     pub(super) get: Option<Template>,
     /// The path of an HTTP PUT.
@@ -154,37 +154,37 @@ pub(super) struct Ask {
     pub(super) post: Option<Template>,
     /// The path of an HTTP DELETE.
     pub(super) delete: Option<Template>,
-    /// The body of an HTTP call.
+    /// The body of an HTTP request.
     pub(super) body: Option<Template>,
     /// HTTP headers, in addition to those of the file. They replace headers with the same name.
     #[serde(default)]
     pub(super) headers: BTreeMap<String, Template>,
-    /// A program and its arguments, run once for each call.
+    /// A program and its arguments, run once for each request.
     #[schemars(length(min = 1))]
     pub(super) command: Option<Vec<Template>>,
     /// The standard input of the program.
     pub(super) stdin: Option<Template>,
-    /// The name of the call in the driver: the `op` of its line.
+    /// The name of the request in the driver: the `op` of its line.
     pub(super) driver: Option<String>,
 }
 
-/// A call, and what its responses mean.
+/// A request, and what its responses mean.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(super) struct PlainCall {
-    /// The call.
+pub(super) struct PlainRequest {
+    /// The request.
     #[serde(flatten)]
-    pub(super) ask: Ask,
+    pub(super) ask: RequestSpec,
     /// What the responses mean. Not for a driver, which reports the meaning itself.
     #[serde(default)]
-    pub(super) answers: Vec<Meaning>,
+    pub(super) answers: Vec<ResponseRule>,
 }
 
-/// How to read the state of a node: a call, and expressions on its response.
+/// How to read the state of a node: a request, and expressions on its response.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 pub(super) struct StatusFields {
-    /// The call.
+    /// The request.
     #[serde(flatten)]
-    pub(super) ask: Ask,
+    pub(super) ask: RequestSpec,
     /// Whether the node considers itself the leader.
     pub(super) leads: Expression,
     /// The ID of the leader that the node follows, which can be the node itself.
@@ -195,21 +195,21 @@ pub(super) struct StatusFields {
     pub(super) term: Option<Expression>,
 }
 
-/// One operation: a call, what the system promises for it, and what the responses mean.
+/// One operation: a request, what the system promises for it, and what the responses mean.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(super) struct Call {
+pub(super) struct OperationSpec {
     /// What the system promises for the operation.
     pub(super) promise: Promise,
-    /// The call.
+    /// The request.
     #[serde(flatten)]
-    pub(super) ask: Ask,
+    pub(super) ask: RequestSpec,
     /// What the responses mean. Not for a driver, which reports the meaning itself.
     #[serde(default)]
-    pub(super) answers: Vec<Meaning>,
+    pub(super) answers: Vec<ResponseRule>,
 }
 
-/// How to find the members of a running cluster: a call, an expression for the list of members, and
-/// expressions on each `member`.
+/// How to find the members of a running cluster: a request, an expression for the list of members,
+/// and expressions on each `member`.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[schemars(extend("oneOf" = [{ "required": ["get"] }, { "required": ["post"] }]))]
 pub(super) struct MembersFields {
@@ -217,7 +217,7 @@ pub(super) struct MembersFields {
     pub(super) get: Option<Template>,
     /// The path of an HTTP POST.
     pub(super) post: Option<Template>,
-    /// The body of the call.
+    /// The body of the request.
     pub(super) body: Option<Template>,
     /// HTTP headers, in addition to those of the file. They replace headers with the same name.
     #[serde(default)]
@@ -235,18 +235,18 @@ pub(super) struct MembersFields {
     pub(super) client: Expression,
 }
 
-/// A call about the cluster itself. The system promises nothing for it.
+/// A request about the cluster itself. The system promises nothing for it.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(super) struct AdminCall {
-    /// The node that receives the call.
+pub(super) struct AdminRequest {
+    /// The node that receives the request.
     #[serde(default)]
     pub(super) at: AskedNode,
-    /// The call.
+    /// The request.
     #[serde(flatten)]
-    pub(super) ask: Ask,
+    pub(super) ask: RequestSpec,
     /// What the responses mean, as words. Not for a driver, which reports the meaning itself.
     #[serde(default)]
-    pub(super) answers: Vec<Meaning>,
+    pub(super) answers: Vec<ResponseRule>,
 }
 
 /// What a response means if the condition is true. The first entry that matches counts.
@@ -255,7 +255,7 @@ pub(super) struct AdminCall {
     { "required": ["is"] }, { "required": ["value"] }, { "required": ["listing"] },
     { "required": ["data"] }
 ]))]
-pub(super) struct Meaning {
+pub(super) struct ResponseRule {
     /// The condition for this entry. Without it, the entry always matches.
     pub(super) when: Option<Expression>,
     /// The meaning of a response without data.
@@ -271,9 +271,9 @@ pub(super) struct Meaning {
     pub(super) promise: Option<Promise>,
 }
 
-/// The meaning of a response without data. `done`: the call took effect. `refused`: its condition
-/// was not met. `not done`: it had no effect and never will. `unknown`: it may or may not have
-/// taken effect.
+/// The meaning of a response without data. `done`: the request took effect. `refused`: its
+/// condition was not met. `not done`: it had no effect and never will. `unknown`: it may or may not
+/// have taken effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Word {
@@ -350,8 +350,8 @@ fn twenty_seconds() -> Length {
     Length(Duration::from_secs(20))
 }
 
-impl Ask {
-    /// Method and path of an HTTP call.
+impl RequestSpec {
+    /// Method and path of an HTTP request.
     pub(super) fn line(&self) -> Option<(&'static str, &Template)> {
         let all = [
             ("GET", &self.get),
@@ -372,8 +372,8 @@ impl MembersFields {
 }
 
 impl AdapterFile {
-    /// Every call of the file, with the path of keys to it.
-    pub(super) fn asks(&self) -> Vec<(Vec<&'static str>, &Ask)> {
+    /// Every request of the file, with the path of keys to it.
+    pub(super) fn asks(&self) -> Vec<(Vec<&'static str>, &RequestSpec)> {
         let operations = self
             .operations
             .iter()
@@ -391,7 +391,7 @@ impl AdapterFile {
     }
 }
 
-/// The calls about the cluster itself.
+/// The requests about the cluster itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Admin {
@@ -433,14 +433,14 @@ impl fmt::Display for Admin {
     }
 }
 
-/// The node that receives the call.
+/// The node that receives the request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum AskedNode {
     /// The current leader.
     #[default]
     Leader,
-    /// The node that the call is about.
+    /// The node that the request is about.
     Target,
 }
 

@@ -1,7 +1,7 @@
-//! Finds adapters and the programs of their systems.
+//! Finds adapters and the binaries of their systems.
 //!
 //! Adapters are searched in `$RAFTQ_ADAPTERS`, in `adapters/` of the working directory and its
-//! parents, in the same directories of raftq's own program, and last among those compiled in.
+//! parents, in the same directories of raftq's own binary, and last among those compiled in.
 //! Programs are searched in `.tools/` next to such a directory, where `make setup` unpacks programs
 //! without installing them, then in the user's cache, where `raftq get` does, and then in the PATH.
 //!
@@ -10,7 +10,6 @@
 //! checked.
 
 use super::trust::{self, Trust};
-use super::wrong;
 use crate::error::Context;
 use crate::text::decode;
 use crate::{Error, Result, input};
@@ -124,7 +123,7 @@ fn unknown(name: &str) -> Error {
     }
     known.sort();
     known.dedup();
-    wrong(format!(
+    Error::new(format!(
         "unknown adapter `{name}`; there are {}, and `raftq new adapter` writes one to start from",
         known.join(", ")
     ))
@@ -140,7 +139,7 @@ struct Searched {
 }
 
 /// Whether a file may be used, or why not.
-type Verdict = std::result::Result<(), String>;
+type Verdict = Result<(), String>;
 
 impl Searched {
     fn new(path: PathBuf, trust: &Trust) -> Self {
@@ -180,7 +179,7 @@ impl Searched {
     }
 }
 
-/// Checks the programs that the text of an adapter names, while their real owners are visible.
+/// Checks the binaries that the text of an adapter names, while their real owners are visible.
 pub(super) fn check_programs(text: &str) {
     for (function, directories) in [("tool", tools()), ("beside", own_directories())] {
         for name in arguments(text, function).take(PROGRAMS_MAX) {
@@ -223,14 +222,14 @@ fn in_bases(name: &str) -> Vec<Searched> {
     here.ancestors().chain(of_program).filter(|base| base.is_absolute()).map(searched).collect()
 }
 
-/// The path of raftq's own program. Tests set another one.
+/// The path of raftq's own binary. Tests set another one.
 pub(crate) fn raftq() -> String {
     let own = std::env::var_os("RAFTQ_PROGRAM").map(PathBuf::from);
     let own = own.or_else(|| std::env::current_exe().ok()).unwrap_or_else(|| "raftq".into());
     own.display().to_string()
 }
 
-/// Finds a program in the directory of raftq's own program, where both are built. If it is not
+/// Finds a binary in the directory of raftq's own binary, where both are built. If it is not
 /// there, returns its name, to be found in the PATH.
 pub(super) fn beside(name: &str) -> String {
     let found = own_directories().iter().find_map(|directory| directory.take(Path::new(name)));
@@ -253,7 +252,7 @@ pub(super) fn cache() -> Option<PathBuf> {
     Some(directory.join("raftq"))
 }
 
-/// The directories of programs that are not installed. The last is the cache of the user who called
+/// The directories of binaries that are not installed. The last is the cache of the user who called
 /// sudo: `raftq get` needs no root, but `raftq run` does.
 fn tools() -> Vec<Searched> {
     let before_sudo = trust::sudo_user().map(|user| user.home.join(".cache/raftq"));
@@ -262,7 +261,7 @@ fn tools() -> Vec<Searched> {
     all
 }
 
-/// Finds a program that was unpacked without being installed, such as `etcd/usr/bin/etcd`. If it
+/// Finds a binary that was unpacked without being installed, such as `etcd/usr/bin/etcd`. If it
 /// does not exist, returns the last part of the name, to be found in the PATH.
 pub(super) fn tool(name: &str) -> String {
     let found = tools().iter().find_map(|directory| directory.take(Path::new(name)));
@@ -270,19 +269,19 @@ pub(super) fn tool(name: &str) -> String {
     found.map_or_else(last, |file| file.display().to_string())
 }
 
-/// Finds the path of a program. A name without a slash is searched in the PATH.
+/// Finds the path of a binary. A name without a slash is searched in the PATH.
 pub(super) fn program(name: &str) -> Result<PathBuf> {
     let path = PathBuf::from(name);
     if name.contains('/') {
         return if path.is_file() {
             Ok(path)
         } else {
-            Err(wrong(format!("the adapter names the program {name}, which does not exist")))
+            Err(Error::new(format!("the adapter names the binary {name}, which does not exist")))
         };
     }
     let directories = std::env::var_os("PATH").unwrap_or_default();
     let mut found = std::env::split_paths(&directories).map(|directory| directory.join(name));
-    found
-        .find(|file| file.is_file())
-        .ok_or_else(|| wrong(format!("program `{name}` not found beside raftq or in the PATH")))
+    found.find(|file| file.is_file()).ok_or_else(|| {
+        Error::new(format!("the binary `{name}` was not found beside raftq or in the PATH"))
+    })
 }

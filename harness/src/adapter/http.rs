@@ -1,10 +1,11 @@
 //! Makes one HTTP call over a kept connection, and reports whether a failed call was certainly not
 //! sent.
 //!
-//! Each call is made once: no retry, no redirect, no proxy. A response with any status counts as an
-//! answer.
+//! Each request is made once: no retry, no redirect, no proxy. A response with any status counts as
+//! a response.
 
-use super::response::{Answered, Silent};
+use super::response::RawResponse;
+use crate::system::Failure;
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::time::Duration;
 use ureq::config::Config;
@@ -16,7 +17,7 @@ use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{AsSendBody, Body};
 
-/// The size limit of an answer. Answers are small, so a port that sends more belongs to another
+/// The size limit of a response. Answers are small, so a port that sends more belongs to another
 /// program.
 const ANSWER_MAX_BYTES: u64 = 16 << 20;
 
@@ -25,14 +26,14 @@ const STREAM_MAX_BYTES: u64 = 256 << 20;
 
 /// An HTTP call to make.
 #[derive(Debug)]
-pub(super) struct HttpCall<'c> {
+pub(super) struct HttpRequest<'c> {
     pub(super) method: &'c str,
     pub(super) url: String,
     pub(super) headers: HeaderMap,
     pub(super) body: Option<String>,
 }
 
-/// A connection to one node, opened by its first call.
+/// A connection to one node, opened by its first request.
 #[derive(Debug)]
 pub(super) struct Connection {
     agent: ureq::Agent,
@@ -76,29 +77,35 @@ impl Connection {
         Self { agent: ureq::Agent::with_parts(config, DefaultConnector::new(), AddressFirst) }
     }
 
-    pub(super) fn call(&self, asked: HttpCall<'_>, limit: Duration) -> Result<Answered, Silent> {
+    pub(super) fn call(
+        &self,
+        asked: HttpRequest<'_>,
+        limit: Duration,
+    ) -> Result<RawResponse, Failure> {
         let mut answer = self.open(asked, limit)?;
         let status = answer.status().as_u16();
         let body = answer.body_mut().with_config().limit(ANSWER_MAX_BYTES).read_to_string();
-        let text = body.map_err(|error| Silent::Unknown(error.to_string()))?;
-        Ok(Answered::Http { status, text })
+        let text = body.map_err(|error| Failure::Unknown(error.to_string()))?;
+        Ok(RawResponse::Http { status, text })
     }
 
-    /// Returns each whole line of the response as an answer, until it ends or the time is over.
+    /// Returns each whole line of the response as a response, until it ends or the time is over.
     pub(super) fn stream(
         &self,
-        asked: HttpCall<'_>,
+        asked: HttpRequest<'_>,
         limit: Duration,
-    ) -> Result<impl Iterator<Item = Answered> + use<>, Silent> {
+    ) -> Result<impl Iterator<Item = RawResponse> + use<>, Failure> {
         let answer = self.open(asked, limit)?;
         let status = answer.status().as_u16();
         let body = answer.into_body().into_with_config().limit(STREAM_MAX_BYTES).reader();
         let lines = BufReader::new(body).lines().map_while(Result::ok);
-        Ok(lines.filter(|text| !text.is_empty()).map(move |text| Answered::Http { status, text }))
+        Ok(lines
+            .filter(|text| !text.is_empty())
+            .map(move |text| RawResponse::Http { status, text }))
     }
 
-    fn open(&self, asked: HttpCall<'_>, limit: Duration) -> Result<Response<Body>, Silent> {
-        let HttpCall { method, url, mut headers, body } = asked;
+    fn open(&self, asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
+        let HttpRequest { method, url, mut headers, body } = asked;
         if body.is_some() && !headers.contains_key(CONTENT_TYPE) {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         }
@@ -117,21 +124,21 @@ impl Connection {
         request: Builder,
         body: impl AsSendBody,
         limit: Duration,
-    ) -> Result<Response<Body>, Silent> {
-        let request = request.body(body).map_err(|e| Silent::NotSent(e.to_string()))?;
+    ) -> Result<Response<Body>, Failure> {
+        let request = request.body(body).map_err(|e| Failure::NotDone(e.to_string()))?;
         let request = self.agent.configure_request(request).timeout_global(Some(limit)).build();
         self.agent.run(request).map_err(|error| silent(&error))
     }
 }
 
-fn silent(error: &ureq::Error) -> Silent {
+fn silent(error: &ureq::Error) -> Failure {
     let why = match refused_certificate(error) {
         Some(why) => {
             format!("the certificate of the node was rejected ({why}): see `tls` in the adapter")
         }
         None => error.to_string(),
     };
-    if surely_not_sent(error) { Silent::NotSent(why) } else { Silent::Unknown(why) }
+    if surely_not_sent(error) { Failure::NotDone(why) } else { Failure::Unknown(why) }
 }
 
 /// Why a server's certificate was refused. This happens before a request is sent.

@@ -2,10 +2,10 @@
 //! for a cluster that raftq did not start.
 
 use super::file::{Expression, MembersFields};
-use super::http::{Connection, HttpCall};
-use super::response::{Answered, Silent, excerpt, text_of};
+use super::http::{Connection, HttpRequest};
+use super::response::{RawResponse, excerpt, text_of};
 use super::url::Endpoint;
-use super::{Adapter, NodePlace, bracketed, wrong};
+use super::{Adapter, NodePlace, bracketed};
 use crate::error::Context as _;
 use crate::system::Failure;
 use crate::{Error, Result};
@@ -42,7 +42,7 @@ impl Adapter {
 
     fn members_fields(&self) -> Result<&MembersFields> {
         self.inner.file.members.as_ref().ok_or_else(|| {
-            wrong(format!(
+            Error::new(format!(
                 "the adapter {} cannot find the members of a cluster: it has no `members`",
                 self.name()
             ))
@@ -73,18 +73,18 @@ impl Adapter {
         let known = context! { node };
         let fill = |text: &super::Template| self.inner.templates.fill(&text.0, &known);
         let (method, path) = fields.line().expect("checked when the adapter was read");
-        let asked = HttpCall {
+        let asked = HttpRequest {
             method,
             url: format!("{at}{}", fill(path)?),
             headers: self.inner.headers(&fields.headers, &known)?,
             body: fields.body.as_ref().map(fill).transpose()?,
         };
         let answer = Connection::new(&self.inner.tls).call(asked, limit);
-        let answered = answer.map_err(|silent| {
-            let (Silent::NotSent(why) | Silent::Unknown(why)) = silent;
+        let raw = answer.map_err(|silent| {
+            let (Failure::NotDone(why) | Failure::Unknown(why)) = silent;
             Error::new(format!("{at}: {why}"))
         })?;
-        let Answered::Http { status, text } = answered else {
+        let RawResponse::Http { status, text } = raw else {
             return Err(Error::new(format!("{at}: not an HTTP response")));
         };
         let not_understood =
@@ -159,8 +159,8 @@ pub fn gives_up_tls(first: &str, next: &str) -> bool {
     scheme(first) == Some("https") && scheme(next) != Some("https")
 }
 
-/// Creates the place of a node that is known only by its URL. Only its answers show which member it
-/// is.
+/// Creates the place of a node that is known only by its URL. Only its responses show which member
+/// it is.
 pub fn place_at(url: &str, name: &str, peer: Option<SocketAddr>) -> Result<NodePlace> {
     let endpoint = Endpoint::parse(url)?;
     let client = endpoint.address()?;

@@ -1,33 +1,33 @@
 //! Adapters: how raftq talks to one Raft implementation. Each is a file in `adapters/`, which this
 //! module reads and executes.
 //!
-//! An adapter defines how to start a node, how to find the leader, how to make each call, and what
-//! each answer means. `adapters/README.md` describes the format. If the adapter does not define
-//! what an answer means, the result is unknown: this module never guesses, repeats a call or
-//! follows a redirect.
+//! An adapter defines how to start a node, how to find the leader, how to make each request, and
+//! what each response means. `adapters/README.md` describes the format. If the adapter does not
+//! define what a response means, the result is unknown: this module never guesses, repeats a
+//! request or follows a redirect.
 //!
 //! ```text
 //! file      the contents of an adapter file
 //! tree      the YAML text with the position of every value
 //! variant   named changes that are merged into the file
 //! check     reports all errors of a file at once
-//! find      finds adapters and programs
+//! find      finds adapters and binaries
 //! trust     whether another user controls a file that was found
 //! workdir   the working directory of nodes, commands and drivers
-//! get       downloads programs
+//! get       downloads binaries
 //! secret    passwords and tokens, from the environment or a file, which are never shown
 //! log       the output of programs that may print secrets
 //! tls       certificates for https
-//! template  fills in names, keys and values, and evaluates expressions about answers
+//! template  fills in names, keys and values, and evaluates expressions about responses
 //! url       parses the URLs of nodes
-//! http      one call over a kept connection, and whether it was sent
+//! http      one request over a kept connection, and whether it was sent
 //! command   one run of a program
-//! driver    a process that makes calls and communicates in JSON lines
-//! answer    what a call returned, and what that means
-//! unmatched counts answers that match no entry of the file
-//! session   calls of clients, and queries of a node's state
+//! driver    a process that makes requests and communicates in JSON lines
+//! response  what a request returned, and what that means
+//! unmatched counts responses that match no entry of the file
+//! session   requests of clients, and queries of a node's state
 //! program   the program of a node, and its version
-//! admin     calls about the cluster itself: its members, its leader, its snapshots
+//! admin     requests about the cluster itself: its members, its leader, its snapshots
 //! members   finds the members of a running cluster
 //! ```
 
@@ -167,7 +167,7 @@ struct Inner {
 /// Queries the state of one node, over its own connection.
 pub trait Watch: Send {
     /// Returns the state that the node reports.
-    fn status(&mut self, limit: Duration) -> std::result::Result<NodeStatus, Failure>;
+    fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure>;
 }
 
 impl Adapter {
@@ -268,7 +268,7 @@ impl Adapter {
         self.upgrade.is_some()
     }
 
-    /// Whether the adapter defines this call.
+    /// Whether the adapter defines this request.
     #[must_use]
     pub fn has(&self, extra: Extra) -> bool {
         self.inner.file.extras.contains_key(&extra)
@@ -376,7 +376,7 @@ impl Adapter {
             .collect()
     }
 
-    /// The answers to clients so far that match no entry of the file.
+    /// The responses to clients so far that match no entry of the file.
     #[must_use]
     pub fn unmatched(&self) -> Vec<Unmatched> {
         self.inner.unmatched.all()
@@ -408,7 +408,7 @@ impl Adapter {
         let fill = |text: &str| self.inner.fill(text, &context);
         let program = fill(&node.program.0).context(|| "node.program".into())?;
         let program = find::program(&program)
-            .map_err(|missing| wrong(format!("{missing}; {}", self.advice())))?;
+            .map_err(|missing| Error::new(format!("{missing}; {}", self.advice())))?;
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
         let args = args.chain(self.extra.iter().cloned().map(Ok));
         let data = &nodes[i].data;
@@ -432,8 +432,8 @@ impl Adapter {
         })
     }
 
-    /// Creates a client's connection to node `i`. The first call opens it, on the thread of that
-    /// call.
+    /// Creates a client's connection to node `i`. The first request opens it, on the thread of that
+    /// request.
     pub fn session(&self, nodes: &[NodePlace], i: usize) -> Result<Box<dyn Session>> {
         Ok(Box::new(session::NodeSession::new(self, nodes, i)?))
     }
@@ -445,14 +445,14 @@ impl Adapter {
 }
 
 impl Inner {
-    /// Fills in a template that does not depend on a call.
+    /// Fills in a template that does not depend on a request.
     fn fill(&self, text: &str, fields: &minijinja::Value) -> Result<String> {
         let filled = self.templates.fill(text, fields)?;
         self.secrets.learn(text, &filled);
         Ok(filled)
     }
 
-    /// The headers of every call, and the call's own headers, which take precedence.
+    /// The headers of every request, and the request's own headers, which take precedence.
     fn headers(
         &self,
         own: &BTreeMap<String, Template>,
@@ -503,11 +503,6 @@ fn bracketed(address: IpAddr) -> String {
 
 fn all(nodes: &[NodePlace]) -> Vec<minijinja::Value> {
     (0..nodes.len()).map(|i| about(nodes, i)).collect()
-}
-
-/// Creates an error about the text of an adapter.
-fn wrong(what: impl Into<String>) -> Error {
-    Error::new(what)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Finds which program a cluster runs: the same adapter can find a different release on another
+//! Finds which binary a cluster runs: the same adapter can find a different release on another
 //! host.
 
-use super::response::Answered;
+use super::response::RawResponse;
 use super::{Adapter, Joining, NodePlace, command};
 use crate::Result;
 use crate::text::shown;
@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a program may take to print its version.
+/// How long a binary may take to print its version.
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// The most characters of a version.
 const VERSION_MAX: usize = 100;
 
-/// The program of a cluster's nodes.
+/// The binary of a cluster's nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Program {
-    /// The path of the program.
+    /// The path of the binary.
     pub path: String,
     /// The first line of its version output, if the adapter defines `version_args`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,21 +27,21 @@ pub struct Program {
 }
 
 impl Adapter {
-    /// The program that these nodes run, with its version.
+    /// The binary that these nodes run, with its version.
     pub fn program(&self, nodes: &[NodePlace]) -> Result<Program> {
         Ok(self.program_at(&self.launch(nodes, 0, &Joining::new(nodes.len()))?.program))
     }
 
-    /// Asks the program at this path for its version.
+    /// Asks the binary at this path for its version.
     pub(super) fn program_at(&self, path: &Path) -> Program {
         let (args, directory) = (&self.inner.file.node.version_args, self.directory());
         let run =
             || command::run(path, args.iter().map(Into::into), None, directory.as_deref(), LIMIT);
-        let answered = (!args.is_empty()).then(run).and_then(std::result::Result::ok);
-        Program { path: path.display().to_string(), version: answered.as_ref().and_then(version) }
+        let raw = (!args.is_empty()).then(run).and_then(std::result::Result::ok);
+        Program { path: path.display().to_string(), version: raw.as_ref().and_then(version) }
     }
 
-    /// If the program is older than the adapter's `min_version`, says so, with a way out.
+    /// If the binary is older than the adapter's `min_version`, says so, with a way out.
     #[must_use]
     pub fn too_old(&self, program: &Program) -> Option<String> {
         let (file, version) = (&self.inner.file, program.version.as_ref()?);
@@ -57,9 +57,7 @@ impl Adapter {
         let advice = match others.find(|(_, change)| has_packages(change)) {
             Some((variant, _)) => {
                 let other = format!("{}:{variant}", source.name);
-                format!(
-                    "use the adapter {other} instead: `raftq get {other}` downloads its program"
-                )
+                format!("use the adapter {other} instead: `raftq get {other}` downloads its binary")
             }
             None => "install a newer one".to_owned(),
         };
@@ -80,9 +78,9 @@ pub(super) fn numbers(text: &str) -> Option<Vec<u64>> {
     Some(parts)
 }
 
-/// The first line of output, if the program succeeded.
-fn version(answered: &Answered) -> Option<String> {
-    let Answered::Command { exit: Some(0), stdout, stderr } = answered else { return None };
+/// The first line of output, if the binary succeeded.
+fn version(raw: &RawResponse) -> Option<String> {
+    let RawResponse::Command { exit: Some(0), stdout, stderr } = raw else { return None };
     let line = stdout.lines().chain(stderr.lines()).find(|line| !line.trim().is_empty())?;
     Some(shown(line.trim()).chars().take(VERSION_MAX).collect())
 }

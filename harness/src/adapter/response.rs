@@ -1,19 +1,19 @@
-//! The answer to a call, and what it means.
+//! The response to a request, and what it means.
 
-use super::file::{Expression, Meaning, Word};
+use super::file::{Expression, ResponseRule, Word};
 use super::template::Templates;
 use crate::system::{Extra, Failure, Promise, Request, Response};
 use minijinja::value::ValueKind;
 use minijinja::{Value, context};
 use serde_json::Map;
 
-/// How many characters of an answer are shown in errors.
+/// How many characters of a response are shown in errors.
 const EXCERPT: usize = 120;
 
-/// The raw answer to a call.
+/// The raw response to a request.
 #[derive(Debug)]
-pub(super) enum Answered {
-    /// From an HTTP call.
+pub(super) enum RawResponse {
+    /// From an HTTP request.
     Http { status: u16, text: String },
     /// From a program. `exit` is `None` if a signal ended it.
     Command { exit: Option<i32>, stdout: String, stderr: String },
@@ -21,19 +21,19 @@ pub(super) enum Answered {
     Driver(Map<String, serde_json::Value>),
 }
 
-/// The meaning of an answer.
+/// The meaning of a response.
 #[derive(Debug)]
-pub(super) struct Worth {
+pub(super) struct Interpretation {
     pub(super) answer: Response,
-    /// What the system promises for this answer, if that differs from its promise for the
+    /// What the system promises for this response, if that differs from its promise for the
     /// operation.
     pub(super) promise: Option<Promise>,
 }
 
-/// Why an answer has no [`Worth`].
+/// Why a response has no [`Interpretation`].
 #[derive(Debug)]
 pub(super) enum Unusable {
-    /// It means that the call failed, or that its result is unknown.
+    /// It means that the request failed, or that its result is unknown.
     Failed(Failure),
     /// The adapter does not fit it: with the cause, or `None` if no entry of `answers` matches.
     Unfit(Option<String>),
@@ -51,27 +51,9 @@ impl Unusable {
     }
 }
 
-/// Why there is no answer.
-#[derive(Debug)]
-pub(super) enum Silent {
-    /// Nothing of the request was sent.
-    NotSent(String),
-    /// Some of the request may have been sent.
-    Unknown(String),
-}
-
-impl From<Silent> for Failure {
-    fn from(silent: Silent) -> Self {
-        match silent {
-            Silent::NotSent(why) => Self::NotDone(why),
-            Silent::Unknown(why) => Self::Unknown(why),
-        }
-    }
-}
-
-impl Answered {
-    /// Adds the answer to the fields for templates: `status` or `exit`, `text`, and `body` if it is
-    /// JSON.
+impl RawResponse {
+    /// Adds the response to the fields for templates: `status` or `exit`, `text`, and `body` if it
+    /// is JSON.
     pub(super) fn context(&self, fields: &Value) -> Value {
         let json = |text: &str| {
             let body: Option<serde_json::Value> = serde_json::from_str(text).ok();
@@ -98,13 +80,13 @@ impl Answered {
         }
     }
 
-    /// Interprets the answer by the entries of an adapter.
-    pub(super) fn worth(
+    /// Interprets the response by the entries of an adapter.
+    pub(super) fn interpret(
         &self,
-        answers: &[Meaning],
+        answers: &[ResponseRule],
         fields: &Value,
         templates: &Templates,
-    ) -> Result<Worth, Unusable> {
+    ) -> Result<Interpretation, Unusable> {
         if let Self::Driver(line) = self {
             return self.of_driver(line, fields);
         }
@@ -132,7 +114,7 @@ impl Answered {
             } else {
                 self.word(meaning.is.unwrap_or(Word::Unknown))?
             };
-            return Ok(Worth { answer, promise: meaning.promise });
+            return Ok(Interpretation { answer, promise: meaning.promise });
         }
         Err(Unusable::Unfit(None))
     }
@@ -148,7 +130,7 @@ impl Answered {
         &self,
         line: &Map<String, serde_json::Value>,
         fields: &Value,
-    ) -> Result<Worth, Unusable> {
+    ) -> Result<Interpretation, Unusable> {
         let promise = line.get("promise").map(|word| serde_json::from_value(word.clone()));
         let promise = promise
             .transpose()
@@ -172,7 +154,7 @@ impl Answered {
                 )
             })?)?
         };
-        Ok(Worth { answer, promise })
+        Ok(Interpretation { answer, promise })
     }
 
     fn word(&self, word: Word) -> Result<Response, Unusable> {
@@ -184,7 +166,7 @@ impl Answered {
         }
     }
 
-    /// The result of a call whose answer is unusable.
+    /// The result of a request whose response is unusable.
     pub(super) fn failure(&self, unusable: Unusable) -> Failure {
         match unusable {
             Unusable::Failed(failure) => failure,
@@ -206,17 +188,17 @@ impl Answered {
         }
     }
 
-    /// The kind of answer in two words, such as `HTTP 200`.
+    /// The kind of response in two words, such as `HTTP 200`.
     pub(super) fn kind(&self) -> String {
         match self {
             Self::Http { status, .. } => format!("HTTP {status}"),
             Self::Command { exit: Some(exit), .. } => format!("exit {exit}"),
             Self::Command { exit: None, .. } => "ended by a signal".into(),
-            Self::Driver(_) => "a driver's answer".into(),
+            Self::Driver(_) => "a driver's response".into(),
         }
     }
 
-    /// The beginning of the answer, on one line.
+    /// The beginning of the response, on one line.
     pub(super) fn excerpt(&self) -> String {
         match self {
             Self::Http { text, .. } => excerpt(text),
@@ -259,8 +241,8 @@ pub(super) fn text_of(value: &Value) -> Option<String> {
     }
 }
 
-/// Why an answer of this kind cannot be the result of the request, if it cannot.
-pub(super) fn misfit(request: &Request, answer: &Response) -> Option<String> {
+/// Why a response of this kind cannot be the result of the request, if it cannot.
+pub(super) fn mismatch(request: &Request, answer: &Response) -> Option<String> {
     let needed = match request {
         Request::Read { .. }
         | Request::Extra(Extra::LocalRead | Extra::ReadAt | Extra::Digest, _) => "value",
@@ -277,7 +259,7 @@ pub(super) fn misfit(request: &Request, answer: &Response) -> Option<String> {
         Response::Data(_) => "data",
         Response::Done | Response::Refused => "is",
     };
-    (given != needed).then(|| format!("this call needs `{needed}`, not `{given}`"))
+    (given != needed).then(|| format!("this request needs `{needed}`, not `{given}`"))
 }
 
 /// Converts the listing for the `prefix` in `fields`. `none` is an empty one, as Go writes it.

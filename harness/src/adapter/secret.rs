@@ -6,7 +6,7 @@
 //! headers: { Authorization: "Bearer {{ secret.token }}" }
 //! ```
 //!
-//! Everything that raftq reports about an answer goes through [`Secrets::hide`] first, and so do
+//! Everything that raftq reports about a response goes through [`Secrets::hide`] first, and so do
 //! the nodes' logs (`log.rs`). Other files in a run's directory that may contain secrets, such as
 //! recorded packets, are overwritten in place at the end of the run ([`Secrets::erase_in`]).
 
@@ -96,7 +96,7 @@ impl Secrets {
     pub(super) fn read(
         fields: &BTreeMap<String, SecretFields>,
         directory: &Path,
-    ) -> std::result::Result<Self, Vec<(String, Error)>> {
+    ) -> Result<Self, Vec<(String, Error)>> {
         let (mut secrets, mut wrong) = (Self::default(), Vec::new());
         for (name, from) in fields {
             match from.read(directory) {

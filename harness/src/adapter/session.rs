@@ -1,11 +1,10 @@
 //! Client calls and queries of a node's state, by HTTP, a command or a driver.
 
-use super::command;
 use super::driver::{self, Driver, Start};
-use super::file::{Ask, DriverFields, Expression, Meaning, Template};
-use super::http::{Connection, HttpCall};
-use super::response::{Answered, Silent, Unusable, Worth, misfit, text_of};
-use super::{Adapter, Inner, NodePlace, Watch, about, all, bracketed, find, url};
+use super::file::{DriverFields, Expression, RequestSpec, ResponseRule, Template};
+use super::http::{Connection, HttpRequest};
+use super::response::{Interpretation, RawResponse, Unusable, mismatch, text_of};
+use super::{Adapter, Inner, NodePlace, Watch, about, all, bracketed, command, find, url};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context;
@@ -20,7 +19,7 @@ use std::time::Duration;
 /// Begins the reason why a node has no status while `prepare` does not succeed.
 pub(crate) const NOT_PREPARED: &str = "`prepare` has not succeeded";
 
-/// The arguments of a call, by name.
+/// The arguments of a request, by name.
 type Arguments<'a> = [(&'a str, serde_json::Value)];
 
 /// A session with one node.
@@ -40,7 +39,7 @@ pub(super) struct NodeSession {
     logs: Option<PathBuf>,
     /// The working directory of commands and drivers.
     directory: Option<PathBuf>,
-    /// What the system promises for the last answer, if the answer has its own promise.
+    /// What the system promises for the last response, if the response has its own promise.
     promise: Option<Promise>,
 }
 
@@ -52,7 +51,7 @@ pub(super) struct Drivers {
     /// while it starts, so that only sessions that need this driver wait.
     shared: HashMap<String, Arc<Mutex<Weak<Driver>>>>,
     /// Drivers whose session has ended, for reuse. If a driver ended with its session, one that
-    /// starts more slowly than a call's time limit would never become ready.
+    /// starts more slowly than a request's time limit would never become ready.
     idle: HashMap<String, Vec<Arc<Driver>>>,
 }
 
@@ -84,33 +83,32 @@ impl NodeSession {
         })
     }
 
-    /// Sets the node that the calls are about.
+    /// Sets the node that the requests are about.
     pub(super) fn about(mut self, target: Value) -> Self {
         self.target = target;
         self
     }
 
-    /// Makes a call and interprets its answer.
+    /// Makes a request and interprets its response.
     pub(super) fn asked(
         &mut self,
-        ask: &Ask,
-        answers: &[Meaning],
+        ask: &RequestSpec,
+        answers: &[ResponseRule],
         arguments: &Arguments<'_>,
         limit: Duration,
-    ) -> std::result::Result<Response, Failure> {
-        let worth = self.ask(ask, arguments, limit).and_then(|answered| {
-            let worth = answered.worth(answers, &self.fields(arguments), &self.adapter.templates);
-            worth.map(|worth| worth.answer).map_err(|unusable| answered.failure(unusable))
+    ) -> Result<Response, Failure> {
+        let interpretation = self.ask(ask, arguments, limit).and_then(|raw| {
+            let interpretation =
+                raw.interpret(answers, &self.fields(arguments), &self.adapter.templates);
+            interpretation
+                .map(|interpretation| interpretation.answer)
+                .map_err(|unusable| raw.failure(unusable))
         });
-        worth.map_err(|failure| self.hidden(failure))
+        interpretation.map_err(|failure| self.hidden(failure))
     }
 
-    /// Makes a client's call. Answers that the adapter does not fit are counted.
-    fn request(
-        &mut self,
-        request: &Request,
-        limit: Duration,
-    ) -> std::result::Result<Worth, Failure> {
+    /// Makes a client's request. Answers that the adapter does not fit are counted.
+    fn request(&mut self, request: &Request, limit: Duration) -> Result<Interpretation, Failure> {
         let adapter = Arc::clone(&self.adapter);
         let file = &adapter.file;
         let call = match request {
@@ -128,19 +126,23 @@ impl NodeSession {
         };
         let arguments = arguments(request);
         let fields = self.fields(&arguments);
-        let interpret = |answered: Answered| {
-            let worth = answered.worth(answers, &fields, &adapter.templates);
+        let interpret = |raw: RawResponse| {
+            let interpretation = raw.interpret(answers, &fields, &adapter.templates);
             let count = |cause: Option<&str>| {
-                adapter.unmatched.add(word, &answered, cause, &adapter.secrets);
+                adapter.unmatched.add(word, &raw, cause, &adapter.secrets);
             };
-            match &worth {
-                Ok(worth) => misfit(request, &worth.answer).iter().for_each(|it| count(Some(it))),
+            match &interpretation {
+                Ok(interpretation) => {
+                    if let Some(cause) = mismatch(request, &interpretation.answer) {
+                        count(Some(&cause));
+                    }
+                }
                 Err(Unusable::Unfit(cause)) => count(cause.as_deref()),
                 Err(Unusable::Failed(_)) => {}
             }
-            worth.map_err(|unusable| answered.failure(unusable))
+            interpretation.map_err(|unusable| raw.failure(unusable))
         };
-        let worth = match request {
+        let interpretation = match request {
             Request::Extra(Extra::Watch, asked) if ask.line().is_some() => {
                 let lines = self.connection.stream(self.http(ask, &fields)?, limit)?;
                 events(lines.map(interpret), asked["until"].as_u64())?
@@ -148,7 +150,7 @@ impl NodeSession {
             _ => interpret(self.ask(ask, &arguments, limit)?)?,
         };
         let shows = |text: &str| adapter.secrets.is_in(text);
-        let shows_secret = match &worth.answer {
+        let shows_secret = match &interpretation.answer {
             Response::Value(Some(value)) => shows(value),
             Response::Listing(pairs) => pairs.iter().any(|(key, value)| shows(key) || shows(value)),
             Response::Data(data) => shows(&data.to_string()),
@@ -158,10 +160,10 @@ impl NodeSession {
             // A value is recorded unchanged or not at all: the checkers would treat a modified
             // value as real.
             return Err(Failure::Unknown(
-                "the answer contains a secret, so it was not recorded".into(),
+                "the response contains a secret, so it was not recorded".into(),
             ));
         }
-        Ok(worth)
+        Ok(interpretation)
     }
 
     /// Removes secrets from an error.
@@ -172,48 +174,42 @@ impl NodeSession {
         }
     }
 
-    /// Makes a call and returns the raw answer.
+    /// Makes a request and returns the raw response.
     fn ask(
         &mut self,
-        ask: &Ask,
+        ask: &RequestSpec,
         arguments: &Arguments<'_>,
         limit: Duration,
-    ) -> std::result::Result<Answered, Failure> {
+    ) -> Result<RawResponse, Failure> {
         if let Some(op) = &ask.driver {
             return self.ask_driver(op, arguments, limit);
         }
         let fields = self.fields(arguments);
         let fill = |text| self.fill(text, &fields);
         if let Some(words) = &ask.command {
-            let words: Vec<String> =
-                words.iter().map(fill).collect::<std::result::Result<_, _>>()?;
+            let words: Vec<String> = words.iter().map(fill).collect::<Result<_, _>>()?;
             let stdin = ask.stdin.as_ref().map(fill).transpose()?;
             let (program, args) = words.split_first().expect("checked when it was read");
             let program = find::program(program).map_err(|e| not_sent(&e))?;
             let args = args.iter().map(Into::into);
-            return Ok(command::run(
-                &program,
-                args,
-                stdin.as_deref(),
-                self.directory.as_deref(),
-                limit,
-            )?);
+            let directory = self.directory.as_deref();
+            return command::run(&program, args, stdin.as_deref(), directory, limit);
         }
-        Ok(self.connection.call(self.http(ask, &fields)?, limit)?)
+        self.connection.call(self.http(ask, &fields)?, limit)
     }
 
-    fn fill(&self, text: &Template, fields: &Value) -> std::result::Result<String, Failure> {
+    fn fill(&self, text: &Template, fields: &Value) -> Result<String, Failure> {
         self.adapter.templates.fill(&text.0, fields).map_err(|e| not_sent(&e))
     }
 
-    fn http(&self, ask: &Ask, fields: &Value) -> std::result::Result<HttpCall<'static>, Failure> {
+    fn http(&self, ask: &RequestSpec, fields: &Value) -> Result<HttpRequest<'static>, Failure> {
         let fill = |text| self.fill(text, fields);
         let (method, path) = ask.line().expect("checked when it was read");
         let is_whole = path.0.starts_with("http://") || path.0.starts_with("https://");
         let url = format!("{}{}", if is_whole { "" } else { &self.base }, fill(path)?);
         let body = ask.body.as_ref().map(fill).transpose()?;
         let headers = self.adapter.headers(&ask.headers, fields).map_err(|e| not_sent(&e))?;
-        Ok(HttpCall { method, url, headers, body })
+        Ok(HttpRequest { method, url, headers, body })
     }
 
     fn ask_driver(
@@ -221,20 +217,20 @@ impl NodeSession {
         op: &str,
         arguments: &Arguments<'_>,
         limit: Duration,
-    ) -> std::result::Result<Answered, Failure> {
+    ) -> Result<RawResponse, Failure> {
         let deadline = Deadline::after(limit);
         let adapter = Arc::clone(&self.adapter);
         let fields = adapter.file.driver.as_ref().expect("checked when it was read");
         let driver = self.driver(fields).map_err(|e| Failure::NotDone(e.to_string()))?;
-        driver.wait_ready(deadline).map_err(Silent::NotSent)?;
+        driver.wait_ready(deadline).map_err(Failure::NotDone)?;
         let line: Map<_, _> =
             arguments.iter().map(|(name, text)| ((*name).to_owned(), json!(text))).collect();
-        let answered = driver.call(op, line, deadline);
-        if answered.is_err() && !fields.shared {
-            // The driver may still be busy with this call, and would delay the next one.
+        let raw = driver.call(op, line, deadline);
+        if raw.is_err() && !fields.shared {
+            // The driver may still be busy with this request, and would delay the next one.
             self.driver = None;
         }
-        Ok(Answered::Driver(answered?))
+        Ok(RawResponse::Driver(raw?))
     }
 
     /// Returns a working driver, and starts one if there is none.
@@ -296,14 +292,14 @@ impl NodeSession {
         context! { node => self.node, nodes => self.nodes, target => self.target, ..asked }
     }
 
-    fn status(&mut self, limit: Duration) -> std::result::Result<NodeStatus, Failure> {
+    fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
         let adapter = Arc::clone(&self.adapter);
         let status = &adapter.file.status;
-        let answered = self.ask(&status.ask, &[], limit)?;
-        if !answered.is_status() {
-            return Err(answered.unknown());
+        let raw = self.ask(&status.ask, &[], limit)?;
+        if !raw.is_status() {
+            return Err(raw.unknown());
         }
-        let context = answered.context(&self.fields(&[]));
+        let context = raw.context(&self.fields(&[]));
         let ask = |text: &Expression| adapter.templates.evaluate(&text.0, &context);
         let text = |expression: &Option<Expression>| {
             let value = expression.as_ref().map(ask).transpose()?;
@@ -329,14 +325,11 @@ impl Drop for NodeSession {
 }
 
 impl Session for NodeSession {
-    fn call(
-        &mut self,
-        request: &Request,
-        limit: Duration,
-    ) -> std::result::Result<Response, Failure> {
-        let worth = self.request(request, limit).map_err(|failure| self.hidden(failure));
-        self.promise = worth.as_ref().ok().and_then(|worth| worth.promise);
-        worth.map(|worth| worth.answer)
+    fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure> {
+        let interpretation = self.request(request, limit).map_err(|failure| self.hidden(failure));
+        self.promise =
+            interpretation.as_ref().ok().and_then(|interpretation| interpretation.promise);
+        interpretation.map(|interpretation| interpretation.answer)
     }
 
     fn promise(&self) -> Option<Promise> {
@@ -350,12 +343,12 @@ fn not_sent(error: &crate::Error) -> Failure {
 
 /// Joins the events in the lines of a watch, up to the revision `until` or the first failure.
 fn events(
-    lines: impl Iterator<Item = std::result::Result<Worth, Failure>>,
+    lines: impl Iterator<Item = Result<Interpretation, Failure>>,
     until: Option<u64>,
-) -> std::result::Result<Worth, Failure> {
+) -> Result<Interpretation, Failure> {
     let mut all = Vec::new();
     for line in lines {
-        match line.map(|worth| worth.answer) {
+        match line.map(|interpretation| interpretation.answer) {
             Ok(Response::Data(serde_json::Value::Array(more))) => all.extend(more),
             Ok(_) => return Err(Failure::Unknown("`data` of a watch has to be a list".into())),
             Err(failure) if all.is_empty() => return Err(failure),
@@ -365,7 +358,7 @@ fn events(
             break;
         }
     }
-    Ok(Worth { answer: Response::Data(all.into()), promise: None })
+    Ok(Interpretation { answer: Response::Data(all.into()), promise: None })
 }
 
 fn arguments(request: &Request) -> Vec<(&str, serde_json::Value)> {
@@ -399,7 +392,7 @@ impl StatusWatch {
         Ok(Self { session: NodeSession::new(adapter, nodes, i)?, prepared })
     }
 
-    fn prepare(&mut self, limit: Duration) -> std::result::Result<(), Failure> {
+    fn prepare(&mut self, limit: Duration) -> Result<(), Failure> {
         let adapter = Arc::clone(&self.session.adapter);
         let prepare = adapter.file.prepare.as_ref().expect("there is something to do");
         match self.session.asked(&prepare.ask, &prepare.answers, &[], limit) {
@@ -420,7 +413,7 @@ impl StatusWatch {
 }
 
 impl Watch for StatusWatch {
-    fn status(&mut self, limit: Duration) -> std::result::Result<NodeStatus, Failure> {
+    fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
         let deadline = Deadline::after(limit);
         if !self.prepared {
             self.prepare(limit)?;

@@ -1,9 +1,8 @@
 //! Templates: fills in names, keys and values, and evaluates expressions about answers.
 
 use super::secret::Secrets;
-use super::wrong;
-use crate::Result;
 use crate::system::Failure;
+use crate::{Error, Result};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use minijinja::{AutoEscape, Environment, Expression, UndefinedBehavior, Value};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -22,7 +21,7 @@ pub(super) struct Templates {
     expressions: Arc<RwLock<HashMap<String, Expression<'static, 'static>>>>,
 }
 
-/// For answers: a field that an answer does not have is undefined, not an error.
+/// For responses: a field that a response does not have is undefined, not an error.
 static LENIENT: LazyLock<Environment<'static>> =
     LazyLock::new(|| library(UndefinedBehavior::Chainable));
 
@@ -79,11 +78,8 @@ impl Templates {
         filled.or_else(|_| self.strict.render_str(text, context)).map_err(|e| explain(text, &e))
     }
 
-    /// Fills in a template about an answer, and reads the result as JSON.
-    pub(super) fn data(
-        text: &str,
-        context: &Value,
-    ) -> std::result::Result<serde_json::Value, Failure> {
+    /// Fills in a template about a response, and reads the result as JSON.
+    pub(super) fn data(text: &str, context: &Value) -> Result<serde_json::Value, Failure> {
         let filled = LENIENT.get_template(text).and_then(|template| template.render(context));
         let filled =
             filled.map_err(|e| Failure::Unknown(format!("`data` of the adapter: {}", e.kind())))?;
@@ -91,13 +87,9 @@ impl Templates {
             .map_err(|e| Failure::Unknown(format!("`data` of the adapter is not JSON: {e}")))
     }
 
-    /// Evaluates an expression about an answer. The call was already made, so if the expression
-    /// fails, the result of the call is unknown.
-    pub(super) fn evaluate(
-        &self,
-        text: &str,
-        context: &Value,
-    ) -> std::result::Result<Value, Failure> {
+    /// Evaluates an expression about a response. The request was already made, so if the expression
+    /// fails, the result of the request is unknown.
+    pub(super) fn evaluate(&self, text: &str, context: &Value) -> Result<Value, Failure> {
         let known = self.expressions.read().unwrap_or_else(PoisonError::into_inner);
         let value = known.get(text).map(|expression| expression.eval(context));
         drop(known);
@@ -118,7 +110,7 @@ impl fmt::Debug for Templates {
 }
 
 /// Decodes a list of maps whose `key` and `value` are base64.
-fn entries(list: &Value) -> std::result::Result<Value, minijinja::Error> {
+fn entries(list: &Value) -> Result<Value, minijinja::Error> {
     if list.is_none() || list.is_undefined() {
         return Ok(Value::from(Vec::<Value>::new()));
     }
@@ -128,18 +120,18 @@ fn entries(list: &Value) -> std::result::Result<Value, minijinja::Error> {
         let value = if value.is_none() { Value::from("") } else { value };
         Ok(minijinja::context! { key => field("key")?, value })
     };
-    list.try_iter()?.map(plain).collect::<std::result::Result<Vec<Value>, _>>().map(Value::from)
+    list.try_iter()?.map(plain).collect::<Result<Vec<Value>, _>>().map(Value::from)
 }
 
 /// Decodes base64. A missing value stays missing.
-fn decode(text: &Value) -> std::result::Result<Value, minijinja::Error> {
+fn decode(text: &Value) -> Result<Value, minijinja::Error> {
     let Some(encoded) = text.as_str() else { return Ok(Value::from(())) };
     let failed = |why: String| minijinja::Error::new(minijinja::ErrorKind::InvalidOperation, why);
     let bytes = BASE64_STANDARD.decode(encoded).map_err(|e| failed(e.to_string()))?;
     String::from_utf8(bytes).map(Value::from).map_err(|e| failed(e.to_string()))
 }
 
-fn explain(text: &str, error: &minijinja::Error) -> crate::Error {
+fn explain(text: &str, error: &minijinja::Error) -> Error {
     let short: String = text.chars().take(80).collect();
-    wrong(format!("the template `{short}`: {error}"))
+    Error::new(format!("the template `{short}`: {error}"))
 }

@@ -33,10 +33,7 @@ pub(super) struct TlsFields {
 
 impl TlsFields {
     /// Reads the files. Returns an error with the key that it belongs to.
-    pub(super) fn config(
-        &self,
-        directory: &Path,
-    ) -> std::result::Result<TlsConfig, (&'static str, Error)> {
+    pub(super) fn config(&self, directory: &Path) -> Result<TlsConfig, (&'static str, Error)> {
         let mut config = TlsConfig::builder().disable_verification(self.insecure);
         let mut roots = RootCertStore::empty();
         if let Some(name) = &self.ca {
@@ -74,7 +71,7 @@ fn owned(certificates: &[CertificateDer<'_>]) -> Vec<Certificate<'static>> {
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let name = || path.display().to_string();
     let found = input::read(path, PEM_MAX).context(name)?;
-    let found = CertificateDer::pem_slice_iter(&found).collect::<std::result::Result<Vec<_>, _>>();
+    let found = CertificateDer::pem_slice_iter(&found).collect::<Result<Vec<_>, _>>();
     let found = found.context(name)?;
     if found.is_empty() {
         return Err(Error::new(format!("{} has no certificate in PEM format", path.display())));
@@ -100,7 +97,7 @@ fn private_key(path: &Path) -> Result<(PrivateKeyDer<'static>, PrivateKey<'stati
 fn fits(
     chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'static>,
-) -> std::result::Result<(), rustls::Error> {
+) -> Result<(), rustls::Error> {
     match CertifiedKey::new(chain, any_supported_type(key)?).keys_match() {
         Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(()),
         fits => fits,

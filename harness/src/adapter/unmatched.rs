@@ -1,7 +1,7 @@
 //! Counts responses that match no entry of an adapter's `answers`, or from which the matching entry
 //! gives no usable result. Their result is unknown, and often the adapter is wrong.
 
-use super::response::Answered;
+use super::response::RawResponse;
 use super::secret::Secrets;
 use crate::text::shown;
 use schemars::JsonSchema;
@@ -18,7 +18,7 @@ const KINDS_MAX: usize = 64;
 pub struct Unmatched {
     /// The operation that was called.
     pub operation: String,
-    /// How the calls ended, such as `HTTP 200` or `exit 1`.
+    /// How the requests ended, such as `HTTP 200` or `exit 1`.
     pub answer: String,
     /// The number of these responses.
     pub times: u64,
@@ -57,20 +57,20 @@ impl Counted {
     pub(super) fn add(
         &self,
         operation: &'static str,
-        answered: &Answered,
+        raw: &RawResponse,
         cause: Option<&str>,
         secrets: &Secrets,
     ) {
         let mut counted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let kind = (operation, answered.kind(), cause.is_some());
+        let kind = (operation, raw.kind(), cause.is_some());
         if let Some(known) = counted.get_mut(&kind) {
             known.times += 1;
         } else if counted.len() < KINDS_MAX {
             let first = Unmatched {
                 operation: operation.to_owned(),
-                answer: answered.kind(),
+                answer: raw.kind(),
                 times: 1,
-                example: secrets.hide(&answered.excerpt()),
+                example: secrets.hide(&raw.excerpt()),
                 cause: cause.map(|cause| shown(&secrets.hide(cause)).into_owned()),
             };
             counted.insert(kind, first);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! read: { post: /op, body: b, answers: [...] }   the file
-//! read: { get: /stale, answers: [...] }          the variant replaces the call
+//! read: { get: /stale, answers: [...] }          the variant replaces the request
 //! read: { body: null }                           the variant removes a key
 //! ```
 //!
@@ -11,7 +11,7 @@
 
 use super::tree::{Form, Tree};
 
-/// The keys that define how a call is made. Each call has exactly one of them.
+/// The keys that define how a request is made. Each request has exactly one of them.
 const WAYS: [&str; 6] = ["get", "put", "post", "delete", "command", "driver"];
 
 /// Merges a variant into a file.
@@ -28,18 +28,18 @@ pub(super) fn merge(file: &mut Tree, variant: &Tree) {
     put_over(file, variant);
 }
 
-/// Whether a section of the file is a call or contains named calls.
+/// Whether a section of the file is a request or contains named calls.
 fn has_calls(section: &str) -> bool {
     matches!(section, "status" | "prepare" | "members" | "operations" | "extras" | "admin")
 }
 
-/// The key that defines how a call is made.
+/// The key that defines how a request is made.
 fn way_of(call: &Tree) -> Option<&'static str> {
     WAYS.into_iter().find(|way| call.get(way).is_some_and(|value| !value.is_null()))
 }
 
-/// If a change makes a call in another way, removes the keys that belong to the old way: a GET has
-/// no body, and a driver reports itself what its answers mean.
+/// If a change makes a request in another way, removes the keys that belong to the old way: a GET
+/// has no body, and a driver reports itself what its responses mean.
 fn replace_way(call: &mut Tree, change: &Tree) {
     let Some(new) = way_of(change).filter(|way| call.get(way).is_none()) else { return };
     let Form::Map(entries) = &mut call.form else { return };

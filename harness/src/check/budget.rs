@@ -61,9 +61,9 @@ pub type Watch<'w> = &'w mut dyn FnMut(&Progress) -> ControlFlow<()>;
 
 /// An error: the budget is used up, or the [`Watch`] has stopped the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Spent;
+pub(super) struct BudgetExhausted;
 
-/// The number of steps between two calls of the [`Watch`].
+/// The number of steps between two operations of the [`Watch`].
 const LOOK: u64 = 1 << 16;
 
 /// Counts the work on a history.
@@ -77,9 +77,9 @@ pub(super) struct Meter<'w> {
     /// The limit of steps for this object, and the steps it has taken.
     limit: u64,
     taken: u64,
-    /// The number of remembered configurations at the last call of [`Meter::remember`].
+    /// The number of remembered configurations at the last operation of [`Meter::remember`].
     remembered: usize,
-    /// Steps since the last call of the watch.
+    /// Steps since the last operation of the watch.
     unseen: u64,
     stopped: bool,
 }
@@ -151,7 +151,7 @@ impl<'w> Meter<'w> {
     }
 
     /// Counts steps.
-    pub(super) fn spend(&mut self, steps: u64) -> Result<(), Spent> {
+    pub(super) fn spend(&mut self, steps: u64) -> Result<(), BudgetExhausted> {
         let enough = self.left >= steps;
         let steps = steps.min(self.left);
         self.left -= steps;
@@ -160,14 +160,22 @@ impl<'w> Meter<'w> {
         if self.unseen >= LOOK {
             self.look();
         }
-        if enough && !self.stopped { Ok(()) } else { Err(Spent) }
+        if enough && !self.stopped { Ok(()) } else { Err(BudgetExhausted) }
     }
 
     /// Reports how many configurations are remembered now, and the size of their states in bytes.
-    pub(super) fn remember(&mut self, configurations: usize, bytes: usize) -> Result<(), Spent> {
+    pub(super) fn remember(
+        &mut self,
+        configurations: usize,
+        bytes: usize,
+    ) -> Result<(), BudgetExhausted> {
         self.remembered = configurations;
         let allowed = self.configurations.saturating_mul(Budget::STATE_BYTES);
-        if configurations > self.configurations || bytes > allowed { Err(Spent) } else { Ok(()) }
+        if configurations > self.configurations || bytes > allowed {
+            Err(BudgetExhausted)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the watch has stopped the work.

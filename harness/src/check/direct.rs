@@ -10,14 +10,14 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// A contradiction within an object: a description, and the calls that show it.
-pub(crate) type Wrong<'o> = Option<(String, Vec<&'o Operation<'o>>)>;
+/// A contradiction within an object: a description, and the operations that show it.
+pub(crate) type Contradiction<'o> = Option<(String, Vec<&'o Operation<'o>>)>;
 
 /// A check that is violated if `look` finds a contradiction in an object.
 pub(crate) fn check<'o>(
     name: CheckName,
     objects: &'o [Object<'o>],
-    look: impl Fn(&'o Object<'o>) -> Wrong<'o>,
+    look: impl Fn(&'o Object<'o>) -> Contradiction<'o>,
 ) -> Check {
     let found = objects.iter().find_map(|object| Some((object, look(object)?)));
     let verdict = match found {
@@ -56,7 +56,7 @@ enum ReadItem {
     Path(u32),
 }
 
-fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
+fn never_there<'o>(object: &'o Object<'o>) -> Contradiction<'o> {
     let mut begun: HashMap<ReadItem, &Operation<'_>> = HashMap::new();
     for operation in &object.operations {
         let things: &[ReadItem] = match operation.action {
@@ -107,7 +107,7 @@ fn never_there<'o>(object: &'o Object<'o>) -> Wrong<'o> {
 pub(crate) fn contents<'o>(
     object: &'o Object<'o>,
     read: impl Fn(&'o Action) -> Option<&'o Vec<u32>>,
-) -> Wrong<'o> {
+) -> Contradiction<'o> {
     // `added` contains the first request to add each element. `must` contains the earliest time
     // from which every read must return the element, and the operation that proves it.
     let mut added: FxHashMap<u32, &Operation<'_>> = FxHashMap::default();
@@ -176,7 +176,7 @@ pub(crate) fn contents<'o>(
 }
 
 /// The element of a read that no client is known to have added, as text for the user. The whole
-/// answer may be too long to show.
+/// response may be too long to show.
 fn phantom(object: &Object<'_>, read: &Operation<'_>) -> String {
     let adds = object.operations.iter().filter(|o| !o.action.only_reads());
     let asked: HashSet<&Value> = adds.map(|o| &o.call.asked).collect();
@@ -189,7 +189,7 @@ fn phantom(object: &Object<'_>, read: &Operation<'_>) -> String {
 pub(crate) fn impossible_sum<'o>(
     object: &'o Object<'o>,
     chosen: fn(&Operation<'_>) -> bool,
-) -> Wrong<'o> {
+) -> Contradiction<'o> {
     let begun = Added::by(object, |add| Some(add.begin));
     let ended = Added::by(object, |add| add.end);
     object.operations.iter().filter(|read| chosen(read)).find_map(|read| {

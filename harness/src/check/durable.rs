@@ -4,7 +4,7 @@
 //! It holds only if everything that was changed has a final read that began after the last
 //! acknowledgement, and that may not be stale.
 
-use super::direct::{self, Wrong};
+use super::direct::{self, Contradiction};
 use super::operation::{Object, Operation};
 use super::state::{Action, State, Val};
 use super::{Check, Verdict, shortened};
@@ -109,7 +109,7 @@ fn unread<'o>(object: &'o Object<'o>) -> impl Iterator<Item = &'o Operation<'o>>
 }
 
 /// Finds an acknowledged change that a final read contradicts.
-pub(crate) fn lost<'o>(object: &'o Object<'o>) -> Wrong<'o> {
+pub(crate) fn lost<'o>(object: &'o Object<'o>) -> Contradiction<'o> {
     match object.initial {
         State::Sum(_) => direct::impossible_sum(object, is_final),
         State::Set(_) | State::List(_) => {
@@ -122,7 +122,7 @@ pub(crate) fn lost<'o>(object: &'o Object<'o>) -> Wrong<'o> {
 }
 
 /// Finds an acknowledged element that a read does not have. A list has one for each append.
-fn missing<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Wrong<'o> {
+fn missing<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Contradiction<'o> {
     let (Action::ReadSet(there) | Action::ReadList(there)) = &read.action else { return None };
     let mut left: FxHashMap<u32, i64> = FxHashMap::default();
     for element in there {
@@ -147,7 +147,7 @@ fn replaced<'o>(
     cell: &Cell<'o>,
     value: Val,
     read: &'o Operation<'o>,
-) -> Wrong<'o> {
+) -> Contradiction<'o> {
     let sources = || cell.changes.iter().filter(|(made, o)| *made == value && !is_before(read, o));
     // The time by which the value was made for the last time. An unknown change may take effect at
     // any time. `None` is before all times.
@@ -177,7 +177,7 @@ pub(crate) fn lost_despite_stale_reads(objects: &[Object<'_>]) -> Option<Check> 
     (found.verdict != Verdict::Holds).then_some(found)
 }
 
-fn gap<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Wrong<'o> {
+fn gap<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Contradiction<'o> {
     let (Action::ReadSet(there) | Action::ReadList(there)) = &read.action else { return None };
     let there: FxHashSet<u32> = there.iter().copied().collect();
     let added = object.operations.iter().filter_map(|o| match o.action {
@@ -186,7 +186,7 @@ fn gap<'o>(object: &'o Object<'o>, read: &'o Operation<'o>) -> Wrong<'o> {
     });
     let missing = added.clone().filter(|(element, _)| !there.contains(element));
     let (end, lost) = missing.filter_map(|(_, o)| Some((o.end?, o))).min_by_key(|it| it.0)?;
-    // An element may be there because of the first call that added it.
+    // An element may be there because of the first operation that added it.
     let mut seen = FxHashSet::default();
     let mut firsts = added.filter(|(element, _)| there.contains(element) && seen.insert(*element));
     let (_, later) = firsts.find(|(_, o)| end < o.begin)?;

@@ -6,7 +6,7 @@
 //! unknown. Answered changes become unknown. A change is removed only if it is unknown and no read
 //! can have observed it, since removing one that was observed would create a false contradiction.
 
-use super::budget::{Budget, Meter, Spent};
+use super::budget::{Budget, BudgetExhausted, Meter};
 use super::operation::{Object, Operation};
 use super::search::{decide, without_unseen};
 use super::state::{Action, State};
@@ -24,7 +24,7 @@ const TRIES: usize = 600;
 const COPIES: usize = 30_000_000;
 
 /// The budget of each search, in configurations. All searches together have a budget, too, so more
-/// calls than needed may be shown for a large history.
+/// operations than needed may be shown for a large history.
 const SMALL: usize = 20_000;
 
 /// The most calls that are shown.
@@ -37,29 +37,29 @@ pub struct Evidence {
     pub object: String,
     /// The violation in one or two sentences.
     pub summary: String,
-    /// The calls that prove the violation, in order of their start.
+    /// The operations that prove the violation, in order of their start.
     pub lines: Vec<Line>,
 }
 
-/// One call of the evidence.
+/// One operation of the evidence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Line {
     /// The calling process.
     pub process: u64,
     /// The called node.
     pub node: Option<String>,
-    /// The call and its response, as text.
+    /// The operation and its response, as text.
     pub text: String,
-    /// When the call started, in nanoseconds since the start of the run.
+    /// When the operation started, in nanoseconds since the start of the run.
     pub begin: u64,
     /// When the response arrived. None if the evidence does not need the response.
     pub end: Option<u64>,
-    /// Whether this is the call that fits into no order.
+    /// Whether this is the operation that fits into no order.
     pub blamed: bool,
 }
 
 impl Evidence {
-    /// Shows these calls, and marks the last one.
+    /// Shows these operations, and marks the last one.
     pub(super) fn of_calls(object: &str, summary: &str, calls: &[&Call], text: Describe) -> Self {
         let line = |(i, call): (usize, &&Call)| Line {
             process: call.process,
@@ -102,11 +102,11 @@ impl fmt::Display for Evidence {
             let begin = begin as f64 / 1e9;
             writeln!(
                 f,
-                "  times in ms since the first of these calls, at {begin:.6} s of the run"
+                "  times in ms since the first of these operations, at {begin:.6} s of the run"
             )?;
         }
         if self.lines.iter().any(|line| line.end.is_none()) {
-            writeln!(f, "  ?: no answer came, or the result is the same whenever it came")?;
+            writeln!(f, "  ?: no response came, or the result is the same whenever it came")?;
         }
         Ok(())
     }
@@ -157,7 +157,7 @@ fn span(lines: &[Line]) -> (u64, u64) {
     (from, to.max(from + 1))
 }
 
-/// The duration of the call as a bar of 24 columns.
+/// The duration of the operation as a bar of 24 columns.
 fn bar(line: &Line, from: u64, to: u64) -> String {
     const COLUMNS: u64 = 24;
     let at =
@@ -185,25 +185,25 @@ pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
         (shrink.run(operations, &blamed), blamed, is_shortest)
     });
     let these = match few.len() {
-        1 => "It is wrong whatever the other calls did:".to_owned(),
+        1 => "It is wrong whatever the other operations did:".to_owned(),
         n => {
             let all = object.operations.len();
             let shown =
                 if n > SHOWN { format!(" (the last {SHOWN} are shown)") } else { String::new() };
-            format!("These {n} of {all} calls are enough to show the contradiction{shown}:")
+            format!("These {n} of {all} operations are enough to show the contradiction{shown}:")
         }
     };
     let blame = said(blamed.call);
     let summary = if is_shortest {
         format!(
-            "{blame} is impossible. Some order of the calls explains every answer before it, and \
-             none explains this one, too. {} {these}",
+            "{blame} is impossible. Some order of the operations explains every response before \
+             it, and none explains this one, too. {} {these}",
             expected(object, &blamed),
         )
     } else {
         format!(
-            "No order of the calls explains every answer until {blame}; finding the first wrong \
-             answer would take too long. {these}"
+            "No order of the operations explains every response until {blame}; finding the first \
+             wrong response would take too long. {these}"
         )
     };
     let first = few.len().saturating_sub(SHOWN);
@@ -222,7 +222,7 @@ pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
     Evidence { object: object.name.clone(), summary, lines: lines.collect() }
 }
 
-/// A call and its caller, for a sentence.
+/// An operation and its caller, for a sentence.
 fn said(call: &Call) -> String {
     let node = call.node.as_deref().map_or(String::new(), |node| format!(" at {node}"));
     format!("process {}'s \"{}\"{node}", call.process, text(call, true))
@@ -242,7 +242,7 @@ fn expected(object: &Object<'_>, blamed: &Operation<'_>) -> String {
         && !changes()
             .any(|o| matches!(o.action, Action::Write(v) | Action::Cas(_, v) if v == Some(value)))
     {
-        return "This value was never written, unless by a call that was rejected.".into();
+        return "This value was never written, unless by an operation that was rejected.".into();
     }
     let before = changes().filter(|o| o.end.is_some_and(|end| end < blamed.begin));
     let Some(last) = before.max_by_key(|o| o.end) else {
@@ -262,7 +262,7 @@ struct Prefix<'c> {
     operations: Vec<Operation<'c>>,
     /// The operation whose response ends the prefix.
     blamed: Operation<'c>,
-    /// Whether an order explains everything before that answer. If not, the budget was used up
+    /// Whether an order explains everything before that response. If not, the budget was used up
     /// before the shortest prefix was found.
     is_shortest: bool,
 }
@@ -287,10 +287,12 @@ fn shortest_prefix<'c>(
     let mut is_shortest = true;
     let at = ends.partition_point(|end| {
         let prefix = upto(*end);
-        decide(&prefix.iter().collect::<Vec<_>>(), initial, meter).unwrap_or_else(|Spent| {
-            is_shortest = false;
-            true
-        })
+        decide(&prefix.iter().collect::<Vec<_>>(), initial, meter).unwrap_or_else(
+            |BudgetExhausted| {
+                is_shortest = false;
+                true
+            },
+        )
     });
     let end = ends[at.min(ends.len() - 1)];
     let operations = upto(end);
@@ -382,10 +384,10 @@ impl Shrink<'_, '_> {
     }
 }
 
-/// Describes a call, with its response or as unknown.
+/// Describes an operation, with its response or as unknown.
 pub(crate) type Describe = fn(&Call, bool) -> String;
 
-/// The key of a call after a space, or nothing.
+/// The key of an operation after a space, or nothing.
 pub(crate) fn key_text(call: &Call) -> String {
     if call.key.is_empty() {
         String::new()
@@ -394,7 +396,7 @@ pub(crate) fn key_text(call: &Call) -> String {
     }
 }
 
-/// A value in the description of a call.
+/// A value in the description of an operation.
 pub(crate) fn value_text(value: &serde_json::Value) -> String {
     match value {
         serde_json::Value::Null => "nothing".to_owned(),
@@ -403,7 +405,7 @@ pub(crate) fn value_text(value: &serde_json::Value) -> String {
     }
 }
 
-/// A call as text. Without a response, its result is called unknown.
+/// An operation as text. Without a response, its result is called unknown.
 #[must_use]
 pub fn text(call: &Call, answered: bool) -> String {
     let (of, value) = (key_text(call), value_text);

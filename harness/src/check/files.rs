@@ -2,20 +2,20 @@
 //!
 //! Operations on different paths are independent, except for listings, which observe several paths
 //! at the same time. So the history is processed in order of time with a *world*: for each path all
-//! its possible states ([`Possible`]), and the listings that have not taken effect yet. When a
-//! listing takes effect, only those states of each path remain that match the listing.
+//! its possible states ([`Configurations`]), and the listings that have not taken effect yet. When
+//! a listing takes effect, only those states of each path remain that match the listing.
 //!
 //! The time at which a listing took effect is unknown, so there may be several worlds. It is enough
 //! to try the times just before an operation ends: an operation that begins only adds
 //! possibilities, so a listing can always wait until then.
 //!
-//! If no world is left, no order explains the answers. A world is dropped if another one covers it:
-//! the other has no additional pending listings, and each of its paths has at least the same
+//! If no world is left, no order explains the responses. A world is dropped if another one covers
+//! it: the other has no additional pending listings, and each of its paths has at least the same
 //! possibilities.
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::operation::Operation;
-use super::path_states::{Effect, Path, Possible};
+use super::path_states::{Configurations, Effect, Path};
 use super::state::{Action, Listing};
 use crate::number::to_u32;
 use std::collections::{BTreeMap, HashMap};
@@ -23,10 +23,10 @@ use std::rc::Rc;
 
 /// A possible situation at one time.
 #[derive(Debug, Clone)]
-struct World {
+struct Configuration {
     /// Listings that have begun and have not taken effect yet.
     to_come: Vec<u32>,
-    paths: Vec<Rc<Possible>>,
+    paths: Vec<Rc<Configurations>>,
 }
 
 /// The role of an operation in this check.
@@ -36,14 +36,14 @@ enum Role {
     On { path: u32, operation: u32 },
     /// A listing.
     Lists(u32),
-    /// A read without an answer, which is ignored.
+    /// A read without a response, which is ignored.
     Nothing,
 }
 
 /// The paths in a directory, by the names that listings show. All other names are always absent.
 type Names = BTreeMap<u32, Vec<u32>>;
 
-/// A listing. Its paths are indexes into [`World::paths`].
+/// A listing. Its paths are indexes into [`Configuration::paths`].
 struct Seen<'o> {
     directory: Option<u32>,
     /// Whether the directory is the root or occurs in the history.
@@ -63,7 +63,7 @@ pub(super) fn decide(
     operations: &[&Operation<'_>],
     initial: &BTreeMap<u32, u32>,
     meter: &mut Meter<'_>,
-) -> Result<bool, Spent> {
+) -> Result<bool, BudgetExhausted> {
     let files = Files::new(operations, initial);
     let mut events: Vec<(u64, bool, u32)> = Vec::with_capacity(operations.len() * 2);
     for (i, operation) in operations.iter().enumerate() {
@@ -73,7 +73,7 @@ pub(super) fn decide(
     // At the same time, beginnings come before ends, because both orders are possible then.
     events.sort_unstable();
     let paths = files.paths.iter().map(|path| Rc::new(path.at_first())).collect();
-    let mut worlds = vec![World { to_come: Vec::new(), paths }];
+    let mut worlds = vec![Configuration { to_come: Vec::new(), paths }];
     for (_, is_end, operation) in events {
         match files.roles[operation as usize] {
             Role::On { path, operation } => {
@@ -149,7 +149,7 @@ impl<'o> Files<'o> {
     }
 
     /// Whether a pending listing in any of these worlds observes this path.
-    fn is_listed(&self, worlds: &[World], path: u32) -> bool {
+    fn is_listed(&self, worlds: &[Configuration], path: u32) -> bool {
         let sees = |listing: &Seen<'_>| {
             listing.directory == Some(path)
                 || listing.shows.values().any(|paths| paths.binary_search(&path).is_ok())
@@ -160,15 +160,15 @@ impl<'o> Files<'o> {
     /// Processes the beginning or end of an operation on a path.
     fn change(
         &self,
-        worlds: &mut Vec<World>,
+        worlds: &mut Vec<Configuration>,
         path: u32,
         is_end: bool,
         operation: u32,
         meter: &mut Meter<'_>,
-    ) -> Result<(), Spent> {
+    ) -> Result<(), BudgetExhausted> {
         let (at, path) = (path as usize, &self.paths[path as usize]);
         // Most worlds share the possible states of most paths, so each is computed once.
-        let mut known: Vec<(Rc<Possible>, Rc<Possible>)> = Vec::new();
+        let mut known: Vec<(Rc<Configurations>, Rc<Configurations>)> = Vec::new();
         for world in worlds.iter_mut() {
             let before = &world.paths[at];
             if let Some((_, next)) = known.iter().find(|(from, _)| Rc::ptr_eq(from, before)) {
@@ -188,12 +188,16 @@ impl<'o> Files<'o> {
     }
 
     /// Returns all worlds that are possible if any pending listings take effect now, in any order.
-    fn list(&self, mut todo: Vec<World>, meter: &mut Meter<'_>) -> Result<Vec<World>, Spent> {
-        let mut known: Vec<World> = Vec::new();
+    fn list(
+        &self,
+        mut todo: Vec<Configuration>,
+        meter: &mut Meter<'_>,
+    ) -> Result<Vec<Configuration>, BudgetExhausted> {
+        let mut known: Vec<Configuration> = Vec::new();
         while let Some(world) = todo.pop() {
             let (n, paths) = (known.len(), world.paths.len());
             meter.spend(1 + (n * paths) as u64)?;
-            meter.remember(n, n * paths * size_of::<Rc<Possible>>())?;
+            meter.remember(n, n * paths * size_of::<Rc<Configurations>>())?;
             if known.iter().any(|other| self.covers(other, &world)) {
                 continue;
             }
@@ -208,7 +212,7 @@ impl<'o> Files<'o> {
         Ok(known)
     }
 
-    fn covers(&self, one: &World, other: &World) -> bool {
+    fn covers(&self, one: &Configuration, other: &Configuration) -> bool {
         one.to_come.iter().all(|listing| other.to_come.contains(listing))
             && one
                 .paths
@@ -222,10 +226,10 @@ impl<'o> Files<'o> {
     /// or another.
     fn seen(
         &self,
-        world: World,
+        world: Configuration,
         listing: &Seen<'_>,
         meter: &mut Meter<'_>,
-    ) -> Result<Vec<World>, Spent> {
+    ) -> Result<Vec<Configuration>, BudgetExhausted> {
         let Some(names) = listing.names else {
             return match listing.directory {
                 Some(directory) => self.only(vec![world], directory, false, meter),
@@ -263,11 +267,11 @@ impl<'o> Files<'o> {
     /// Keeps only the possibilities in which a path exists, or in which it does not.
     fn only(
         &self,
-        mut worlds: Vec<World>,
+        mut worlds: Vec<Configuration>,
         path: u32,
         there: bool,
         meter: &mut Meter<'_>,
-    ) -> Result<Vec<World>, Spent> {
+    ) -> Result<Vec<Configuration>, BudgetExhausted> {
         let at = path as usize;
         worlds.retain(|world| world.paths[at].may_be(there));
         for world in &mut worlds {

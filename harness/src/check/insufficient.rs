@@ -1,7 +1,7 @@
-//! Detects histories that contain too little to check. If no answer could have contradicted a
+//! Detects histories that contain too little to check. If no response could have contradicted a
 //! promise, nothing was checked, and the verdict must not be "holds".
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::operation::{Object, Operation};
 use super::search::decide;
 use super::state::{Action, State};
@@ -17,9 +17,9 @@ pub(super) fn why(calls: &Calls, objects: &[Object<'_>]) -> Option<String> {
     }
     let reads = |call: &&Call| matches!(call.f, Function::Read | Function::List);
     let why = match (calls.calls.len(), calls.calls.iter().filter(reads).count()) {
-        (0, _) => "there are no calls".into(),
+        (0, _) => "there are no operations".into(),
         (n, _) if calls.calls.iter().all(|call| call.kind != Kind::Ok) => {
-            format!("none of {n} calls succeeded")
+            format!("none of {n} operations succeeded")
         }
         (_, 0) => "there are no reads".into(),
         (_, n) if calls.calls.iter().filter(reads).all(|call| call.kind != Kind::Ok) => {
@@ -45,7 +45,7 @@ pub(super) fn unread(objects: &[Object<'_>]) -> Option<String> {
     ))
 }
 
-/// Whether this operation has an answer that can contradict other operations.
+/// Whether this operation has a response that can contradict other operations.
 pub(super) fn says_something(operation: &Operation<'_>) -> bool {
     let action = &operation.action;
     let has_condition = matches!(
@@ -86,7 +86,7 @@ pub(super) fn beginning(
                      absent{failed}"
                 ));
             }
-            Err(Spent) => {
+            Err(BudgetExhausted) => {
                 return Some(format!("{}: its initial value is unknown", object.name));
             }
         }

@@ -1,5 +1,5 @@
-//! Checks whether a cluster kept its promises, from the history of its clients' calls. The checks
-//! use neither time nor randomness: the same history gets the same verdict everywhere.
+//! Checks whether a cluster kept its promises, from the history of its clients' operations. The
+//! checks use neither time nor randomness: the same history gets the same verdict everywhere.
 //!
 //! There are three verdicts. *Violated* comes with evidence that is a violation by itself.
 //! *Undecided* means that a limit on work was reached or that information is missing, never that
@@ -16,7 +16,7 @@
 //! chain       sets, and lists of unique elements, in linear time
 //! counter     counters, by a search that does not go back far
 //! files       trees of files, path by path; path_states: all possible states of one path
-//! search      everything else: searches for an order that explains the answers
+//! search      everything else: searches for an order that explains the responses
 //! evidence    the smallest set of operations that is still a contradiction, described in words
 //! direct      contradictions that need no search
 //! durable     whether the final reads have all acknowledged changes
@@ -119,11 +119,7 @@ impl fmt::Display for Verdict {
 
 impl Check {
     /// The check of a whole history. `result` is the verdict, unless that is "holds".
-    pub(crate) fn of(
-        name: CheckName,
-        calls: &Calls,
-        result: std::result::Result<(), Verdict>,
-    ) -> Self {
+    pub(crate) fn of(name: CheckName, calls: &Calls, result: Result<(), Verdict>) -> Self {
         let made = || calls.calls.iter().filter(|call| call.kind != history::Kind::Fail);
         let keys: HashSet<&str> =
             made().map(|call| &*call.key).filter(|key| !key.is_empty()).collect();
@@ -137,7 +133,7 @@ impl Verdict {
         Self::Undecided { why: why.into() }
     }
 
-    /// A violation that these calls prove. The last of them is marked.
+    /// A violation that these operations prove. The last of them is marked.
     pub(crate) fn violated(
         object: &str,
         summary: &str,

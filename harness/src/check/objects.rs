@@ -1,6 +1,6 @@
 //! Judges a history whose objects are independent of each other.
 
-use super::budget::{Budget, Meter, Spent, Watch};
+use super::budget::{Budget, BudgetExhausted, Meter, Watch};
 use super::operation::{self, Model, Object};
 use super::{Check, Judgement, Verdict, durable, evidence, insufficient, search};
 use crate::Result;
@@ -76,7 +76,7 @@ fn linearizable(
                 };
                 unknown.get_or_insert(why);
             }
-            Err(Spent) if meter.is_stopped() => {
+            Err(BudgetExhausted) if meter.is_stopped() => {
                 let why = format!(
                     "interrupted while judging {}: {hold} of {} objects hold, the others were not \
                      judged",
@@ -86,7 +86,7 @@ fn linearizable(
                 return Verdict::Undecided { why };
             }
             // Continue: a violation in another object is still worth finding.
-            Err(Spent) => undecided.push((object, judged.len())),
+            Err(BudgetExhausted) => undecided.push((object, judged.len())),
         }
     }
     match (undecided.first(), unknown) {

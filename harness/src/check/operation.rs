@@ -1,6 +1,6 @@
 //! Converts calls to operations on one object, with numbers as values.
 //!
-//! Calls that certainly had no effect are left out, and so are reads without an answer. An unknown
+//! Calls that certainly had no effect are left out, and so are reads without a response. An unknown
 //! operation has no end: it may take effect at any time after it began, or never.
 
 use super::Check;
@@ -12,12 +12,13 @@ use crate::{Error, Result};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
-/// What the calls of a workload mean for its objects.
+/// What the operations of a workload mean for its objects.
 pub(crate) trait Model<'c> {
-    /// The state of an object before the first call. `value` is the initial value of registers.
+    /// The state of an object before the first operation. `value` is the initial value of
+    /// registers.
     fn initial(&self, value: Val) -> State;
 
-    /// The object that a call belongs to.
+    /// The object that an operation belongs to.
     fn object_of(&self, call: &'c Call) -> &'c str {
         &call.key
     }
@@ -30,8 +31,8 @@ pub(crate) trait Model<'c> {
         if f == Function::List { Asked::List } else { Asked::Read }
     }
 
-    /// Converts a call that may have had an effect, or shows the state. The error says what is
-    /// wrong with the call.
+    /// Converts an operation that may have had an effect, or shows the state. The error says what
+    /// is wrong with the operation.
     fn action(&mut self, call: &'c Call, values: &mut Values) -> Result<Action, String>;
 
     /// The check that needs no search.
@@ -126,7 +127,7 @@ fn conditional(f: Function) -> Option<Asked> {
     }
 }
 
-/// Whether the system responded that the condition of a call did not hold.
+/// Whether the system responded that the condition of an operation did not hold.
 pub(crate) fn is_refused(call: &Call) -> bool {
     call.kind == Kind::Ok && !call.done
 }

@@ -12,12 +12,12 @@
 //! a listing contains it                            a, remove pending
 //! ```
 //!
-//! If none is left, no order explains the answers. The set stays small, because a configuration is
-//! dropped if another one *covers* it. The other one must have the same state of the path, no
+//! If none is left, no order explains the responses. The set stays small, because a configuration
+//! is dropped if another one *covers* it. The other one must have the same state of the path, no
 //! additional pending reads, the same pending answered changes, and at least the same pending
 //! unknown changes. Whatever can follow the dropped configuration can follow the other one.
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::state::{Action, Val};
 use crate::number::to_u32;
 use std::collections::{BTreeMap, HashSet};
@@ -86,9 +86,9 @@ type ToCome = Vec<u32>;
 
 /// All possible configurations, by the state of the path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Possible(BTreeMap<Val, Vec<ToCome>>);
+pub(super) struct Configurations(BTreeMap<Val, Vec<ToCome>>);
 
-impl Possible {
+impl Configurations {
     /// Whether the path may exist (`there` is true), or may be absent.
     pub(super) fn may_be(&self, there: bool) -> bool {
         // `None` is the smallest key of the map.
@@ -97,7 +97,7 @@ impl Possible {
         closest.is_some_and(|(value, _)| value.is_some() == there)
     }
 
-    /// Whether no order explains the answers so far.
+    /// Whether no order explains the responses so far.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -133,17 +133,17 @@ impl Path {
     }
 
     /// The configuration before any operation.
-    pub(super) fn at_first(&self) -> Possible {
-        Possible(BTreeMap::from([(self.initial, vec![Vec::new()])]))
+    pub(super) fn at_first(&self) -> Configurations {
+        Configurations(BTreeMap::from([(self.initial, vec![Vec::new()])]))
     }
 
     /// Processes the beginning of an operation.
     pub(super) fn begin(
         &self,
-        now: &Possible,
+        now: &Configurations,
         operation: u32,
         meter: &mut Meter<'_>,
-    ) -> Result<Possible, Spent> {
+    ) -> Result<Configurations, BudgetExhausted> {
         meter.spend(now.size() as u64)?;
         let effect = self.effect(operation);
         let is_placed = |value: Val| effect.reads() && effect.needs.is_met(value);
@@ -168,34 +168,34 @@ impl Path {
     }
 
     /// Processes the end of an operation. Only configurations in which it took effect remain.
-    pub(super) fn end(now: &Possible, operation: u32) -> Possible {
+    pub(super) fn end(now: &Configurations, operation: u32) -> Configurations {
         let took_effect = |to_come: &&ToCome| to_come.binary_search(&operation).is_err();
         let left = now.0.iter().map(|(value, all)| {
             (*value, all.iter().filter(took_effect).cloned().collect::<Vec<_>>())
         });
-        Possible(left.filter(|(_, all)| !all.is_empty()).collect())
+        Configurations(left.filter(|(_, all)| !all.is_empty()).collect())
     }
 
     /// Processes a listing that contains the path, or does not.
     pub(super) fn seen(
         &self,
-        now: &Possible,
+        now: &Configurations,
         there: bool,
         meter: &mut Meter<'_>,
-    ) -> Result<Possible, Spent> {
+    ) -> Result<Configurations, BudgetExhausted> {
         let fits = now.each().filter(|(value, _)| value.is_some() == there);
         let todo = fits.map(|(value, to_come)| (value, to_come.clone())).collect();
-        self.close(Possible::default(), todo, meter)
+        self.close(Configurations::default(), todo, meter)
     }
 
     /// Adds configurations, and everything that can follow from them before another operation
     /// begins.
     fn close(
         &self,
-        mut known: Possible,
+        mut known: Configurations,
         mut todo: Vec<(Val, ToCome)>,
         meter: &mut Meter<'_>,
-    ) -> Result<Possible, Spent> {
+    ) -> Result<Configurations, BudgetExhausted> {
         let mut size = known.size();
         while let Some((value, to_come)) = todo.pop() {
             let same = known.0.entry(value).or_default();
@@ -249,7 +249,7 @@ impl Path {
     }
 
     /// Whether every configuration of `other` is covered by one of `all`.
-    pub(super) fn covers_all(&self, all: &Possible, other: &Possible) -> bool {
+    pub(super) fn covers_all(&self, all: &Configurations, other: &Configurations) -> bool {
         other.0.iter().all(|(value, these)| {
             let Some(known) = all.0.get(value) else { return false };
             these.iter().all(|to_come| known.iter().any(|one| self.covers(one, to_come)))

@@ -17,7 +17,7 @@
 //! - An unknown operation is never followed directly by one that overwrites the whole value. No
 //!   read observed the unknown one, so it can be left out.
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::operation::Operation;
 use super::state::{Action, State, Val, name, step};
 use super::{chain, counter, files, zones};
@@ -32,7 +32,7 @@ pub(super) fn decide(
     operations: &[&Operation<'_>],
     initial: &State,
     meter: &mut Meter<'_>,
-) -> Result<bool, Spent> {
+) -> Result<bool, BudgetExhausted> {
     // Preparing an operation takes as long as a few steps.
     meter.spend(4 * operations.len() as u64)?;
     if let Some(has_order) =
@@ -56,7 +56,7 @@ pub(super) fn search(
     operations: &[&Operation<'_>],
     initial: &State,
     meter: &mut Meter<'_>,
-) -> Result<bool, Spent> {
+) -> Result<bool, BudgetExhausted> {
     Search::new(operations, initial).run(meter)
 }
 
@@ -150,7 +150,7 @@ impl<'o> Search<'o> {
         }
     }
 
-    fn run(mut self, meter: &mut Meter<'_>) -> Result<bool, Spent> {
+    fn run(mut self, meter: &mut Meter<'_>) -> Result<bool, BudgetExhausted> {
         self.place_reads();
         let mut at = self.first();
         while self.left > 0 {
@@ -347,7 +347,7 @@ fn twins(operations: &[&Operation<'_>]) -> Vec<Option<u32>> {
 /// Removes unknown changes that no read can have observed.
 ///
 /// For a register, such a change is followed by another change or by the end, in any order. So the
-/// order explains the same answers without it. This requires that no operation observed that the
+/// order explains the same responses without it. This requires that no operation observed that the
 /// register does *not* have some value. For a set or list, any later read would contain the
 /// element, so all reads come before the change.
 pub(super) fn without_unseen<'o, 'c>(operations: &[&'o Operation<'c>]) -> Vec<&'o Operation<'c>> {

@@ -28,7 +28,7 @@ impl Load {
         Self { initial, calls, clients: 10, amounts: -2..=5, reads: 500, unknown: 40, stale: 0 }
     }
 
-    /// The last call is a read after all others.
+    /// The last operation is a read after all others.
     fn run(&self, rng: &mut Rng) -> Vec<Operation<'static>> {
         let (mut free, mut calls) = (vec![0; self.clients], Vec::new());
         for i in 0..self.calls {

@@ -1,7 +1,7 @@
 //! Compares the optimized searches with brute force, and checks small histories with known
 //! verdicts.
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::operation::{Object, Operation};
 use super::search::{decide, search};
 use super::state::{Action, Listing, State, step};
@@ -68,7 +68,7 @@ fn with(actions: Vec<Action>, times: Vec<(u64, Option<u64>)>) -> Vec<Operation<'
         .zip(times)
         .zip(0..)
         .map(|((action, (begin, end)), process)| {
-            // A read without an answer contains no information.
+            // A read without a response contains no information.
             let end = if action.only_reads() { Some(end.unwrap_or(begin + 3)) } else { end };
             operation(process, action, begin, end)
         })
@@ -162,8 +162,8 @@ fn tree() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// One step of a client on a real tree: the function, how long the call begins before and ends
-/// after it takes effect, whether its answer is lost, and how many steps old the answer is.
+/// One step of a client on a real tree: the function, how long the operation begins before and ends
+/// after it takes effect, whether its response is lost, and how many steps old the response is.
 type Step = (usize, u64, u64, bool, usize);
 
 fn steps(n: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Step>> {
@@ -201,7 +201,7 @@ fn played(steps: &[Step]) -> Vec<Operation<'static>> {
                 Action::List(Listing { names, ..listing })
             }
         };
-        // A change without an answer may or may not have happened.
+        // A change without a response may or may not have happened.
         let happens = !lost || before % 2 == 0;
         let now = State::Tree(now);
         let next = step(&now, &action).filter(|_| happens);
@@ -437,7 +437,7 @@ fn a_budget_that_ends_leaves_it_undecided() {
         (0..20).map(|i| operation(i, Action::Add(2 << i), 0, Some(100))).collect();
     operations.push(operation(20, Action::ReadSum(1), 200, Some(201)));
     let all: Vec<&Operation<'_>> = operations.iter().collect();
-    assert_eq!(within(1000, |meter| search(&all, &State::Sum(0), meter)), Err(Spent));
+    assert_eq!(within(1000, |meter| search(&all, &State::Sum(0), meter)), Err(BudgetExhausted));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 //! memories", 1997).
 //!
 //! If each value is written once, a write and the reads of its value (a *cluster*) must be adjacent
-//! in any order that explains the answers. The zone of a cluster is the time between its first end
-//! and its last beginning. If the first end is earlier, the zone is *forward*, and the cluster
+//! in any order that explains the responses. The zone of a cluster is the time between its first
+//! end and its last beginning. If the first end is earlier, the zone is *forward*, and the cluster
 //! needs all of that time. Otherwise all its operations overlap, the zone is *backward*, and the
 //! cluster fits anywhere inside it. An order exists if and only if no read ends before its write
 //! begins, no two forward zones overlap, and no backward zone lies within a forward one.

@@ -50,12 +50,12 @@ impl<'s> Client<'s> {
     pub(super) fn run(mut self) {
         let plan = &self.shared.plan;
         let period = plan.rate.map(|rate| Duration::from_secs(1) * to_u32(plan.clients) / rate);
-        // The first calls of the clients are spread over one period.
+        // The first operations of the clients are spread over one period.
         let share = to_u32(self.process).min(to_u32(plan.clients));
         let mut due = now() + period.map_or(Duration::ZERO, |p| p * share / to_u32(plan.clients));
         while self.wait_until(due) {
             let call = self.generator.call(&mut self.choices);
-            // The call of an observer may have ended at once, even if it is answered.
+            // The operation of an observer may have ended at once, even if it is answered.
             let answered = self.one(&call) && !self.choices.observes;
             let rested = now() + plan.think;
             due = match period {
@@ -84,7 +84,7 @@ impl<'s> Client<'s> {
         }
     }
 
-    /// Makes one call and records it. Returns whether it was answered.
+    /// Makes one operation and records it. Returns whether it was answered.
     fn one(&mut self, call: &Call) -> bool {
         let shared = self.shared;
         let plan = &shared.plan;
@@ -129,7 +129,8 @@ impl<'s> Client<'s> {
         let t = nanos(end.saturating_sub(plan.epoch));
         self.record(Event { t, kind, value, done, error, promise, ..line });
         if kind == Kind::Info {
-            // The call may still take effect, so the client continues under a new process number.
+            // The operation may still take effect, so the client continues under a new process
+            // number.
             self.process = shared.processes.fetch_add(1, Ordering::Relaxed);
         }
         if kind != Kind::Ok || observes {

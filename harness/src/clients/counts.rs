@@ -1,4 +1,4 @@
-//! Counts the results of clients' calls.
+//! Counts the results of clients' operations.
 
 use crate::history::{Function, Kind};
 use crate::workloads::Outcome;
@@ -18,7 +18,7 @@ const OTHERS: &str = "other errors";
 /// The results of all calls so far.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Counts {
-    /// Calls by function: answered, certainly not done, unknown.
+    /// Operations by function: answered, certainly not done, unknown.
     pub calls: BTreeMap<String, [u64; 3]>,
     /// The median time of answered calls, in microseconds.
     pub p50_us: u64,
@@ -34,7 +34,8 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// The number of calls that were answered, certainly not done, and unknown, over all functions.
+    /// The number of operations that were answered, certainly not done, and unknown, over all
+    /// functions.
     #[must_use]
     pub fn totals(&self) -> [u64; 3] {
         self.calls
@@ -63,7 +64,7 @@ impl Tally {
         Self { calls: BTreeMap::new(), latency, errors: BTreeMap::new() }
     }
 
-    /// Counts a call with its duration, unless its client chose that. Returns whether it was
+    /// Counts an operation with its duration, unless its client chose that. Returns whether it was
     /// answered.
     pub(super) fn call(&mut self, f: Function, outcome: &Outcome, took: Option<Duration>) -> bool {
         let column = match outcome.kind {

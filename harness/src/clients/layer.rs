@@ -1,4 +1,4 @@
-//! Sessions that change or observe the calls of other sessions.
+//! Sessions that change or observe the operations of other sessions.
 
 use super::plan::Sessions;
 use crate::system::{Failure, Promise, Request, Response, Session};
@@ -6,12 +6,12 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-type Answered = Result<Response, Failure>;
+type Outcome = Result<Response, Failure>;
 
-/// Passes each request to `layer`, with its node and a function that makes the call.
+/// Passes each request to `layer`, with its node and a function that makes the operation.
 pub fn layered(
     sessions: &Sessions,
-    layer: impl Fn(usize, &Request, &mut dyn FnMut(&Request) -> Answered) -> Answered
+    layer: impl Fn(usize, &Request, &mut dyn FnMut(&Request) -> Outcome) -> Outcome
     + Send
     + Sync
     + 'static,
@@ -30,9 +30,9 @@ struct Layered<L> {
 
 impl<L> Session for Layered<L>
 where
-    L: Fn(usize, &Request, &mut dyn FnMut(&Request) -> Answered) -> Answered + Send + Sync,
+    L: Fn(usize, &Request, &mut dyn FnMut(&Request) -> Outcome) -> Outcome + Send + Sync,
 {
-    fn call(&mut self, request: &Request, limit: Duration) -> Answered {
+    fn call(&mut self, request: &Request, limit: Duration) -> Outcome {
         (self.layer)(self.node, request, &mut |request| self.below.call(request, limit))
     }
 

@@ -1,4 +1,4 @@
-//! The threads of the clients: starting them, counting their calls, and stopping them.
+//! The threads of the clients: starting them, counting their operations, and stopping them.
 
 use super::client::Client;
 use super::counts::{Counts, Tally};
@@ -26,7 +26,7 @@ pub struct Load {
 /// The results of clients that have stopped.
 #[derive(Debug)]
 pub struct Stopped {
-    /// The counted results of their calls.
+    /// The counted results of their operations.
     pub counts: Counts,
     /// The keys that they used.
     pub keys: Arc<Keys>,
@@ -85,7 +85,7 @@ impl Load {
         Ok(thread)
     }
 
-    /// The number of calls that were answered so far.
+    /// The number of operations that were answered so far.
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.shared.answered.load(Ordering::Relaxed)

@@ -1,14 +1,15 @@
-//! Clients: each is a thread that makes the calls of a workload and records their results.
+//! Clients: each is a thread that makes the operations of a workload and records their results.
 //!
-//! The timestamps of a call are taken here, just before and just after the session's own call. If
-//! the result of a call is unknown, the client continues as a new process with a new connection,
-//! because the old call may still be pending. Resources are limited: each call by its time limit,
-//! and the history by a queue that makes clients wait instead of losing a line.
+//! The timestamps of an operation are taken here, just before and just after the session's own
+//! operation. If the result of an operation is unknown, the client continues as a new process with
+//! a new connection, because the old call may still be pending. Resources are limited: each
+//! operation by its time limit, and the history by a queue that makes clients wait instead of
+//! losing a line.
 //!
 //! ```text
 //! load      starts and stops the threads
-//! client    one client: its rate, its calls, its process numbers
-//! counts    counts the results of calls
+//! client    one client: its rate, its operations, its process numbers
+//! counts    counts the results of operations
 //! layer     sessions that change or observe calls; large values
 //! replicas  compares the data of all nodes at the end
 //! writer    streams history.jsonl

@@ -30,13 +30,13 @@ pub struct Plan {
     pub skew: f64,
     /// Weights of the functions; if empty, the workload's defaults.
     pub mix: Vec<(Function, u32)>,
-    /// The pause between two calls of a client.
+    /// The pause between two operations of a client.
     pub think: Duration,
-    /// The time limit of a call.
+    /// The time limit of an operation.
     pub timeout: Duration,
     /// Whether a client always uses the same node, whatever that answers.
     pub sticky: bool,
-    /// The number of calls after which a key is replaced.
+    /// The number of operations after which a key is replaced.
     pub per_key: u64,
     /// The values of the workload's own keys.
     pub settings: Settings,
@@ -51,7 +51,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The number of further clients that only observe, and how long each of their calls lasts.
+    /// The number of further clients that only observe, and how long each of their operations
+    /// lasts.
     pub(super) fn observers(&self) -> (usize, Duration) {
         self.workload.description().observers.map_or((0, Duration::ZERO), |(count, lasting)| {
             (to_usize(self.settings[count.key]), Duration::from_nanos(self.settings[lasting.key]))

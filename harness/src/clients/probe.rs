@@ -3,9 +3,9 @@
 //! Before the faults, the probe is a closed loop: it sends a small write to each node every 50 ms,
 //! but only after the previous one was answered, so that a slow system is measured and not
 //! overloaded. During the faults it is an open loop: writes are sent whether or not earlier ones
-//! were answered, since a call to a minority may hang for seconds. If the system usually needs more
-//! than 50 ms per write, the interval is that time. A node with unanswered writes gets fewer
-//! writes, because otherwise a busy host would have no time for anything else.
+//! were answered, since an operation to a minority may hang for seconds. If the system usually
+//! needs more than 50 ms per write, the interval is that time. A node with unanswered writes gets
+//! fewer writes, because otherwise a busy host would have no time for anything else.
 //!
 //! One thread keeps the schedule and gives each write to a free worker. In the open loop it starts
 //! a new worker if none is free. Normally one worker per node is enough. Each worker has its own
@@ -36,7 +36,7 @@ const EVERY: Duration = Duration::from_millis(50);
 /// not look like a dead one.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// The limit of workers per node. If no write is answered, six wait for their answers at a time,
+/// The limit of workers per node. If no write is answered, six wait for their responses at a time,
 /// and six more may exceed their time limit before a write is skipped.
 const WORKERS_MAX: usize = 12;
 
@@ -126,8 +126,8 @@ impl Probe {
         Ok(Self { stop, pace, seen, timer })
     }
 
-    /// Switches to the open loop when the faults begin: from now on, no write waits for the answer
-    /// to another one. `starved` returns how long the host was starved during a time span.
+    /// Switches to the open loop when the faults begin: from now on, no write waits for the
+    /// response to another one. `starved` returns how long the host was starved during a time span.
     pub fn faults_begin(&self, starved: impl Fn(u64, u64) -> u64) {
         let answered = |sample: &&Sample| sample.ok;
         let took = |sample: &Sample| {

@@ -52,7 +52,7 @@ pub fn read_back(
         for (i, call) in calls.iter().enumerate() {
             answered += u64::from(reader.until_answered(call, i)?);
         }
-        Ok(answered)
+        Ok::<_, crate::Error>(answered)
     };
     // Uses its own thread, because a thread cannot leave the namespace that it enters.
     let answered = std::thread::scope(|scope| scope.spawn(read).join())

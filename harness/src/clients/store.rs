@@ -1,5 +1,5 @@
 //! A system under test inside the test process: a map whose sessions may lose requests, lose
-//! answers, or return wrong answers.
+//! responses, or return wrong responses.
 
 use crate::system::{Failure, Request, Response, Session};
 use fastrand::Rng;
@@ -46,7 +46,7 @@ impl Map {
 pub(crate) struct Store {
     map: Arc<Mutex<Map>>,
     bug: Bug,
-    /// The percentage of requests that are lost, and of answers.
+    /// The percentage of requests that are lost, and of responses.
     lossy: u32,
 }
 
@@ -120,7 +120,7 @@ impl Store {
     }
 }
 
-/// The answer to a read or a listing of `map`; `None` for other requests.
+/// The response to a read or a listing of `map`; `None` for other requests.
 fn look(map: &BTreeMap<String, String>, request: &Request) -> Option<Response> {
     match request {
         Request::Read { key } => Some(Response::Value(map.get(key).cloned())),
@@ -152,7 +152,7 @@ impl Session for Connection {
             return Err(Failure::NotDone("certainly not done".into()));
         }
         if lost() {
-            return Err(Failure::Unknown("the answer was lost".into()));
+            return Err(Failure::Unknown("the response was lost".into()));
         }
         Ok(answer)
     }

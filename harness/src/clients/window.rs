@@ -1,7 +1,7 @@
 //! Finds periods in which no write succeeded, from the writes of the probe.
 //!
 //! Only the times of acknowledgements count, not those of sending. A write may be sent before a
-//! partition starts and be acknowledged after that, and then a client did get an answer at that
+//! partition starts and be acknowledged after that, and then a client did get a response at that
 //! time.
 
 use schemars::JsonSchema;
@@ -46,7 +46,8 @@ pub fn windows(samples: &[Sample], limit: u64) -> Vec<Window> {
         }
         last = last.max(known);
     }
-    // The probe stops after its last write was sent, but the answer to that write may take longer.
+    // The probe stops after its last write was sent, but the response to that write may take
+    // longer.
     let asked = samples.iter().map(|sample| sample.sent).max().unwrap_or(last);
     let given_up = samples.iter().map(|sample| sample.known).max().unwrap_or(last);
     if asked.saturating_sub(last) > limit || never && given_up > last {

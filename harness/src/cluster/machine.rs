@@ -56,7 +56,7 @@ pub trait Machine: Debug + Send {
 
 /// A node on this host.
 #[derive(Debug)]
-pub struct Here {
+pub struct LocalNode {
     adapter: Adapter,
     places: Vec<NodePlace>,
     node: usize,
@@ -68,7 +68,7 @@ pub struct Here {
     is_formatted: bool,
 }
 
-impl Here {
+impl LocalNode {
     /// One of these nodes, which does not run yet.
     #[must_use]
     pub fn new(adapter: &Adapter, places: &[NodePlace], node: usize) -> Self {
@@ -127,13 +127,13 @@ impl Here {
     }
 }
 
-impl Drop for Here {
+impl Drop for LocalNode {
     fn drop(&mut self) {
         let _ = self.kill();
     }
 }
 
-impl Machine for Here {
+impl Machine for LocalNode {
     fn path(&self, joining: &Joining) -> Result<PathBuf> {
         Ok(self.adapter.launch(&self.places, self.node, joining)?.program)
     }

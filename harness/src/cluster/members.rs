@@ -1,7 +1,7 @@
 //! Changes of the cluster itself: adds, removes and replaces members, transfers leadership and
 //! forces snapshots, by the `admin` calls of an adapter.
 //!
-//! Repeating such a call is harmless, and its result is not checked. If its answer is lost, it is
+//! Repeating such a call is harmless, and its result is not checked. If its response is lost, it is
 //! repeated until the time limit, possibly at a new leader.
 
 use super::{Cluster, STEP};

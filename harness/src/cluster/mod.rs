@@ -46,7 +46,7 @@ use std::time::Duration;
 
 pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
-pub use machine::{Here, Machine};
+pub use machine::{LocalNode, Machine};
 pub use node::NodeState;
 pub use place::Topology;
 pub use roles::{Roles, View};
@@ -99,7 +99,7 @@ impl Cluster {
         let net = Net::new(options.topology, options.nodes + usize::from(loads_apart))?;
         let adapter = &adapter.clone().with_workdir(&options.directory.join("node-files"))?;
         let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
-            Ok(Box::new(Here::new(adapter, places, i)))
+            Ok(Box::new(LocalNode::new(adapter, places, i)))
         };
         Self::prepare_in(net, &here, adapter, options)
     }
@@ -413,7 +413,7 @@ impl Cluster {
         match found {
             Ok(found) => found,
             Err(_) if deadline.passed() => Err(Error::new(format!(
-                "{} within {limit:?} of {since}{}; the last answers of the nodes were\n{}",
+                "{} within {limit:?} of {since}{}; the last responses of the nodes were\n{}",
                 self.what_is_missing(),
                 self.blamed_on_host(begun),
                 self.last_words()

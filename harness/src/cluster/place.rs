@@ -26,11 +26,11 @@ pub enum Topology {
 #[derive(Debug)]
 pub(super) struct Net {
     topology: Topology,
-    made: Made,
+    made: Built,
 }
 
 #[derive(Debug)]
-enum Made {
+enum Built {
     Bridged(Bridged),
     Stack(Stack),
     /// Nodes on other hosts, with their addresses and data directories. Clients run in this
@@ -41,16 +41,16 @@ enum Made {
 impl Net {
     /// The network of nodes on other hosts.
     pub(super) fn elsewhere(places: Vec<(IpAddr, PathBuf)>) -> Self {
-        let made = Made::Elsewhere(Namespace::own(), places);
+        let made = Built::Elsewhere(Namespace::own(), places);
         Self { topology: Topology::Namespaces, made }
     }
 
     pub(super) fn new(topology: Topology, nodes: usize) -> Result<Self> {
         let made = match topology {
             Topology::Namespaces => {
-                Made::Bridged(Bridged::new("rqrun", nodes, BridgeOptions::default())?)
+                Built::Bridged(Bridged::new("rqrun", nodes, BridgeOptions::default())?)
             }
-            Topology::Loopback | Topology::Addresses127 => Made::Stack(Stack::new("rqrun")?),
+            Topology::Loopback | Topology::Addresses127 => Built::Stack(Stack::new("rqrun")?),
         };
         Ok(Self { topology, made })
     }
@@ -73,7 +73,7 @@ impl Net {
             let ports = ports.iter().map(|(name, port)| (name.clone(), port + step)).collect();
             let name = format!("n{number}");
             let (address, data) = match &self.made {
-                Made::Elsewhere(_, places) => places[i].clone(),
+                Built::Elsewhere(_, places) => places[i].clone(),
                 _ => (address, data.join(&name)),
             };
             let netns = self.node(i).map(Namespace::path);
@@ -124,40 +124,40 @@ impl Net {
     /// The namespace in which clients run.
     pub(super) fn clients(&self) -> &Namespace {
         match &self.made {
-            Made::Bridged(net) => net.hub(),
-            Made::Stack(stack) => stack.namespace(),
-            Made::Elsewhere(own, _) => own,
+            Built::Bridged(net) => net.hub(),
+            Built::Stack(stack) => stack.namespace(),
+            Built::Elsewhere(own, _) => own,
         }
     }
 
     /// The namespace after those of so many nodes and its address, if there is one.
     pub(super) fn after_nodes(&self, nodes: usize) -> Option<(&Namespace, IpAddr)> {
-        let Made::Bridged(net) = &self.made else { return None };
+        let Built::Bridged(net) = &self.made else { return None };
         Some((net.nodes().get(nodes)?, Bridged::v4(nodes)))
     }
 
     pub(super) fn all(&self) -> Vec<&Namespace> {
         match &self.made {
-            Made::Bridged(net) => net.nodes().iter().chain([net.hub()]).collect(),
-            Made::Stack(stack) => vec![stack.namespace()],
-            Made::Elsewhere(own, _) => vec![own],
+            Built::Bridged(net) => net.nodes().iter().chain([net.hub()]).collect(),
+            Built::Stack(stack) => vec![stack.namespace()],
+            Built::Elsewhere(own, _) => vec![own],
         }
     }
 
     /// The namespace of all nodes, if they share one.
     pub(super) fn shared(&self) -> Option<&Namespace> {
         match &self.made {
-            Made::Bridged(_) | Made::Elsewhere(..) => None,
-            Made::Stack(stack) => Some(stack.namespace()),
+            Built::Bridged(_) | Built::Elsewhere(..) => None,
+            Built::Stack(stack) => Some(stack.namespace()),
         }
     }
 
     /// The namespace of a node, if it is on this host.
     fn node(&self, i: usize) -> Option<&Namespace> {
         match &self.made {
-            Made::Bridged(net) => Some(&net.nodes()[i]),
-            Made::Stack(stack) => Some(stack.namespace()),
-            Made::Elsewhere(..) => None,
+            Built::Bridged(net) => Some(&net.nodes()[i]),
+            Built::Stack(stack) => Some(stack.namespace()),
+            Built::Elsewhere(..) => None,
         }
     }
 

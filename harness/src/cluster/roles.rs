@@ -111,7 +111,7 @@ impl Roles {
             Some(status) => format!(
                 "leads: {}, follows {}, term {}",
                 status.leads,
-                status.leader.as_deref().unwrap_or("nobody"),
+                status.leader.as_deref().unwrap_or("no node"),
                 status.term.map_or_else(|| "unknown".to_owned(), |term| term.to_string())
             ),
             None if view.why.is_empty() => "nothing yet".to_owned(),

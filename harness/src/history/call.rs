@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// One call of a client.
+/// One operation of a client.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Call {
     /// The process that called.
@@ -23,20 +23,20 @@ pub struct Call {
     pub asked: Value,
     /// The value in its completion, if it was answered.
     pub answer: Value,
-    /// How the call ended. [`Kind::Info`] means that the result is unknown.
+    /// How the operation ended. [`Kind::Info`] means that the result is unknown.
     pub kind: Kind,
-    /// For [`Kind::Ok`], whether the condition of the call held.
+    /// For [`Kind::Ok`], whether the condition of the operation held.
     pub done: bool,
-    /// When the call began: nanoseconds, or a line number if the file has no times.
+    /// When the operation began: nanoseconds, or a line number if the file has no times.
     pub begin: u64,
-    /// When the call was answered. `None` if it was not.
+    /// When the operation was answered. `None` if it was not.
     pub end: Option<u64>,
-    /// Whether the call is one of the final reads.
+    /// Whether the operation is one of the final reads.
     pub is_final: bool,
     /// The node that was called.
     pub node: Option<Arc<str>>,
-    /// What the system promises for this answer, if that differs from its promise for the operation
-    /// in the header.
+    /// What the system promises for this response, if that differs from its promise for the
+    /// operation in the header.
     pub promise: Option<Promise>,
 }
 
@@ -45,7 +45,7 @@ pub struct Call {
 pub struct Calls {
     /// The header of the history.
     pub header: Header,
-    /// The calls, in order of their invocation.
+    /// The operations, in order of their invocation.
     pub calls: Vec<Call>,
     /// Problems of the file, such as an incomplete last line.
     pub notes: Vec<String>,
@@ -91,7 +91,7 @@ pub(super) struct Open(HashMap<u64, usize>);
 
 impl Open {
     /// Registers a pending call. If the process already has one, the error is the index of that
-    /// call.
+    /// operation.
     pub(super) fn begin(&mut self, process: u64, call: usize) -> Result<(), usize> {
         self.0.insert(process, call).map_or(Ok(()), Err)
     }
@@ -117,8 +117,8 @@ impl Pairing {
         if line.kind == Kind::Invoke {
             self.open.begin(line.process, self.calls.len()).map_err(|under_way| {
                 format!(
-                    "process {} calls again before its call of {} has ended; after a call with an \
-                     unknown outcome a client continues as another process",
+                    "process {} starts an operation before its operation of {} has ended; after an \
+                     operation with an unknown outcome a client continues as another process",
                     line.process, self.calls[under_way].begin
                 )
             })?;
@@ -141,7 +141,7 @@ impl Pairing {
         }
         let open = self.open.end(line.process);
         let open = open.ok_or_else(|| {
-            format!("this answer has no call: process {} did not call anything", line.process)
+            format!("this response has no operation: process {} did not start one", line.process)
         })?;
         let call = &mut self.calls[open];
         if call.f != line.f || *call.key != *key {
@@ -151,7 +151,10 @@ impl Pairing {
         call.kind = line.kind;
         if line.kind == Kind::Ok {
             if line.t < call.begin {
-                return Err(format!("this answer is earlier than its call, at {}", call.begin));
+                return Err(format!(
+                    "this response is earlier than its operation, at {}",
+                    call.begin
+                ));
             }
             if format.with_result.contains(&call.f) {
                 call.answer = line.value;

@@ -1,8 +1,9 @@
 //! The lines of `history.jsonl`: first a [`Header`], then [`Event`]s in order of time.
 //!
 //! An invocation and its completion are two lines, paired by process: a process has at most one
-//! pending call. If a call of a process ends unknown, the process never calls again, and its client
-//! continues as a new process. A call without a completion (because raftq died) counts as unknown.
+//! pending call. If an operation of a process ends unknown, the process never calls again, and its
+//! client continues as a new process. An operation without a completion (because raftq died) counts
+//! as unknown.
 //!
 //! Values are JSON; `null` is an absent key. `docs/histories.md` lists what they mean for each
 //! function.
@@ -42,24 +43,24 @@ pub struct Header {
     pub seed: u64,
 }
 
-/// One line: a call begins or ends.
+/// One line: an operation begins or ends.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Nanoseconds since the start of the run, by a monotonic clock, read just before the call
-    /// and just after its answer.
+    /// Nanoseconds since the start of the run, by a monotonic clock, read just before the operation
+    /// and just after its response.
     pub t: u64,
-    /// The calling process: one logical thread of calls.
+    /// The calling process: one logical thread of operations.
     pub process: u64,
     /// The number of the client, if it differs from `process` because the client continues as a new
     /// process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<u64>,
-    /// What this line records about the call.
+    /// What this line records about the operation.
     #[serde(rename = "type")]
     pub kind: Kind,
     /// The called function.
     pub f: Function,
-    /// The object of the call. Absent if the workload has only one object.
+    /// The object of the operation. Absent if the workload has only one object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The value, as described in the table above.
@@ -75,7 +76,7 @@ pub struct Event {
     /// The node that was called.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Why the call is not `ok`.
+    /// Why the operation is not `ok`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// At `ok`: what the system promises for this response, if that differs from the promise for
@@ -84,15 +85,15 @@ pub struct Event {
     pub promise: Option<Promise>,
 }
 
-/// What a line records about a call.
+/// What a line records about an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// The call starts.
+    /// The operation starts.
     Invoke,
-    /// The call was answered.
+    /// The operation was answered.
     Ok,
-    /// The call had no effect and never will. It gives no information about the state.
+    /// The operation had no effect and never will. It gives no information about the state.
     Fail,
     /// The result is unknown.
     Info,

@@ -26,7 +26,7 @@ const WHAT_MAX: usize = 400;
 const STDIN: &str = "-";
 
 /// Finds the format of a workload by its name. The error is for the user.
-pub type Formats = fn(Keyword) -> std::result::Result<Format, String>;
+pub type Formats = fn(Keyword) -> Result<Format, String>;
 
 /// Reads a history. The path `-` means standard input. Errors contain the file and the line.
 pub fn read(path: &Path, formats: Formats) -> Result<Calls> {

@@ -1,4 +1,5 @@
-//! The history of a run: the calls of clients and their answers. The checkers judge a run by it.
+//! The history of a run: the operations of clients and their responses. The checkers judge a run by
+//! it.
 //!
 //! ```text
 //! event     one line of `history.jsonl`

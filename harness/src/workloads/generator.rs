@@ -2,7 +2,8 @@
 //! network.
 //!
 //! Each client has its own [`Generator`] and [`Choices`]. All clients share the keys, so that their
-//! calls conflict. Every value is written only once, so that a read shows which write it observed.
+//! operations conflict. Every value is written only once, so that a read shows which write it
+//! observed.
 
 use super::keys::Keys;
 use crate::history::Function;
@@ -16,7 +17,7 @@ pub type Mix = [(Function, u32)];
 /// The values of a workload's own keys in a scenario.
 pub type Settings = BTreeMap<&'static str, u64>;
 
-/// One call, as recorded in the history.
+/// One operation, as recorded in the history.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Call {
     /// The function that is called.
@@ -28,19 +29,19 @@ pub struct Call {
 }
 
 impl Call {
-    /// A call whose value is null.
+    /// An operation whose value is null.
     #[must_use]
     pub fn without_value(f: Function, key: String) -> Self {
         Self { f, key, value: Value::Null }
     }
 }
 
-/// Chooses the calls of one client. A function is a generator without state.
+/// Chooses the operations of one client. A function is a generator without state.
 pub trait Generator {
     /// Chooses the next call.
     fn call(&mut self, choices: &mut Choices<'_>) -> Call;
 
-    /// Receives the response to a call whose condition held, or did not.
+    /// Receives the response to an operation whose condition held, or did not.
     fn answered(&mut self, _keys: &Keys, _call: &Call, _value: &Value, _done: bool) {}
 }
 
@@ -68,7 +69,7 @@ pub struct Choices<'l> {
 }
 
 impl<'l> Choices<'l> {
-    /// The same arguments and the same order of calls on shared keys produce the same choices.
+    /// The same arguments and the same order of operations on shared keys produce the same choices.
     #[must_use]
     pub fn new(
         mix: &'l Mix,
@@ -92,7 +93,7 @@ impl<'l> Choices<'l> {
         (chosen.unwrap_or(&self.mix[0]).0, self.keys.choose(&mut self.rng))
     }
 
-    /// Chooses a call. If its function is `change`, it has a new value.
+    /// Chooses an operation. If its function is `change`, it has a new value.
     pub fn call_with_value_for(&mut self, change: Function) -> Call {
         let (f, key) = self.operation();
         Call { f, key, value: if f == change { self.unique() } else { Value::Null } }

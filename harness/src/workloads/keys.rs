@@ -1,5 +1,5 @@
 //! Chooses keys for clients. A limited number of keys is in use at a time, each for a limited
-//! number of calls, so that clients access the same keys.
+//! number of operations, so that clients access the same keys.
 
 use fastrand::Rng;
 use std::any::Any;
@@ -14,7 +14,7 @@ pub struct Skew(pub f64);
 #[derive(Debug)]
 pub struct Keys {
     name: String,
-    /// The number of calls to each place so far. A place gets a new key after every `per_key`
+    /// The number of operations to each place so far. A place gets a new key after every `per_key`
     /// calls.
     calls: Vec<AtomicU64>,
     per_key: u64,

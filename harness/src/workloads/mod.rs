@@ -6,7 +6,7 @@
 //! ```text
 //! workload    the trait, and the facts that scenarios, hunts and reports need
 //! generator   the random choices of one client; keys: the keys that all clients share
-//! requests    from the responses of a system to the result of a call
+//! requests    from the responses of a system to the result of an operation
 //! ```
 
 pub mod append;
@@ -74,7 +74,7 @@ pub fn judge_watched(path: &Path, budget: Budget, watch: Watch<'_>) -> Result<Ju
     judge_calls(&read_history(path)?, budget, watch)
 }
 
-/// Judges a history. Returns an error for a call that makes no sense in it.
+/// Judges a history. Returns an error for an operation that makes no sense in it.
 pub fn judge_calls(calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement> {
     let mut judgement = named(calls.header.workload)?.check(calls, budget, watch)?;
     if let Some(why) = &calls.unsure {

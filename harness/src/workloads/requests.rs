@@ -1,9 +1,9 @@
-//! Sends the requests of a call, and derives its result from their responses.
+//! Sends the requests of an operation, and derives its result from their responses.
 //!
 //! An update is a read and a compare-and-set, repeated until the compare-and-set succeeds. If the
-//! result of a compare-and-set is unknown, so is that of the call. Then it must not be repeated,
-//! because a second attempt could apply the change twice. Before that, the call certainly had no
-//! effect.
+//! result of a compare-and-set is unknown, so is that of the operation. Then it must not be
+//! repeated, because a second attempt could apply the change twice. Before that, the operation
+//! certainly had no effect.
 
 use super::generator::Call;
 use crate::clock::Deadline;
@@ -12,18 +12,18 @@ use crate::system::{Failure, Promise, Request, Response, Session};
 use serde_json::Value;
 use std::time::Duration;
 
-/// The result of a call.
+/// The result of an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outcome {
-    /// Whether the call was answered, certainly had no effect, or has an unknown result.
+    /// Whether the operation was answered, certainly had no effect, or has an unknown result.
     pub kind: Kind,
-    /// The value that the history records for the end of the call.
+    /// The value that the history records for the end of the operation.
     pub value: Value,
-    /// Whether the condition of the call held.
+    /// Whether the condition of the operation held.
     pub done: bool,
     /// The reason why it was not answered.
     pub error: Option<String>,
-    /// What the system promises for this answer, if that differs from its promise for the
+    /// What the system promises for this response, if that differs from its promise for the
     /// operation.
     pub promise: Option<Promise>,
 }
@@ -63,7 +63,9 @@ pub(super) fn change(
     match session.call(request, limit) {
         Ok(Response::Done) => Outcome::ok(call.value.clone()),
         Ok(Response::Refused) => Outcome::refused(call.value.clone()),
-        Ok(other) => Outcome::unknown(&call.value, format!("an answer to another call: {other:?}")),
+        Ok(other) => {
+            Outcome::unknown(&call.value, format!("a response to another call: {other:?}"))
+        }
         Err(failure) => Outcome::failed(&call.value, failure),
     }
 }
@@ -132,7 +134,7 @@ pub(super) fn update<T: Default + serde::Serialize + serde::de::DeserializeOwned
         match session.call(&request, deadline.left().max(Duration::from_millis(1))) {
             Ok(Response::Refused) => {}
             Ok(Response::Done) => return Outcome::ok(call.value.clone()),
-            Ok(other) => return Outcome::unknown(&call.value, format!("no answer: {other:?}")),
+            Ok(other) => return Outcome::unknown(&call.value, format!("no response: {other:?}")),
             Err(failure) => return Outcome::failed(&call.value, failure),
         }
     }

@@ -1,4 +1,4 @@
-//! The result of a call for each possible answer, and with systems that lose some requests.
+//! The result of an operation for each possible answer, and with systems that lose some requests.
 
 use super::requests::json_of;
 use super::*;
@@ -83,7 +83,7 @@ fn what_changes_something_is_unknown_unless_the_system_decided_it() {
             (REFUSED, Kind::Ok, false),
             (not_done(), Kind::Fail, true),
             (unknown(), Kind::Info, true),
-            // An answer of the wrong kind leaves the result of this call unknown.
+            // A response of the wrong kind leaves the result of this operation unknown.
             (ABSENT, Kind::Info, true),
             (Ok(Response::Listing(Vec::new())), Kind::Info, true),
         ] {

@@ -30,20 +30,20 @@ pub trait Workload: std::fmt::Debug + Sync {
     /// Creates the generator of one client.
     fn generator(&self) -> Box<dyn Generator>;
 
-    /// Sends the requests of one call. Returns after about `limit` at the latest.
+    /// Sends the requests of one operation. Returns after about `limit` at the latest.
     fn request(&self, session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome;
 
-    /// The calls that read the final state, after all faults are healed.
+    /// The operations that read the final state, after all faults are healed.
     fn final_calls(&self, keys: &Keys) -> Vec<Call> {
         keys.used().into_iter().map(|key| Call::without_value(Function::Read, key)).collect()
     }
 
-    /// A call of the history as text, with its response or as unknown.
+    /// An operation of the history as text, with its response or as unknown.
     fn describe(&self, call: &history::Call, answered: bool) -> String {
         call_text(call, answered)
     }
 
-    /// Judges a history. Returns an error for a call that makes no sense in it.
+    /// Judges a history. Returns an error for an operation that makes no sense in it.
     fn check(&self, calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement>;
 }
 
@@ -54,7 +54,7 @@ impl dyn Workload {
         Keyword::new(self.description().name)
     }
 
-    /// Makes one call. Returns after about `limit` at the latest.
+    /// Makes one operation. Returns after about `limit` at the latest.
     pub fn perform(&self, session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome {
         let outcome = self.request(session, call, limit);
         let promise = session.promise().filter(|_| outcome.kind == Kind::Ok);
@@ -77,7 +77,7 @@ pub struct Description {
     /// Its own keys in a scenario's `load`.
     pub settings: &'static [Setting],
     /// The settings with the number of further clients that only observe, and with how long each of
-    /// their calls lasts.
+    /// their operations lasts.
     pub observers: Option<(&'static Setting, &'static Setting)>,
     /// Whether a scenario can have only one load of it, since its clients would see those of
     /// another.
@@ -112,8 +112,8 @@ impl Description {
         observers: None,
         is_exclusive: false,
         check: CheckName::Linearizable,
-        advice: "See the contradiction below; zoom to its calls, and check who led and what was \
-                 cut just before.",
+        advice: "See the contradiction below; zoom to its operations, and check who led and what \
+                 was cut just before.",
         durability: Durability::FinalReads,
         needs_true_clocks: false,
         has_transactions: false,

@@ -13,7 +13,7 @@
 //! there show. Behind a bridge nothing has to move, and no silence is needed.
 
 use super::Attached;
-use crate::attach::node_locations::{Absence, Change, Homes};
+use crate::attach::node_locations::{Absence, Change, NodeNamespaces};
 use crate::datapath::mailbox::{Order, Report};
 use crate::kernel::firewall::bypass_check::BypassCheck;
 use crate::kernel::firewall::chains::Spec;
@@ -53,7 +53,7 @@ pub(crate) struct Reopened {
 /// Where the nodes are, and the sites that can follow theirs.
 #[derive(Default)]
 pub(crate) struct Following {
-    homes: Homes,
+    homes: NodeNamespaces,
     /// For each site.
     movers: Vec<Option<Mover>>,
     /// Absent nodes whose packets are dropped.
@@ -119,7 +119,8 @@ impl Following {
             reopen.map(|reopen| Mover { reopen, exits: exits(i) })
         };
         let movers: Vec<_> = reopens.into_iter().enumerate().map(mover).collect();
-        let (homes, warnings) = Homes::find(nodes, plan, |i| movers[i].is_some(), clock::now_ns());
+        let (homes, warnings) =
+            NodeNamespaces::find(nodes, plan, |i| movers[i].is_some(), clock::now_ns());
         (Self { homes, movers, ..Self::default() }, warnings)
     }
 

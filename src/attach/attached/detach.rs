@@ -22,7 +22,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-/// The longest wait for the answers to packets that were queued before the rules were removed.
+/// The longest wait for the responses to packets that were queued before the rules were removed.
 const LAST_PACKETS: Nanos = Nanos::from_secs(2);
 
 /// The results that are left to report after detaching.
@@ -48,57 +48,22 @@ pub struct Detached {
     pub released: Option<Nanos>,
 }
 
-/// The results of detaching. `ended` is `None` if the verdict loop had failed or did not end.
-#[derive(Default)]
-struct Undone {
-    ended: Option<LoopResults>,
-    losses: Losses,
-    device_gone: bool,
-    traced: Option<Traced>,
-    captured: Option<Captured>,
-    watched: Option<monitor::WatcherResults>,
-    errors: Vec<String>,
-    rules_removed: bool,
-    released: Option<Nanos>,
-}
-
 impl Attached {
     /// Detaches: releases held packets, removes the rules, empties the queues.
     #[must_use]
     pub fn detach(mut self) -> Detached {
-        let undone = self.undo();
-        let Undone { ended, losses, traced, captured, watched, .. } = undone;
-        let Undone { errors, rules_removed, released, device_gone, .. } = undone;
-        let mut ended = ended.unwrap_or_else(|| LoopResults {
-            engine: Engine::new(
-                Prepared::new(Arc::clone(&self.table), None, |_| false),
-                Limits { queues: 0, held: 0, flows: 1 },
-            ),
-            faults: Faults::default(),
-            injected: Injected::default(),
-            elsewhere: RemoteReports::default(),
-        });
+        let mut detached = self.undo().expect("only `detach` and `drop` take the thread");
         // Other hosts send their last warnings while they detach.
         for report in self.early.drain(..) {
             if let Report::Warned(what) | Report::Unseen(what) = report {
-                ended.elsewhere.warnings.push(what);
+                detached.ended.elsewhere.warnings.push(what);
             }
         }
-        Detached {
-            ended,
-            losses,
-            device_gone,
-            traced,
-            captured,
-            watched,
-            errors,
-            rules_removed,
-            released,
-        }
+        detached
     }
 
     /// Undoes the steps of attaching that are not undone yet, in reverse order.
-    fn undo(&mut self) -> Undone {
+    fn undo(&mut self) -> Option<Detached> {
         let mut rules_removed = false;
         let mut errors = Vec::new();
         let mut note = |error: String| errors.push(error);
@@ -107,9 +72,7 @@ impl Attached {
             all_go_on = false;
             note(format!("stopped processes could not be resumed ({e}); run `raftq clean`"));
         }
-        let Some(thread) = self.thread.take() else {
-            return Undone::default();
-        };
+        let thread = self.thread.take()?;
         let hurry = RaisedPriority::begin();
         let mut released = None;
         if !thread.is_finished() && self.order(Order::Drain).is_ok() {
@@ -158,7 +121,8 @@ impl Attached {
             }
         };
         drop(hurry);
-        let elsewhere = ended.as_ref().map(|ended| ended.elsewhere.clone()).unwrap_or_default();
+        let ended = ended.unwrap_or_else(|| self.no_results());
+        let elsewhere = ended.elsewhere.clone();
         let device_gone = device_gone || elsewhere.device_gone;
         rules_removed |= elsewhere.rules_removed;
         errors.extend(elsewhere.errors);
@@ -190,7 +154,7 @@ impl Attached {
         if let Some(guardian) = self.guardian.take() {
             guardian.dismiss();
         }
-        Undone {
+        Some(Detached {
             ended,
             losses,
             device_gone,
@@ -200,6 +164,17 @@ impl Attached {
             errors,
             rules_removed,
             released,
+        })
+    }
+
+    /// The results of a verdict loop that has failed or does not end.
+    fn no_results(&self) -> LoopResults {
+        let prepared = Prepared::new(Arc::clone(&self.table), None, |_| false);
+        LoopResults {
+            engine: Engine::new(prepared, Limits { queues: 0, held: 0, flows: 1 }),
+            faults: Faults::default(),
+            injected: Injected::default(),
+            elsewhere: RemoteReports::default(),
         }
     }
 
@@ -224,7 +199,7 @@ impl Attached {
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        let undone = self.undo();
+        let Some(undone) = self.undo() else { return };
         for error in undone.errors {
             log::error!("{error}");
         }

@@ -24,7 +24,7 @@ use crate::packet::NodeId;
 use crate::rules::table::Node;
 use crate::time::Nanos;
 use identity::Identity;
-use namespace::{Home, Space};
+use namespace::{NodeNamespace, Space};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -75,7 +75,7 @@ pub(crate) enum Change {
 
 /// The nodes of this host whose namespaces were found.
 #[derive(Default)]
-pub(crate) struct Homes {
+pub(crate) struct NodeNamespaces {
     nodes: Vec<Watched>,
     /// The namespace with the bridge, if the nodes are behind one.
     hub: Option<NetNs>,
@@ -96,17 +96,17 @@ pub(crate) struct Homes {
 struct Watched {
     id: NodeId,
     /// `None` while its namespace is gone.
-    home: Option<Home>,
+    home: Option<NodeNamespace>,
     identity: Identity,
     listeners: BTreeSet<u32>,
     /// The last look before its process first ended, and whether no other one listens yet.
     stopped: Option<(Nanos, bool)>,
-    away: Option<Away>,
+    away: Option<Departure>,
     /// A connection that bypasses the rules, although the node has its address.
     bypass: Option<Absence>,
 }
 
-struct Away {
+struct Departure {
     absence: Absence,
     /// Since when a process in another namespace has its address.
     taken: Option<Nanos>,
@@ -115,7 +115,7 @@ struct Away {
     is_lost: bool,
 }
 
-impl Homes {
+impl NodeNamespaces {
     /// Finds the namespaces of the nodes. `may_move` is true for sites whose queues can follow
     /// their node. Also returns warnings about nodes that cannot be watched.
     pub(crate) fn find(
@@ -135,7 +135,8 @@ impl Homes {
                     Hook::Input => Some(&site.ns),
                     Hook::Bridge => spaces.iter().find(is_there).map(|space| &space.ns),
                 };
-                let opened = ns.map(|ns| Home::open(ns.clone()).map_err(|e| e.to_string()));
+                let opened =
+                    ns.map(|ns| NodeNamespace::open(ns.clone()).map_err(|e| e.to_string()));
                 match opened.unwrap_or_else(|| Err("no namespace here has its address".into())) {
                     Ok(home) => {
                         let is_followed = site.hook == Hook::Bridge || may_move(i);
@@ -168,8 +169,8 @@ impl Homes {
         self.looked
     }
 
-    /// Looks at all nodes. The `last` look leaves nothing for later. Call [`Homes::absences`] once
-    /// the changes are dealt with.
+    /// Looks at all nodes. The `last` look leaves nothing for later. Call
+    /// [`NodeNamespaces::absences`] once the changes are dealt with.
     pub(crate) fn look(&mut self, nodes: &[Node], now: Nanos, last: bool) -> Vec<Change> {
         let (since, mut changes) = (std::mem::replace(&mut self.looked, now), Vec::new());
         for one in &mut self.nodes {
@@ -198,7 +199,7 @@ impl Homes {
         }
     }
 
-    fn away(&mut self, node: NodeId) -> Option<&mut Away> {
+    fn away(&mut self, node: NodeId) -> Option<&mut Departure> {
         self.nodes.iter_mut().find(|one| one.id == node)?.away.as_mut()
     }
 
@@ -316,7 +317,7 @@ impl Homes {
             let own = connections.iter().find(is_unlisted);
             let own = own.map(|(_, own, other)| format!("it is connected to {other} from {own}"));
             match (&mut one.away, one.stopped) {
-                (Some(Away { absence, .. }), _) if !absence.is_over => {
+                (Some(Departure { absence, .. }), _) if !absence.is_over => {
                     absence.doubt = absence.doubt.take().or(own).or(stranger.clone());
                 }
                 (_, Some((since, is_down))) => {
@@ -332,7 +333,7 @@ impl Homes {
 }
 
 impl Watched {
-    fn new(id: NodeId, node: &Node, mut home: Home, is_followed: bool) -> Self {
+    fn new(id: NodeId, node: &Node, mut home: NodeNamespace, is_followed: bool) -> Self {
         // Finding a process takes time, and is of no use if raftq cannot follow it.
         let identity = is_followed.then(|| Identity::of(id, node, &home.ns));
         Self {
@@ -380,7 +381,7 @@ impl Watched {
         };
         if let Some(what) = left.filter(|_| self.away.is_none()) {
             let absence = Absence { node: self.id, since, what, doubt: None, is_over: false };
-            self.away = Some(Away { absence, taken: None, is_vacated: false, is_lost: false });
+            self.away = Some(Departure { absence, taken: None, is_vacated: false, is_lost: false });
             changes.push(Change::Left(self.id));
         }
         let Some(away) = &mut self.away else { return };
@@ -406,7 +407,7 @@ impl Watched {
 
     /// The node has all its addresses in another namespace.
     fn arrive(&mut self, node: &Node, ns: NetNs) -> Option<Change> {
-        let mut home = Home::open(ns.clone()).ok()?;
+        let mut home = NodeNamespace::open(ns.clone()).ok()?;
         self.identity.renew(&ns);
         self.listeners = home.listeners(node).unwrap_or_default();
         self.home = Some(home);

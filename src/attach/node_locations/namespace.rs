@@ -10,7 +10,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 /// The namespace of a node. This keeps it alive.
-pub(super) struct Home {
+pub(super) struct NodeNamespace {
     pub(super) ns: NetNs,
     addresses: AddressWatch,
     /// `None` if the kernel cannot list sockets.
@@ -38,7 +38,7 @@ pub(super) struct Space {
     pub(super) is_used: bool,
 }
 
-impl Home {
+impl NodeNamespace {
     pub(super) fn open(ns: NetNs) -> io::Result<Self> {
         Ok(Self { addresses: AddressWatch::open(&ns)?, sockets: Sockets::open(&ns).ok(), ns })
     }

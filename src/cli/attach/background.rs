@@ -3,7 +3,7 @@
 
 use super::{AttachArgs, Target, perform};
 use crate::cli::fleet::FleetArgs;
-use crate::control::signal_requests::Behind;
+use crate::control::signal_requests::Embedding;
 use crate::control::{self, Run, status};
 use crate::datapath::mailbox::{self, Post};
 use crate::kernel::process::signals::{SignalRequest, Signals};
@@ -68,7 +68,7 @@ impl OwnArgs {
             let run = move || {
                 perform(&args, |table, run| {
                     let ready = |id: &str| drop(open.try_send(id.to_owned()));
-                    let behind = Behind { signal_requests: inbox, ready: Box::new(ready) };
+                    let behind = Embedding { signal_requests: inbox, ready: Box::new(ready) };
                     control::run(table, &Run { behind: Some(behind), ..run })
                 })
             };

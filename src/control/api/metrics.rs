@@ -83,16 +83,16 @@ enum Value {
 
 /// A metric that is being filled in.
 #[derive(Debug)]
-pub struct Filled<'a>(&'a mut Family);
+pub struct FamilyWriter<'a>(&'a mut Family);
 
 impl Metrics {
     /// Adds a counter. Its name is without `_total`.
-    pub fn counter(&mut self, name: &'static str, help: &'static str) -> Filled<'_> {
+    pub fn counter(&mut self, name: &'static str, help: &'static str) -> FamilyWriter<'_> {
         self.family(name, help, None, MetricType::Counter)
     }
 
     /// Adds a gauge.
-    pub fn gauge(&mut self, name: &'static str, help: &'static str) -> Filled<'_> {
+    pub fn gauge(&mut self, name: &'static str, help: &'static str) -> FamilyWriter<'_> {
         self.family(name, help, None, MetricType::Gauge)
     }
 
@@ -132,9 +132,9 @@ impl Metrics {
         help: &'static str,
         unit: Option<Unit>,
         kind: MetricType,
-    ) -> Filled<'_> {
+    ) -> FamilyWriter<'_> {
         self.0.push(Family { name, help, unit, kind, series: Vec::new() });
-        Filled(self.0.last_mut().expect("it was just put in"))
+        FamilyWriter(self.0.last_mut().expect("it was just put in"))
     }
 
     /// Encodes the document.
@@ -152,7 +152,7 @@ impl Metrics {
     }
 }
 
-impl Filled<'_> {
+impl FamilyWriter<'_> {
     /// Adds one series without labels.
     pub fn is(mut self, value: u64) {
         self.put([], value);

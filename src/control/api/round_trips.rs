@@ -23,7 +23,7 @@ const SEARCH_EVERY: Nanos = Nanos::from_secs(10);
 
 /// The last measurement, and why it is incomplete, if it is.
 #[derive(Clone, Debug, Default)]
-pub struct Looked {
+pub struct Measurement {
     /// Round trips by sender and receiver.
     pub trips: Vec<RoundTrip>,
     /// Why some are missing.
@@ -39,7 +39,7 @@ pub struct RoundTrips {
 
 #[derive(Debug, Default)]
 struct Shared {
-    looked: Mutex<Looked>,
+    looked: Mutex<Measurement>,
     /// Time of the last request, ns.
     wanted: AtomicU64,
     end: AtomicBool,
@@ -47,7 +47,7 @@ struct Shared {
 
 impl RoundTrips {
     /// Returns the last measurement, and starts the thread if it does not run.
-    pub fn look(&mut self, nodes: &[Node], plan: &Plan) -> Looked {
+    pub fn look(&mut self, nodes: &[Node], plan: &Plan) -> Measurement {
         self.shared.wanted.store(clock::now_ns().0, Ordering::Release);
         if self.thread.as_ref().is_none_or(JoinHandle::is_finished) {
             let (shared, nodes, plan) = (Arc::clone(&self.shared), nodes.to_vec(), plan.clone());
@@ -58,9 +58,9 @@ impl RoundTrips {
             };
             match thread.spawn(look) {
                 Ok(thread) => self.thread = Some(thread),
-                Err(e) => self.shared.put(Looked {
+                Err(e) => self.shared.put(Measurement {
                     error: Some(format!("cannot start a thread for round trips ({e})")),
-                    ..Looked::default()
+                    ..Measurement::default()
                 }),
             }
         }
@@ -93,16 +93,16 @@ impl Shared {
             }
             let error = errors.first().map(ToString::to_string);
             self.put(match stacks.look() {
-                Ok(trips) => Looked { trips, error },
-                Err(e) => Looked { trips: Vec::new(), error: error.or(Some(e.to_string())) },
+                Ok(trips) => Measurement { trips, error },
+                Err(e) => Measurement { trips: Vec::new(), error: error.or(Some(e.to_string())) },
             });
             std::thread::park_timeout(EVERY);
         }
         // Removes the measurement, which is no longer updated.
-        self.put(Looked::default());
+        self.put(Measurement::default());
     }
 
-    fn put(&self, looked: Looked) {
+    fn put(&self, looked: Measurement) {
         *self.looked.lock().unwrap_or_else(PoisonError::into_inner) = looked;
     }
 }

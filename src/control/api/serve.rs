@@ -1,8 +1,8 @@
 //! The API's thread: reads requests, refuses invalid ones, hands the others to the main thread, and
-//! sends back its answers.
+//! sends back its responses.
 //!
 //! It never blocks on a single client. A client that sends nothing, or half a request, or does not
-//! read its answer occupies a place until its time is over, or until another client needs the
+//! read its response occupies a place until its time is over, or until another client needs the
 //! place. If the main thread does not answer in time, this thread sends an error instead.
 
 use crate::control::api::{self, Command, Routed};
@@ -23,10 +23,10 @@ use std::thread::JoinHandle;
 /// Largest number of clients per listener at a time.
 pub const PLACES: usize = 16;
 
-/// Time limit for receiving a request, again for answering it, and again for sending the answer.
+/// Time limit for receiving a request, again for answering it, and again for sending the response.
 const TIMEOUT: Nanos = Nanos::from_secs(5);
 
-/// How long a client's input is still read after its answer was sent, so that the answer is not
+/// How long a client's input is still read after its response was sent, so that the response is not
 /// lost.
 const REST: Nanos = Nanos::from_secs(1);
 
@@ -36,13 +36,13 @@ const DEAF: Nanos = Nanos::from_millis(100);
 /// A request to the main thread.
 #[derive(Debug)]
 pub struct Call {
-    /// Has to be returned with the answer.
+    /// Has to be returned with the response.
     pub id: u64,
     /// The client.
     pub by: Visitor,
     /// What it requests.
     pub command: Command,
-    /// After this time the answer is no longer needed.
+    /// After this time the response is no longer needed.
     pub until: Nanos,
 }
 
@@ -86,9 +86,9 @@ impl Server {
         Ok(Self { calls, answers, end, bell, thread: Some(thread) })
     }
 
-    /// Answers a call.
+    /// Answers a request.
     pub fn answer(&self, id: u64, answer: Response) {
-        // There is room for the answers to all waiting clients. Others are not needed.
+        // There is room for the responses to all waiting clients. Others are not needed.
         let _ = self.answers.send((id, answer));
     }
 }
@@ -117,9 +117,9 @@ enum ConnectionState {
     Speaking(Vec<u8>),
     /// Its request was handed to the main thread.
     Waiting(u64),
-    /// Its answer is being sent: the bytes, and how many of them are sent.
+    /// Its response is being sent: the bytes, and how many of them are sent.
     Reported(Vec<u8>, usize),
-    /// Its answer was sent. What it still sends is ignored.
+    /// Its response was sent. What it still sends is ignored.
     Leaving,
     Gone,
 }
@@ -147,7 +147,7 @@ impl ServerState {
             self.clients.retain(|client| !matches!(client.state, ConnectionState::Gone));
             self.let_in(now);
         }
-        // Sends the answers that the main thread has given, and an error to all other clients.
+        // Sends the responses that the main thread has given, and an error to all other clients.
         self.pass_on();
         for client in &mut self.clients {
             if matches!(client.state, ConnectionState::Waiting(_) | ConnectionState::Speaking(_)) {
@@ -157,7 +157,7 @@ impl ServerState {
         }
     }
 
-    /// Sends the main thread's answers to the clients.
+    /// Sends the main thread's responses to the clients.
     fn pass_on(&mut self) {
         self.answers.open();
         while let Some((id, answer)) = self.answers.take() {
@@ -248,7 +248,7 @@ impl ServerState {
     }
 
     /// If all places of a listener are taken, removes the oldest client that is neither waiting for
-    /// an answer nor being sent one.
+    /// a response nor being sent one.
     fn make_room(&mut self, listener: usize) {
         let here = |client: &&ApiClient| client.listener == listener;
         if self.clients.iter().filter(here).count() < PLACES {
@@ -363,7 +363,7 @@ impl ApiClient {
         self.read_rest();
     }
 
-    /// Reads until the client has finished: closing earlier could discard the answer.
+    /// Reads until the client has finished: closing earlier could discard the response.
     fn read_rest(&mut self) {
         let mut part = [0; 16 << 10];
         // A client that does not stop sending is disconnected.

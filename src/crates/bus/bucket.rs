@@ -51,7 +51,7 @@ impl Bucket {
         if context.get_key_value(prefix).await.is_err() {
             create(&context, prefix, client.server_info().max_payload).await?;
         }
-        // What was sent to a server that has just ended gets no answer, and has to be sent again.
+        // What was sent to a server that has just ended gets no response, and has to be sent again.
         context.set_timeout(ANSWER);
         let store = context.get_key_value(prefix).await.map_err(|e| no_bucket(&e))?;
         Ok(Self { store, handle: handle.clone(), writing: None })
@@ -111,7 +111,7 @@ impl Bucket {
 }
 
 /// Creates the stream of a bucket by hand, since the client library first asks for the account, and
-/// cannot parse the answers of 2.9 servers.
+/// cannot parse the responses of 2.9 servers.
 async fn create(context: &JetStream, name: &str, value_max: usize) -> Result<()> {
     let create = |num_replicas, max_bytes| {
         context.create_stream(Config {

@@ -41,7 +41,8 @@ use tokio::time::Instant;
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(5);
 
-/// How often a silent server is pinged. After two pings without an answer the next server is tried.
+/// How often a silent server is pinged. After two pings without a response the next server is
+/// tried.
 const PING: Duration = Duration::from_millis(700);
 
 /// The pause between two attempts to connect again.
@@ -77,7 +78,7 @@ pub struct Reply {
     handle: Handle,
 }
 
-/// Why a question has no answer.
+/// Why a question has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unanswered {
     /// No host listens there.
@@ -190,7 +191,7 @@ impl Bus {
         });
     }
 
-    /// Sends a question and waits for its answer.
+    /// Sends a question and waits for its response.
     pub fn ask(&self, to: &str, body: Vec<u8>, limit: Duration) -> Answered {
         self.handle.block_on(self.asking(to, body, limit))
     }
@@ -209,7 +210,7 @@ impl Bus {
         self.handle.block_on(join_all(all))
     }
 
-    /// Sends one question to all that listen there. `take` gets each answer, and returns whether
+    /// Sends one question to all that listen there. `take` gets each response, and returns whether
     /// it has all that it needs; further ones are taken until none has come for `more`.
     pub fn ask_all(
         &self,
@@ -289,11 +290,11 @@ impl Bus {
     }
 }
 
-/// The answer to a question, or why there is none.
+/// The response to a question, or why there is none.
 pub type Answered = std::result::Result<Vec<u8>, Unanswered>;
 
 impl Received {
-    /// Where to answer; `None` if the sender expects no answer.
+    /// Where to answer; `None` if the sender expects no response.
     #[must_use]
     pub fn reply(&self) -> Option<Reply> {
         self.reply.clone()
@@ -301,12 +302,12 @@ impl Received {
 }
 
 impl Reply {
-    /// Sends the answer, from any thread.
+    /// Sends the response, from any thread.
     pub fn send(self, body: Vec<u8>) {
         let Self { client, subject, handle } = self;
         handle.spawn(async move {
             if let Err(e) = client.publish(subject, body.into()).await {
-                log::warn!("an answer was lost ({e})");
+                log::warn!("a response was lost ({e})");
             }
         });
     }

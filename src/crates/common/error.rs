@@ -1,17 +1,19 @@
 //! The error type for users: what went wrong, from the outermost step to the cause, and a hint.
 
+use crate::exit_codes::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
 
-/// A failure of raftq or of its host.
+/// Why raftq cannot go on: invalid input, an interruption, or a failure of raftq or its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
     /// What went wrong, as a sentence without its full stop.
     pub message: String,
     /// What the user can do, likewise; empty if the message says it, or nothing helps.
     pub hint: String,
-    interruption: bool,
+    /// The exit code of a raftq that ends with this error.
+    pub code: u8,
 }
 
 /// A result with this error, unless another is named.
@@ -25,18 +27,28 @@ impl Error {
 
     /// An error with what the user can do about it.
     pub fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: hint.into(), interruption: false }
+        Self { message: message.into(), hint: hint.into(), code: ENVIRONMENT }
     }
 
-    /// An error for a step that was cut short because the program was interrupted.
+    /// An error in a file or an argument.
+    pub fn input(message: impl Into<String>) -> Self {
+        Self::input_with_hint(message, "")
+    }
+
+    /// The same, with what the user can do about it.
+    pub fn input_with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { code: BAD_INPUT, ..Self::with_hint(message, hint) }
+    }
+
+    /// An error for a step that was cut short because raftq was interrupted.
     pub fn interruption(message: impl Into<String>) -> Self {
-        Self { interruption: true, ..Self::new(message) }
+        Self { code: UNDECIDED, ..Self::new(message) }
     }
 
     /// Whether this was created by [`Error::interruption`], and so is not a failure.
     #[must_use]
     pub fn is_interruption(&self) -> bool {
-        self.interruption
+        self.code == UNDECIDED
     }
 }
 
@@ -59,8 +71,8 @@ impl<T, E: fmt::Display + 'static> Context<T> for std::result::Result<T, E> {
     fn context(self, what: impl FnOnce() -> String) -> Result<T> {
         self.map_err(|cause| {
             let own = (&cause as &dyn Any).downcast_ref::<Error>();
-            let interruption = own.is_some_and(Error::is_interruption);
-            Error { interruption, ..Error::new(format!("{}: {cause}", what())) }
+            let code = own.map_or(ENVIRONMENT, |own| own.code);
+            Error { code, ..Error::new(format!("{}: {cause}", what())) }
         })
     }
 }

@@ -51,7 +51,7 @@ pub enum Effect {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
     /// What is done to each file.
-    pub how: Harm,
+    pub how: FileDamage,
     /// A pattern for the files; `None`: all.
     pub files: Option<String>,
     /// How many bits, pages or bytes; `None`: one bit or page, or a drawn number of bytes.
@@ -60,7 +60,7 @@ pub struct Damage {
 
 /// What is done to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Harm {
+pub enum FileDamage {
     /// Bits are flipped.
     Flip,
     /// Pages get random bytes.

@@ -13,6 +13,11 @@ macro_rules! narrowed {
 
 narrowed!(to_u8 u8, to_u16 u16, to_u32 u32, to_u64 u64, to_usize usize);
 
+/// Whether a value is its default; for serde's `skip_serializing_if`.
+pub fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

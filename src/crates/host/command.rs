@@ -10,7 +10,7 @@ use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::Script;
 use raftq_common::process;
 use raftq_kernel::net::netns::NetNs;
-use raftq_kernel::recovery::undo::{Change, Known, Network, Recorded, Undo};
+use raftq_kernel::recovery::undo::{Change, Network, ProcessId, Recorded, Undo};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, PipeReader, Read};
@@ -65,7 +65,7 @@ impl Commands {
             mark: format!("{:016x}", fastrand::u64(..)),
             words: script.undo.clone(),
             timeout: script.timeout,
-            node: node.first().and_then(|pid| Known::of(*pid)),
+            node: node.first().and_then(|pid| ProcessId::of(*pid)),
             net: Network::of(&net),
             directory: std::env::current_dir().unwrap_or_else(|_| "/".into()),
             environment: std::env::vars_os().collect(),
@@ -78,7 +78,7 @@ impl Commands {
 
     pub(crate) fn end(&mut self, rule: &str, node: &[u32]) -> Result<Option<String>> {
         let Some(mut active) = self.active.remove(rule) else { return Ok(None) };
-        active.1.node = node.first().and_then(|pid| Known::of(*pid));
+        active.1.node = node.first().and_then(|pid| ProcessId::of(*pid));
         run_undo(&active.1, &self.net.clone()?)
     }
 }

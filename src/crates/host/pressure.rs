@@ -5,7 +5,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::WHOLE;
 use raftq_core::rules::host_faults::Limit;
-use raftq_kernel::recovery::undo::{Change, Known, Recorded};
+use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::collections::BTreeMap;
 use std::fs;
@@ -145,7 +145,7 @@ fn limit_memory(group: &mut Group, most: u64) -> Result<()> {
 
 /// The limit of open files that a process had. Dropping this puts it back.
 struct FileLimit {
-    process: Known,
+    process: ProcessId,
     soft: u64,
     _record: Recorded,
 }
@@ -153,7 +153,7 @@ struct FileLimit {
 impl FileLimit {
     /// `None` if the process has ended.
     fn of(pid: u32) -> Result<Option<Self>> {
-        let Some((process, [soft, _])) = Known::of(pid).zip(file_limits(pid)) else {
+        let Some((process, [soft, _])) = ProcessId::of(pid).zip(file_limits(pid)) else {
             return Ok(None);
         };
         Ok(Some(Self { process, soft, _record: crate::record(&Change::Files(process, soft))? }))
@@ -174,7 +174,7 @@ impl Drop for FileLimit {
 
 /// Sets only the soft limit: raising the hard one again would need another capability. Returns the
 /// pid, unless the process has ended.
-pub(crate) fn limit_files(process: Known, soft: u64) -> Result<Option<u32>> {
+pub(crate) fn limit_files(process: ProcessId, soft: u64) -> Result<Option<u32>> {
     let Some(pid) = process.pid() else { return Ok(None) };
     let Some([_, hard]) = file_limits(pid) else { return Ok(None) };
     let limit = Rlimit { current: Some(soft.min(hard)), maximum: Some(hard) };

@@ -22,7 +22,7 @@ pub const COMMAND: &str = "raftq watch";
 
 /// The result of a request.
 #[derive(Clone, Debug)]
-pub enum Fed {
+pub enum FeedResult {
     /// A snapshot.
     Look(Box<Snapshot>),
     /// No snapshot arrived, for this reason; later ones may.
@@ -37,7 +37,7 @@ pub enum Fed {
 #[derive(Debug)]
 pub struct Feed {
     /// The results of their requests.
-    pub fed: Receiver<Fed>,
+    pub fed: Receiver<FeedResult>,
     looks: Sender<usize>,
     switches: Sender<(String, To)>,
 }
@@ -75,19 +75,21 @@ pub fn look(socket: &Path, rules_from: usize) -> Result<Value, Failed> {
     client::call(COMMAND, socket, "GET", &format!("/v1/watch?rules_from={rules_from}"), None)
 }
 
-fn keep_looking(socket: &Path, wanted: &Receiver<usize>, sender: &Sender<Fed>) {
+fn keep_looking(socket: &Path, wanted: &Receiver<usize>, sender: &Sender<FeedResult>) {
     let mut from = 0;
     loop {
         let fed = match look(socket, from) {
             Ok(value) => match serde_json::from_value(value) {
-                Ok(look) => Fed::Look(Box::new(look)),
-                Err(e) => Fed::Over(format!("this raftq uses another version of the format ({e})")),
+                Ok(look) => FeedResult::Look(Box::new(look)),
+                Err(e) => {
+                    FeedResult::Over(format!("this raftq uses another version of the format ({e})"))
+                }
             },
-            Err(failed) if failed.is_gone => Fed::Over("raftq has ended".into()),
+            Err(failed) if failed.is_gone => FeedResult::Over("raftq has ended".into()),
             // A raftq that is detaching reports that here.
-            Err(failed) => Fed::Late(plain(failed.why)),
+            Err(failed) => FeedResult::Late(plain(failed.why)),
         };
-        let over = matches!(fed, Fed::Over(_));
+        let over = matches!(fed, FeedResult::Over(_));
         if sender.send(fed).is_err() || over {
             return;
         }
@@ -99,13 +101,13 @@ fn keep_looking(socket: &Path, wanted: &Receiver<usize>, sender: &Sender<Fed>) {
     }
 }
 
-fn keep_switching(socket: &Path, asked: &Receiver<(String, To)>, sender: &Sender<Fed>) {
+fn keep_switching(socket: &Path, asked: &Receiver<(String, To)>, sender: &Sender<FeedResult>) {
     while let Ok((name, to)) = asked.recv() {
         let body = json!({ "switch": to }).to_string();
         let body = Some((JSON, body.as_bytes()));
         let answer = client::call(COMMAND, socket, "POST", &path_of_rule(&name), body);
         let switched = answer.map(|answer| in_force(&answer)).map_err(|failed| plain(failed.why));
-        if sender.send(Fed::Switched(switched)).is_err() {
+        if sender.send(FeedResult::Switched(switched)).is_err() {
             return;
         }
     }

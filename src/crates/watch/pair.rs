@@ -20,9 +20,9 @@ pub struct Pair<'a> {
 
 /// The latest snapshots.
 #[derive(Clone, Debug, Default)]
-pub struct Looks(VecDeque<Snapshot>);
+pub struct Snapshots(VecDeque<Snapshot>);
 
-impl Looks {
+impl Snapshots {
     /// Adds a snapshot. Removes those of another raftq, and those that are later on its clock.
     pub fn push(&mut self, look: Snapshot) {
         self.0.retain(|old| old.run == look.run && old.t_s < look.t_s);
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn rates_are_over_about_a_second_and_never_negative() {
-        let mut looks = Looks::default();
+        let mut looks = Snapshots::default();
         assert!(looks.pair().is_none());
         looks.push(look(1.0, 10));
         assert_eq!(looks.pair().and_then(|pair| pair.packets()), None);

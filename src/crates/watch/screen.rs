@@ -6,8 +6,8 @@
 //! are available, and a new size is detected by asking for it, so that only [`Show::wait`] waits.
 
 use super::draw::{Scene, draw};
-use super::feed::{Fed, Feed};
-use super::pair::Looks;
+use super::feed::{Feed, FeedResult};
+use super::pair::Snapshots;
 use super::theme::Theme;
 use super::view::{KeyAction, Severity, Source, View};
 use nix::errno::Errno;
@@ -57,7 +57,7 @@ pub fn show(feed: &Feed, signals: &Signals, options: Options) -> io::Result<()> 
     // Log messages of raftq would be written across the screen.
     let loud = log::max_level();
     log::set_max_level(log::LevelFilter::Off);
-    let shown = Show { feed, signals, options, looks: Looks::default(), view: View::default() };
+    let shown = Show { feed, signals, options, looks: Snapshots::default(), view: View::default() };
     let result = shown.run();
     log::set_max_level(loud);
     result
@@ -67,7 +67,7 @@ struct Show<'a> {
     feed: &'a Feed,
     signals: &'a Signals,
     options: Options,
-    looks: Looks,
+    looks: Snapshots,
     view: View,
 }
 
@@ -165,19 +165,19 @@ impl Show<'_> {
         while let Ok(fed) = self.feed.fed.try_recv() {
             changed = true;
             match fed {
-                Fed::Look(_) if self.view.paused => changed = false,
-                Fed::Look(look) => {
+                FeedResult::Look(_) if self.view.paused => changed = false,
+                FeedResult::Look(look) => {
                     self.view.source = Source::Live;
                     self.view.fit(&look);
                     self.looks.push(*look);
                 }
-                Fed::Late(why) => self.view.source = Source::Late(why),
-                Fed::Over(why) => self.view.source = Source::Over(why),
-                Fed::Switched(Ok(done)) => {
+                FeedResult::Late(why) => self.view.source = Source::Late(why),
+                FeedResult::Over(why) => self.view.source = Source::Over(why),
+                FeedResult::Switched(Ok(done)) => {
                     self.view.said = Some((Severity::Done, done));
                     self.feed.look(self.view.rules_from);
                 }
-                Fed::Switched(Err(why)) => self.view.said = Some((Severity::Refused, why)),
+                FeedResult::Switched(Err(why)) => self.view.said = Some((Severity::Refused, why)),
             }
         }
         changed

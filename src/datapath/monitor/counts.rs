@@ -172,7 +172,7 @@ mod tests {
         let roles = || [0, 1, 2].map(|i| tally.node(NodeId(i)).0);
         assert_eq!((roles(), tally.term()), ([Role::Unknown; 3], None));
         writer.see(&said(0, Kind::Append, 2));
-        writer.see(&said(1, Kind::AppendAnswer, 2));
+        writer.see(&said(1, Kind::AppendResponse, 2));
         assert_eq!(roles(), [Role::Leader, Role::Follower, Role::Unknown]);
         // Two nodes are candidates for the next term. No turn reports the second one.
         writer.see(&said(1, Kind::VoteRequest, 3));
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(tally.term(), Some(3));
         assert_eq!(tally.node(NodeId(0)), (Role::Follower, Some(2), 1));
         // The leader votes in a later term: it no longer leads, and there is no new leader so far.
-        writer.see(&said(2, Kind::VoteAnswer, 4));
+        writer.see(&said(2, Kind::VoteResponse, 4));
         assert_eq!((tally.node(NodeId(2)).0, tally.term()), (Role::Follower, Some(4)));
         writer.see(&Event::Missed { at: Nanos(2), messages: 7 });
         let count = |kind| tally.kinds().find(|(of, _)| *of == kind).map(|(_, count)| count);

@@ -39,7 +39,7 @@ fn duration(seconds: f64) -> String {
     if seconds < 90.0 { format!("{seconds:.0} s") } else { format!("{:.0} min", seconds / 60.0) }
 }
 
-/// The overall result. `folder` is the directory of all runs.
+/// The overall result. `directory` is the directory of all runs.
 #[must_use]
 pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
     let Repeat { scenario, adapter, nodes, seed, runs, asked, counts, .. } = repeat;

@@ -2,8 +2,8 @@
 //! similar the two runs are.
 //!
 //! The decisions (hashes of seed, rule, link, connection and segment), the schedule with all its
-//! random choices, and the clients' calls are repeated. The system's own timing is not: when it
-//! elects which leader, when it sends which packets, and therefore how often a rule matches.
+//! random choices, and the clients' operations are repeated. The system's own timing is not: when
+//! it elects which leader, when it sends which packets, and therefore how often a rule matches.
 
 mod compare;
 

@@ -4,7 +4,7 @@
 //! miss a short term, so it knows a least and a greatest number of leaders.
 
 use super::Findings;
-use crate::results::facts::RoleIs;
+use crate::results::facts::ReportedRole;
 use crate::results::sampler::Reported;
 use crate::results::verdicts::CheckVerdict;
 use crate::results::wire_outcome::WireOutcome;
@@ -88,7 +88,7 @@ fn on_wire(wire: &WireOutcome, start: Nanos) -> Vec<Group> {
 fn as_reported(reported: &[Reported]) -> Group {
     let (mut changes, mut leader) = (Vec::<Change>::new(), None);
     for &Reported { at, node, role, term } in reported {
-        let leads = role == RoleIs::Leader;
+        let leads = role == ReportedRole::Leader;
         match changes.iter_mut().rfind(|change| term.is_some() && change.term == term) {
             Some(known) => known.has_leader |= leads,
             None if term.is_some() || (leads && leader != Some(node)) => {
@@ -150,12 +150,12 @@ fn judge(
 mod tests {
     use super::*;
     use CheckVerdict::{Holds, Undecided, Violated};
-    use RoleIs::{Leader, Leaderless};
+    use ReportedRole::{Leader, Leaderless};
 
     /// The verdict from time 10 on, if the nodes report these roles at times 0, 10, 20 and so on.
     fn reported(
         (at_most, term_growth): (Option<u64>, Option<u64>),
-        roles: &[(usize, RoleIs, Option<u64>)],
+        roles: &[(usize, ReportedRole, Option<u64>)],
         is_stalled: bool,
     ) -> CheckVerdict {
         let one = |(ns, &(node, role, term))| Reported { at: Nanos(ns), node, role, term };

@@ -37,7 +37,7 @@ impl Recording<'_> {
                 Verdict::Violated { evidence } => self.violation(load, name, evidence),
                 _ if !is_wanted => continue,
                 _ if !is_answered => {
-                    let why = format!("no call was ever answered: {}", why_not(&load.counts));
+                    let why = format!("no operation was ever answered: {}", why_not(&load.counts));
                     (CheckVerdict::Undecided, why)
                 }
                 Verdict::Holds if check.operations == 0 => {

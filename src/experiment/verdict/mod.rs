@@ -33,12 +33,12 @@ use raftq_harness::workloads::Workload;
 
 pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VERSION, schema};
 
-/// The calls of one workload's clients, and their judgement.
+/// The operations of one workload's clients, and their judgement.
 #[derive(Debug)]
 pub struct Judged {
     /// The workload.
     pub workload: &'static dyn Workload,
-    /// The results of their calls.
+    /// The results of their operations.
     pub counts: Counts,
     /// The history's name in the run's directory.
     pub history: String,

@@ -6,7 +6,7 @@ use crate::fleet::{lock, validate};
 use raftq_bus::Reply;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
-use raftq_harness::cluster::{Here, Machine};
+use raftq_harness::cluster::{LocalNode, Machine};
 use raftq_harness::system::Session;
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub(super) struct Experiment {
     adapter: Adapter,
     places: Vec<NodePlace>,
     /// `None` after the end.
-    node: Mutex<Option<Here>>,
+    node: Mutex<Option<LocalNode>>,
     log: PathBuf,
     sessions: Mutex<HashMap<u64, Connection>>,
 }
@@ -31,7 +31,7 @@ impl Experiment {
         node: usize,
         directory: &Path,
     ) -> Self {
-        let node = Mutex::new(Some(Here::new(&adapter, &places, node)));
+        let node = Mutex::new(Some(LocalNode::new(&adapter, &places, node)));
         Self { adapter, places, node, log: directory.join("node.log"), sessions: Mutex::default() }
     }
 
@@ -50,9 +50,9 @@ impl Experiment {
             }
             Step::Kill => answer(reply, &self.node(|node| node.kill().map(|()| node.ended()))),
             Step::Stop => answer(reply, &self.node(|node| Ok((node.stop()?, node.ended())))),
-            Step::Pause => answer(reply, &self.node(Here::pause)),
-            Step::Resume => answer(reply, &self.node(Here::resume)),
-            Step::Wipe => answer(reply, &self.node(Here::wipe)),
+            Step::Pause => answer(reply, &self.node(LocalNode::pause)),
+            Step::Resume => answer(reply, &self.node(LocalNode::resume)),
+            Step::Wipe => answer(reply, &self.node(LocalNode::wipe)),
             Step::Inject(fault) => answer(reply, &self.node(|node| node.inject(&fault))),
             Step::End(rule) => answer(reply, &self.node(|node| node.end(&rule))),
             Step::Log(from) => {
@@ -83,7 +83,7 @@ impl Experiment {
 
     fn node<T>(
         &self,
-        work: impl FnOnce(&mut Here) -> raftq_harness::Result<T>,
+        work: impl FnOnce(&mut LocalNode) -> raftq_harness::Result<T>,
     ) -> Result<T, Error> {
         work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(error)
     }

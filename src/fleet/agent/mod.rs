@@ -56,7 +56,7 @@ const LOOK: Nanos = Nanos::from_millis(100);
 /// How long to wait before the server is tried again.
 const AGAIN: Nanos = Nanos::from_secs(1);
 
-/// The most bytes of a file in one answer. A server takes a megabyte by default.
+/// The most bytes of a file in one response. A server takes a megabyte by default.
 const PART: usize = 256 << 10;
 
 /// The options of an agent.

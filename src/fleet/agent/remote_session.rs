@@ -8,7 +8,7 @@ use crate::attach::outcome::Circumstances;
 use crate::attach::{Options, QueueKind};
 use crate::control::api::round_trips::RoundTrips;
 use crate::control::remote::{Command, Controller};
-use crate::control::signal_requests::Behind;
+use crate::control::signal_requests::Embedding;
 use crate::control::{self, Run};
 use crate::datapath::capture::Pcap;
 use crate::datapath::mailbox::{Inbox, Report};
@@ -109,7 +109,7 @@ pub(super) fn run(
         record: None,
         on_event: None,
         beside: None,
-        behind: Some(Behind { signal_requests, ready: Box::new(|_| ()) }),
+        behind: Some(Embedding { signal_requests, ready: Box::new(|_| ()) }),
         attach: None,
         controller: Some(&led),
     };

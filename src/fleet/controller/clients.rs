@@ -1,7 +1,7 @@
 //! Clients whose connections begin on the hosts of the fleet.
 //!
 //! An agent makes each call. Its times are taken here, before the request goes to the agent and
-//! after the answer has come. So the history has one clock, and each interval in it contains the
+//! after the response has come. So the history has one clock, and each interval in it contains the
 //! real one. It is wider by a round trip to the agent, which is as much as times from that host's
 //! clock would have to be widened (`clock_offset.rs`).
 

@@ -39,7 +39,7 @@ impl Link {
         self.lost.get().is_some()
     }
 
-    /// Sends a request, and waits for its answer. Errors name the host.
+    /// Sends a request, and waits for its response. Errors name the host.
     pub(super) fn ask<T: DeserializeOwned>(
         &self,
         asked: RequestBody,
@@ -52,7 +52,7 @@ impl Link {
         read(self.bus.ask(&to, request, limit)).map_err(|e| self.named(e))
     }
 
-    /// Sends a request that needs no answer.
+    /// Sends a request that needs no response.
     pub(super) fn send(&self, asked: RequestBody) {
         let (to, request) = self.request(asked);
         self.bus.send(&to, request);
@@ -69,7 +69,8 @@ impl Link {
     }
 }
 
-/// Asks several agents at once. Returns each answer with the time when it came, or the first error.
+/// Asks several agents at once. Returns each response with the time when it came, or the first
+/// error.
 pub(super) fn ask_each<'a, T: DeserializeOwned>(
     all: impl Iterator<Item = (&'a Link, RequestBody)>,
     limit: Duration,

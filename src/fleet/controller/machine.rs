@@ -34,7 +34,7 @@ pub(super) struct Remote {
 #[derive(Debug)]
 struct Shared {
     link: Link,
-    /// Locked during each request, so that no answer about a former process comes after a start.
+    /// Locked during each request, so that no response about a former process comes after a start.
     log: Mutex<Log>,
     /// How the node has exited by itself.
     ended: Mutex<Option<String>>,

@@ -37,7 +37,7 @@ struct Merged {
 
 /// A rule that began or ended on all hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct OnAll {
+pub(super) struct FleetEdge {
     pub(super) edge: Edge,
     /// How long after the first host the last one followed.
     pub(super) spread: Nanos,
@@ -81,7 +81,7 @@ impl Rules {
     }
 
     /// A host has reported that a rule began or ended. Returns what that means for all.
-    pub(super) fn edge(&mut self, host: usize, edge: Edge) -> Vec<OnAll> {
+    pub(super) fn edge(&mut self, host: usize, edge: Edge) -> Vec<FleetEdge> {
         let Some(rule) = self.0.get_mut(usize::from(edge.rule)) else { return Vec::new() };
         let Some(Some(there)) = rule.there.get_mut(host) else { return Vec::new() };
         there.active = edge.active;
@@ -110,7 +110,7 @@ impl Rules {
     }
 
     /// A host is lost. Returns the rules that only waited for it.
-    pub(super) fn lose(&mut self, host: usize) -> Vec<OnAll> {
+    pub(super) fn lose(&mut self, host: usize) -> Vec<FleetEdge> {
         let mut all = Vec::new();
         for (i, rule) in self.0.iter_mut().enumerate() {
             rule.there[host] = None;
@@ -129,7 +129,7 @@ impl Merged {
         self.there.iter().flatten().next().is_some() && self.there.iter().flatten().all(is_so)
     }
 
-    fn news(&mut self, edge: Edge) -> Vec<OnAll> {
+    fn news(&mut self, edge: Edge) -> Vec<FleetEdge> {
         let mut all = Vec::new();
         if self.active && self.all(|there| there.has_ended) {
             (self.active, self.is_reported) = (false, false);
@@ -147,12 +147,12 @@ impl Merged {
         all
     }
 
-    fn on_all(&self, edge: Edge, active: bool) -> OnAll {
+    fn on_all(&self, edge: Edge, active: bool) -> FleetEdge {
         let time = |there: &HostRuleState| if active { there.began } else { there.at };
         let times = self.there.iter().flatten().filter_map(time);
         let (first, last) =
             times.fold((Nanos::MAX, Nanos::ZERO), |(a, b), at| (a.min(at), b.max(at)));
-        OnAll { edge: Edge { at: last, active, ..edge }, spread: last.saturating_sub(first) }
+        FleetEdge { edge: Edge { at: last, active, ..edge }, spread: last.saturating_sub(first) }
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
         Edge { rule, at: Nanos(at), active, leaderless: false }
     }
 
-    fn said(all: &[OnAll]) -> Vec<(bool, u64, u64)> {
+    fn said(all: &[FleetEdge]) -> Vec<(bool, u64, u64)> {
         all.iter().map(|one| (one.edge.active, one.edge.at.0, one.spread.0)).collect()
     }
 

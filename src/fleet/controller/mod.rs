@@ -241,7 +241,7 @@ fn listen(bus: &Bus, run: &str) -> Result<Inbox<(String, Incoming)>, Error> {
         }
         match decode(&message.body) {
             Ok((agent, message)) => drop(post.send((agent, Incoming::Message(message, came)))),
-            // The server's answer to a ping that no agent has got.
+            // The server's response to a ping that no agent has got.
             Err(_) if message.body.is_empty() => {}
             Err(why) => log::warn!("{why}"),
         }

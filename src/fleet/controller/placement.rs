@@ -80,7 +80,7 @@ pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, 
 fn missing(name: &str, i: usize, present: &[Present]) -> Error {
     let why = |one: &Present| {
         let why = one.nodes.get(i).and_then(|found| found.as_ref().err());
-        format!("{}: {}", one.host, why.map_or("no answer", String::as_str))
+        format!("{}: {}", one.host, why.map_or("no response", String::as_str))
     };
     let all: Vec<String> = present.iter().map(why).collect();
     Error::with_hint(

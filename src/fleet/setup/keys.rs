@@ -60,7 +60,7 @@ pub fn complete(access: &mut Access) {
     }
 }
 
-/// Where a home has the state of programs.
+/// Where a home has the state of binaries.
 const STATE: &str = ".local/state";
 
 /// This user's directory for a fleet.

@@ -32,7 +32,7 @@ const DEMO_NODES: usize = 3;
 const AT_ONCE: usize = 8;
 
 /// Prints a line of progress.
-type Say<'a> = &'a (dyn Fn(&str) + Sync);
+type SimulationOutput<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// The agent that [`up`] starts on each host.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,12 @@ pub struct Agent<'a> {
 
 /// Starts an agent on each host, and a server on the first one if `access` has no URL. Returns how
 /// to reach the fleet. After an error everything is removed again.
-pub fn up(hosts: &[Ssh], access: Access, agent: Agent<'_>, say: Say<'_>) -> Result<Access, Error> {
+pub fn up(
+    hosts: &[Ssh],
+    access: Access,
+    agent: Agent<'_>,
+    say: SimulationOutput<'_>,
+) -> Result<Access, Error> {
     let prefix = access.prefix.clone();
     let directory = keys::directory(&prefix)?;
     if directory.join(HOSTS).exists() {
@@ -68,7 +73,7 @@ pub fn up(hosts: &[Ssh], access: Access, agent: Agent<'_>, say: Say<'_>) -> Resu
 }
 
 /// Removes everything that [`up`] has made on these hosts, or on all if none is given.
-pub fn down(hosts: &[Ssh], prefix: &str, say: Say<'_>) -> Result<(), Error> {
+pub fn down(hosts: &[Ssh], prefix: &str, say: SimulationOutput<'_>) -> Result<(), Error> {
     let directory = keys::directory(prefix)?;
     let known = known(&directory);
     if hosts.is_empty() && known.is_empty() {
@@ -90,7 +95,7 @@ fn start(
     mut access: Access,
     agent: Agent<'_>,
     directory: &Path,
-    say: Say<'_>,
+    say: SimulationOutput<'_>,
 ) -> Result<Access, Error> {
     if access.urls.is_empty() {
         access.urls.push(start_server(&hosts[0], directory, say)?);
@@ -131,7 +136,7 @@ fn start(
 }
 
 /// Returns the server's URL.
-fn start_server(host: &Ssh, directory: &Path, say: Say<'_>) -> Result<String, Error> {
+fn start_server(host: &Ssh, directory: &Path, say: SimulationOutput<'_>) -> Result<String, Error> {
     let hint = "start a server yourself, and name it with --fleet";
     let program = Adapter::load("nats").and_then(|nats| nats.get(say));
     let program = program.map_err(|e| Error::with_hint(e.to_string(), hint))?;
@@ -159,7 +164,7 @@ fn start_agent(
     public: &Path,
 ) -> Result<(), Error> {
     host.put(program, "raftq")?;
-    let hint = "name a static program for that host with --program; `make dist` builds them";
+    let hint = "name a static binary for that host with --program; `make dist` builds them";
     host.step(&["try", "raftq"]).map_err(|e| Error::with_hint(e.message, hint))?;
     let driver = program.with_file_name("raftq-nats");
     if driver.is_file() {
@@ -189,7 +194,7 @@ fn start_agent(
 }
 
 /// Hosts that cannot be cleaned up stay in the list.
-fn remove(hosts: &[Ssh], directory: &Path, say: Say<'_>) -> Result<(), Error> {
+fn remove(hosts: &[Ssh], directory: &Path, say: SimulationOutput<'_>) -> Result<(), Error> {
     let removed = on_each(hosts, |host| host.step(&["remove"]));
     let mut left = known(directory);
     for (host, _) in hosts.iter().zip(&removed).filter(|(_, removed)| removed.is_ok()) {

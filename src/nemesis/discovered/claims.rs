@@ -9,7 +9,7 @@ pub(super) struct Claim {
     pub(super) named_by: Vec<usize>,
     /// The id of the member that answered last.
     pub(super) member: Option<String>,
-    /// The status in its answer, if that came within the last second.
+    /// The status in its response, if that came within the last second.
     pub(super) status: Option<NodeStatus>,
 }
 

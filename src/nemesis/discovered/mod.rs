@@ -6,7 +6,7 @@
 //! sends them signals.
 //!
 //! A URL does not identify the member that answers: all members on one host may name `localhost`,
-//! and several may share one address. So each answer counts for the member whose id is in it
+//! and several may share one address. So each response counts for the member whose id is in it
 //! (`claims.rs`). If a file has all members, its nodes are used (`listed.rs`).
 
 mod claims;

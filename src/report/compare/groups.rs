@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 const BESIDE_MAX: usize = 6;
 
 /// A group that has no letter yet.
-struct Gathered {
+struct UnnamedGroup {
     name: String,
     runs: Vec<Measured>,
 }
@@ -22,7 +22,7 @@ pub(super) fn of(baseline: Vec<Part>, runs: Vec<Part>) -> Vec<Group> {
     let mut gathered =
         if baseline.is_empty() { by_kind(runs) } else { [baseline, runs].map(as_one).into() };
     gathered.retain(|group| !group.runs.is_empty());
-    let letter = |(i, group): (usize, Gathered)| Group {
+    let letter = |(i, group): (usize, UnnamedGroup)| Group {
         letter: letter(i),
         name: group.name,
         runs: group.runs,
@@ -30,20 +30,20 @@ pub(super) fn of(baseline: Vec<Part>, runs: Vec<Part>) -> Vec<Group> {
     gathered.into_iter().enumerate().map(letter).collect()
 }
 
-fn as_one(parts: Vec<Part>) -> Gathered {
+fn as_one(parts: Vec<Part>) -> UnnamedGroup {
     let name = match parts.as_slice() {
         [part] => part.path.clone(),
         _ => common_name(parts.iter().flat_map(|part| &part.runs)),
     };
-    Gathered { name, runs: parts.into_iter().flat_map(|part| part.runs).collect() }
+    UnnamedGroup { name, runs: parts.into_iter().flat_map(|part| part.runs).collect() }
 }
 
-fn by_kind(parts: Vec<Part>) -> Vec<Gathered> {
+fn by_kind(parts: Vec<Part>) -> Vec<UnnamedGroup> {
     let repeated = parts.iter().any(|part| part.repeated);
-    let mut groups: Vec<(Option<RunKind>, Gathered)> = Vec::new();
+    let mut groups: Vec<(Option<RunKind>, UnnamedGroup)> = Vec::new();
     for part in parts {
         if part.repeated {
-            groups.push((None, Gathered { name: part.path, runs: part.runs }));
+            groups.push((None, UnnamedGroup { name: part.path, runs: part.runs }));
             continue;
         }
         for run in part.runs {
@@ -52,18 +52,18 @@ fn by_kind(parts: Vec<Part>) -> Vec<Gathered> {
                 group.runs.push(run);
             } else {
                 let (kind, name) = (run.kind.clone(), run.kind.text());
-                groups.push((Some(kind), Gathered { name, runs: vec![run] }));
+                groups.push((Some(kind), UnnamedGroup { name, runs: vec![run] }));
             }
         }
     }
-    let mut groups: Vec<Gathered> = groups.into_iter().map(|(_, group)| group).collect();
+    let mut groups: Vec<UnnamedGroup> = groups.into_iter().map(|(_, group)| group).collect();
     if let [only] = groups.as_mut_slice()
         && !repeated
         && (2..=BESIDE_MAX).contains(&only.runs.len())
     {
         let beside = std::mem::take(&mut only.runs).into_iter();
         return beside
-            .map(|run| Gathered { name: run.directory.clone(), runs: vec![run] })
+            .map(|run| UnnamedGroup { name: run.directory.clone(), runs: vec![run] })
             .collect();
     }
     for group in &mut groups {

@@ -21,7 +21,7 @@ const MARGIN: f64 = 6.0;
 /// Height of a group's line in a strip, px.
 const LINE: f64 = 14.0;
 
-/// Renders the page. Its links are relative to `folder`.
+/// Renders the page. Its links are relative to `directory`.
 pub(super) fn page(comparison: &Comparison, directory: &Path) -> String {
     html::render(TEMPLATE, context! { view => View::new(comparison, directory) })
 }

@@ -1,7 +1,8 @@
-//! One run for the comparison: its summary, and the latencies and throughput of its clients' calls.
+//! One run for the comparison: its summary, and the latencies and throughput of its clients'
+//! operations.
 //!
-//! Only the histories have the times of calls. If they are missing or cannot be read, the run is
-//! compared by its other measures, and a note reports that.
+//! Only the histories have the times of operations. If they are missing or cannot be read, the run
+//! is compared by its other measures, and a note reports that.
 
 use super::measure::{MEASURES, Reading};
 use crate::experiment::HAPPENED_MAX;
@@ -71,7 +72,7 @@ pub struct RuleEffect {
     pub acted: Option<u64>,
 }
 
-/// The times of one call.
+/// The times of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Called {
     /// When it began, in nanoseconds of the run's clock.
@@ -117,7 +118,7 @@ impl Measured {
         Ok(measured)
     }
 
-    /// Computes the measures from a summary and the clients' calls.
+    /// Computes the measures from a summary and the clients' operations.
     pub(super) fn of(summary: &Summary, calls: Option<Vec<Called>>) -> Self {
         let mut measures = BTreeMap::new();
         let mut put = |key: &'static str, value: Option<f64>| {
@@ -315,7 +316,7 @@ mod tests {
             begin: begin * MS,
             answered: took.map(|took| (begin + took) * MS),
         };
-        // One call each 10 ms for a second, 2 ms each. Under faults 8 ms, and each fifth
+        // One operation each 10 ms for a second, 2 ms each. Under faults 8 ms, and each fifth
         // unanswered.
         let before = (0..100).map(|i| call(i * 10, Some(2)));
         let under = (100..200).map(|i| call(i * 10, (i % 5 != 0).then_some(8)));

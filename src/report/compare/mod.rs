@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! measure.rs    the measures by which runs are compared
-//! measured.rs   one run: its summary, and the latencies and throughput of its calls
+//! measured.rs   one run: its summary, and the latencies and throughput of its operations
 //! groups.rs     which runs repeat each other, and what makes a comparison doubtful
 //! judge.rs      whether a difference is more than noise
 //! text.rs       output for a terminal
@@ -135,12 +135,12 @@ pub struct RuleRow {
     /// Its name.
     pub rule: String,
     /// One entry for each group; none if no run of the group has the rule.
-    pub did: Vec<Option<RuleDid>>,
+    pub did: Vec<Option<RuleMedians>>,
 }
 
 /// What a rule did in the runs of a group, as medians.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct RuleDid {
+pub struct RuleMedians {
     /// How often it became active, or acted on a node.
     pub activations: f64,
     /// Segments that it matched; none for a rule that acts on processes.
@@ -204,7 +204,7 @@ impl Comparison {
         text::text(self, width, color)
     }
 
-    /// The comparison as a page. Its links to runs are relative to `folder`.
+    /// The comparison as a page. Its links to runs are relative to `directory`.
     #[must_use]
     pub fn html(&self, directory: &Path) -> String {
         html::page(self, directory)
@@ -340,7 +340,7 @@ fn rules(groups: &[Group]) -> Vec<RuleRow> {
                 crate::results::statistics::median(&values)
             };
             let activations = middle(&|did| Some(did.activations));
-            row.did.push(activations.map(|activations| RuleDid {
+            row.did.push(activations.map(|activations| RuleMedians {
                 activations,
                 matched: middle(&|did| did.matched),
                 acted: middle(&|did| did.acted),

@@ -69,16 +69,16 @@ fn mark(comparison: &Comparison, key: &str) -> Mark {
 fn a_difference_in_every_run_is_reported_with_the_right_direction() {
     let comparison = compared(vec![several("old", 8, 2.0), several("new", 8, 1.0)]);
     assert_eq!(mark(&comparison, "recovery"), Mark::Better);
-    // Half as many calls a second are worse.
+    // Half as many operations a second are worse.
     assert_eq!(mark(&comparison, "throughput_faults"), Mark::Worse);
     assert_eq!(mark(&comparison, "latency_p99"), Mark::WithinNoise);
     assert_eq!(mark(&comparison, "elections"), Mark::WithinNoise, "all alike is not too few");
     let [conclusion] = comparison.conclusions.as_slice() else { panic!("one") };
     assert_eq!(conclusion.better, ["recovery after healing"]);
-    assert_eq!(conclusion.worse, ["calls under faults"]);
+    assert_eq!(conclusion.worse, ["operations under faults"]);
     assert_eq!(
         conclusion.said,
-        "B against A: better: recovery after healing; worse: calls under faults"
+        "B against A: better: recovery after healing; worse: operations under faults"
     );
     let row = &comparison.measures[0];
     let (low, high) = row.judged[0].interval.expect("enough runs");

@@ -69,7 +69,7 @@ fn wrapped(text: &str, width: u16) -> String {
 }
 
 fn runs(text: &mut String, comparison: &Comparison, width: u16) {
-    let head = ["run", "seed", "verdict", "recovery", "no write", "p99", "calls/s"];
+    let head = ["run", "seed", "verdict", "recovery", "no write", "p99", "ops/s"];
     let mut rows = table(width, &head);
     let all = comparison.groups.iter().flat_map(|group| group.runs.iter().map(move |r| (group, r)));
     let texts = |run: &Measured, key: &str, unit: Unit| {
@@ -197,7 +197,7 @@ fn rules(text: &mut String, comparison: &Comparison, groups: &[Group], width: u1
     let _ = writeln!(text, "\n{}", rows.trim_fmt());
 }
 
-impl super::RuleDid {
+impl super::RuleMedians {
     /// In words.
     pub(super) fn text(&self) -> String {
         let count = |n: f64| Unit::Count.show(n);

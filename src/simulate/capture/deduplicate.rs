@@ -31,7 +31,7 @@ pub(super) struct Place {
 
 /// A packet, and how often each interface has recorded it.
 #[derive(Debug)]
-struct Known {
+struct SeenPacket {
     /// When it was last counted.
     at_ns: u64,
     places: Vec<(Place, u32)>,
@@ -39,7 +39,7 @@ struct Known {
     times: u32,
 }
 
-impl Known {
+impl SeenPacket {
     /// Adds a recording. Returns true for a copy: another interface has recorded it as often
     /// already.
     fn is_copy(&mut self, at_ns: u64, place: Place) -> bool {
@@ -60,12 +60,12 @@ impl Known {
 
 /// The packets of the last second.
 #[derive(Debug, Default)]
-pub(super) struct Once {
-    known: FxHashMap<u64, Known>,
+pub(super) struct Deduplicator {
+    known: FxHashMap<u64, SeenPacket>,
     order: VecDeque<(u64, u64)>,
 }
 
-impl Once {
+impl Deduplicator {
     /// Whether an IP packet is a copy of one that was recorded on another interface.
     pub(super) fn is_copy(&mut self, at_ns: u64, place: Place, ip: &[u8]) -> bool {
         while let Some(&(at, key)) = self.order.front()
@@ -77,7 +77,7 @@ impl Once {
             }
         }
         let key = key(ip);
-        let new = || Known { at_ns, places: Vec::new(), times: 0 };
+        let new = || SeenPacket { at_ns, places: Vec::new(), times: 0 };
         let known = self.known.entry(key).or_insert_with(new);
         if known.times > 0 && known.is_copy(at_ns, place) {
             return true;
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_packet_counts_once_on_its_way_and_again_where_it_is_repeated() {
-        let mut once = Once::default();
+        let mut once = Deduplicator::default();
         let mut is_copy = |at, place, ip: &[u8]| once.is_copy(at * MS, place, ip);
         assert!(!is_copy(0, on(1), &packet(1, 64)));
         assert!(is_copy(0, on(2), &packet(1, 64)));
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn without_interfaces_only_what_follows_at_once_is_a_copy() {
-        let mut once = Once::default();
+        let mut once = Deduplicator::default();
         let place = Place { described: 0, index: None };
         let mut is_copy = |at| once.is_copy(at * MS, place, &packet(1, 64));
         assert_eq!([0, 1, 2, 250, 251].map(&mut is_copy), [false, true, true, false, true]);

@@ -10,14 +10,13 @@ mod deduplicate;
 mod frames;
 mod ng;
 
-use deduplicate::{Once, Place};
+use deduplicate::{Deduplicator, Place};
 use flate2::read::MultiGzDecoder;
 use frames::LinkType;
-use ng::Broken;
 use pcap_file::pcap::PcapReader;
 use pcap_file::{PcapError, TsResolution};
+use raftq_common::Error;
 use raftq_harness::input::{self, Input};
-use std::fmt;
 use std::io::{self, BufReader, Chain, Cursor, Read};
 use std::path::Path;
 
@@ -41,33 +40,12 @@ pub struct IpPacket {
     pub len: u32,
 }
 
-/// Why a file of packets cannot be read.
-#[derive(Debug)]
-pub struct Unread {
-    /// The number of the packet, if the error is about one.
-    pub packet: Option<u64>,
-    /// What is wrong, in a sentence.
-    pub why: String,
-    /// What the user can do about it, if anything.
-    pub help: &'static str,
-}
-
-impl fmt::Display for Unread {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(packet) = self.packet {
-            write!(f, "packet {packet}: ")?;
-        }
-        write!(f, "{}", self.why)?;
-        if self.help.is_empty() { Ok(()) } else { write!(f, "\n  help: {}", self.help) }
-    }
-}
-
 /// A file of packets, read one packet at a time.
 pub struct Capture {
     reader: Kind,
     /// Packets read so far.
     packets: u64,
-    once: Once,
+    once: Deduplicator,
     copies: u64,
 }
 
@@ -93,29 +71,28 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 impl Capture {
     /// Opens a file.
-    pub fn open(path: &Path) -> Result<Self, Unread> {
+    pub fn open(path: &Path) -> Result<Self, Error> {
         let file =
             input::open(path).map_err(|e| wrong(None, &format!("cannot be opened ({e})")))?;
         Self::new(Box::new(BufReader::new(file)))
     }
 
     /// Reads the header of a file, which may be compressed with gzip.
-    pub fn new(file: Box<dyn Read>) -> Result<Self, Unread> {
+    pub fn new(file: Box<dyn Read>) -> Result<Self, Error> {
         let (mut magic, mut bytes) = begin(file)?;
         if magic.starts_with(&GZIP) {
             (magic, bytes) =
                 begin(Box::new(BufReader::new(Input::new(MultiGzDecoder::new(bytes)))))?;
         }
         if let Some((_, help)) = PACKED.iter().find(|(first, _)| magic.starts_with(first)) {
-            return Err(Unread { packet: None, why: "this file is compressed".into(), help });
+            return Err(Error::input_with_hint("this file is compressed", *help));
         }
         let foreign = |_| {
             let why = if magic.is_empty() { "it is empty: " } else { "" };
-            Unread {
-                packet: None,
-                why: format!("{why}this is neither a pcap nor a pcapng file"),
-                help: NO_CAPTURE,
-            }
+            Error::input_with_hint(
+                format!("{why}this is neither a pcap nor a pcapng file"),
+                NO_CAPTURE,
+            )
         };
         let reader = if magic == ng::MAGIC {
             Kind::Ng(ng::Reader::new(bytes))
@@ -124,12 +101,12 @@ impl Capture {
             let link = link_type(u32::from(reader.header().datalink), None)?;
             Kind::Pcap(reader, link)
         };
-        Ok(Self { reader, packets: 0, once: Once::default(), copies: 0 })
+        Ok(Self { reader, packets: 0, once: Deduplicator::default(), copies: 0 })
     }
 
     /// The next packet; `None` at the end of the file. Skips copies of a packet that were recorded
     /// on other interfaces.
-    pub fn next_packet(&mut self) -> Result<Option<Recorded>, Unread> {
+    pub fn next_packet(&mut self) -> Result<Option<Recorded>, Error> {
         loop {
             let number = self.packets + 1;
             let frame = match &mut self.reader {
@@ -159,7 +136,7 @@ impl Capture {
 }
 
 /// Returns the first four bytes of a file, and a reader for all of it.
-fn begin(mut file: Box<dyn Read>) -> Result<(Vec<u8>, Bytes), Unread> {
+fn begin(mut file: Box<dyn Read>) -> Result<(Vec<u8>, Bytes), Error> {
     let mut magic = Vec::new();
     let read = file.by_ref().take(4).read_to_end(&mut magic);
     read.map_err(|e| wrong(None, &format!("cannot be read ({e})")))?;
@@ -181,7 +158,7 @@ fn next_of_pcap(
     reader: &mut PcapReader<Bytes>,
     link: LinkType,
     number: u64,
-) -> Result<Option<Frame>, Unread> {
+) -> Result<Option<Frame>, Error> {
     let unit = match reader.header().ts_resolution {
         TsResolution::MicroSecond => 1_000,
         TsResolution::NanoSecond => 1,
@@ -191,7 +168,7 @@ fn next_of_pcap(
         None => return Ok(None),
         Some(Ok(packet)) => packet,
         Some(Err(PcapError::IoError(e))) => return Err(unreadable(number, &e)),
-        Some(Err(e)) => return Err(damaged(number, &e)),
+        Some(Err(e)) => return Err(wrong(Some(number), &format!("the file is damaged ({e})"))),
     };
     let fraction = u64::from(packet.ts_frac) * unit;
     if fraction >= 1_000_000_000 {
@@ -202,23 +179,15 @@ fn next_of_pcap(
     Frame { at_ns, link, interface: 0, data, len }.checked(number).map(Some)
 }
 
-fn next_of_ng(reader: &mut ng::Reader<Bytes>, number: u64) -> Result<Option<Frame>, Unread> {
-    let packet = reader.next_packet().map_err(|broken| match broken {
-        Broken::Io(e) => unreadable(number, &e),
-        Broken::Wrong(why) => damaged(number, &why),
-        Broken::Timeless => Unread {
-            packet: Some(number),
-            why: "it has no time (a simple packet block)".into(),
-            help: "record it with times, as tcpdump and Wireshark do",
-        },
-    })?;
+fn next_of_ng(reader: &mut ng::Reader<Bytes>, number: u64) -> Result<Option<Frame>, Error> {
+    let packet = reader.next_packet().map_err(|e| unreadable(number, &e))?;
     let Some(ng::Packet { interface, at_ns, link, data, len }) = packet else { return Ok(None) };
     let link = link_type(link, Some(number))?;
     Frame { at_ns, link, interface, data, len }.checked(number).map(Some)
 }
 
 impl Frame {
-    fn checked(self, number: u64) -> Result<Self, Unread> {
+    fn checked(self, number: u64) -> Result<Self, Error> {
         if self.data.len() > self.len as usize {
             return Err(wrong(Some(number), "it claims more recorded bytes than the packet had"));
         }
@@ -226,30 +195,28 @@ impl Frame {
     }
 }
 
-fn link_type(number: u32, packet: Option<u64>) -> Result<LinkType, Unread> {
+fn link_type(number: u32, packet: Option<u64>) -> Result<LinkType, Error> {
+    let hint = "supported are Ethernet, raw IP, Linux cooked (`tcpdump -i any`) and loopback";
+    let why = || wrong(packet, &format!("frames of link type {number} cannot be read"));
     // The upper bits describe what follows a frame, which is not read here.
-    LinkType::of(number & 0x03ff_ffff).ok_or_else(|| Unread {
-        packet,
-        why: format!("frames of link type {number} cannot be read"),
-        help: "supported are Ethernet, raw IP, Linux cooked (`tcpdump -i any`) and loopback",
-    })
+    LinkType::of(number & 0x03ff_ffff).ok_or_else(|| Error::input_with_hint(why().message, hint))
 }
 
-fn unreadable(number: u64, error: &io::Error) -> Unread {
-    if error.kind() != io::ErrorKind::UnexpectedEof {
-        return wrong(Some(number), &format!("cannot be read ({error})"));
-    }
-    Unread {
-        packet: Some(number),
-        why: "the file ends within it, or its length is impossible".into(),
-        help: "end the recording with Ctrl-C, so that the file is complete",
-    }
+fn unreadable(number: u64, error: &io::Error) -> Error {
+    let (why, hint) = match error.kind() {
+        io::ErrorKind::UnexpectedEof => (
+            "the file ends within it, or its length is impossible".into(),
+            "end the recording with Ctrl-C, so that the file is complete",
+        ),
+        io::ErrorKind::Unsupported => {
+            (error.to_string(), "record it with times, as tcpdump and Wireshark do")
+        }
+        io::ErrorKind::InvalidData => (format!("the file is damaged ({error})"), ""),
+        _ => (format!("cannot be read ({error})"), ""),
+    };
+    Error::input_with_hint(format!("packet {number}: {why}"), hint)
 }
 
-fn damaged(number: u64, why: &dyn fmt::Display) -> Unread {
-    wrong(Some(number), &format!("the file is damaged ({why})"))
-}
-
-fn wrong(packet: Option<u64>, why: &str) -> Unread {
-    Unread { packet, why: why.to_owned(), help: "" }
+fn wrong(packet: Option<u64>, why: &str) -> Error {
+    Error::input(packet.map_or_else(|| why.to_owned(), |n| format!("packet {n}: {why}")))
 }

@@ -48,23 +48,8 @@ pub(super) struct Packet {
     pub(super) len: u32,
 }
 
-/// What is wrong with a file.
-#[derive(Debug)]
-pub(super) enum Broken {
-    Io(io::Error),
-    /// The packet has no time.
-    Timeless,
-    Wrong(String),
-}
-
-impl From<io::Error> for Broken {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-fn wrong<T>(why: &str) -> Result<T, Broken> {
-    Err(Broken::Wrong(why.to_owned()))
+fn wrong<T>(why: &str) -> io::Result<T> {
+    Err(io::Error::new(ErrorKind::InvalidData, why))
 }
 
 /// Reads a file block by block.
@@ -81,7 +66,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// The next packet; `None` at the end of the file.
-    pub(super) fn next_packet(&mut self) -> Result<Option<Packet>, Broken> {
+    pub(super) fn next_packet(&mut self) -> io::Result<Option<Packet>> {
         while let Some((kind, body)) = self.block()? {
             match kind {
                 INTERFACE => {
@@ -89,7 +74,10 @@ impl<R: Read> Reader<R> {
                     self.interfaces.push(interface);
                 }
                 PACKET | OLD_PACKET => return self.packet(kind, body).map(Some),
-                SIMPLE_PACKET => return Err(Broken::Timeless),
+                SIMPLE_PACKET => {
+                    let why = "it has no time (a simple packet block)";
+                    return Err(io::Error::new(ErrorKind::Unsupported, why));
+                }
                 _ => {}
             }
         }
@@ -97,7 +85,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// The type of the next block, and its body if it has a packet or an interface.
-    fn block(&mut self) -> Result<Option<(u32, Vec<u8>)>, Broken> {
+    fn block(&mut self) -> io::Result<Option<(u32, Vec<u8>)>> {
         let mut head = [0; 8];
         let first = self.bytes.read(&mut head[..1])?;
         if first == 0 {
@@ -137,7 +125,7 @@ impl<R: Read> Reader<R> {
             io::copy(&mut rest, &mut io::sink())?
         };
         if read < left {
-            return Err(io::Error::from(ErrorKind::UnexpectedEof).into());
+            return Err(ErrorKind::UnexpectedEof.into());
         }
         let mut end = [0; 4];
         self.bytes.read_exact(&mut end)?;
@@ -147,7 +135,7 @@ impl<R: Read> Reader<R> {
         Ok(Some((kind, body)))
     }
 
-    fn interface(&self, body: &[u8]) -> Result<Interface, Broken> {
+    fn interface(&self, body: &[u8]) -> io::Result<Interface> {
         if body.len() < 8 {
             return wrong("the description of an interface is too short");
         }
@@ -171,7 +159,7 @@ impl<R: Read> Reader<R> {
         Ok(interface)
     }
 
-    fn packet(&self, kind: u32, mut body: Vec<u8>) -> Result<Packet, Broken> {
+    fn packet(&self, kind: u32, mut body: Vec<u8>) -> io::Result<Packet> {
         const HEAD: usize = 20;
         if body.len() < HEAD {
             return wrong("its block is too short");
@@ -185,7 +173,7 @@ impl<R: Read> Reader<R> {
         let Some(&Interface { link, resolution, offset }) = self.interfaces.get(interface as usize)
         else {
             let why = format!("it names interface {interface}, which the file does not describe");
-            return Err(Broken::Wrong(why));
+            return wrong(&why);
         };
         let Some(at_ns) = nanos(units, resolution, offset) else {
             return wrong("its time is beyond the range of nanoseconds");
@@ -259,7 +247,7 @@ mod tests {
         .concat()
     }
 
-    fn read(bytes: &[u8]) -> Result<Vec<(u64, Vec<u8>, u32)>, Broken> {
+    fn read(bytes: &[u8]) -> io::Result<Vec<(u64, Vec<u8>, u32)>> {
         let mut reader = Reader::new(bytes);
         let mut packets = Vec::new();
         while let Some(packet) = reader.next_packet()? {
@@ -307,8 +295,8 @@ mod tests {
         }
         let mut wrong = whole.clone();
         wrong[whole.len() - 1] = 1;
-        assert!(matches!(read(&wrong), Err(Broken::Wrong(why)) if why.contains("two different")));
+        assert!(read(&wrong).is_err_and(|e| e.to_string().contains("two different")));
         let huge = [&whole[..28], &[6, 0, 0, 0, 0xfc, 0xff, 0xff, 0xff]].concat();
-        assert!(matches!(read(&huge), Err(Broken::Wrong(why)) if why.contains("impossible")));
+        assert!(read(&huge).is_err_and(|e| e.to_string().contains("impossible")));
     }
 }

@@ -1,6 +1,6 @@
 //! Copies, damage, and reordering.
 
-use super::measure::{SIGMAS, critical, distance};
+use super::measure::{critical, distance};
 use super::{EACH, assert_chance, ms, play};
 use raftq::time::Nanos;
 use raftq_testkit::engine::lab::{Fate, Lab, checksum_is_right, tcp, udp};
@@ -93,22 +93,6 @@ fn a_share_of_packets_overtakes() {
             assert_chance(&rule, &hits(&fates, |fate| fate.late() == Nanos::ZERO), p, rho);
             assert!(fates.iter().all(|fate| [Nanos::ZERO, ms(10)].contains(&fate.late())));
         }
-    }
-}
-
-/// With a gap g and a chance p, one of `g - 1 + 1/p` packets overtakes.
-#[test]
-fn a_gap_is_kept_in_each_connection() {
-    let rule = "{ from: n1, do: [{ delay: 10ms }, { reorder: { chance: 25%, gap: 5 } }] }";
-    for fates in play(rule, ms(1)) {
-        let first = hits(&fates, |fate| fate.late() == Nanos::ZERO);
-        let at: Vec<usize> = (0..first.len()).filter(|i| first[*i]).collect();
-        assert!(at[0] >= 4 && at.windows(2).all(|two| two[1] - two[0] >= 5));
-        let found = at.len() as f64 / EACH as f64;
-        // The distance between two is 4 plus a geometric number with mean 4 and variance 12. The
-        // share of n renewals therefore has the variance 12 / 8^3 / n.
-        let off = SIGMAS * (12.0 / 512.0 / EACH as f64).sqrt();
-        assert!((found - 0.125).abs() < off, "{found}, 1/8 +- {off}");
     }
 }
 

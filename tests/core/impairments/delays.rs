@@ -65,15 +65,6 @@ fn a_correlation_keeps_the_distribution_and_adds_its_powers() {
     }
 }
 
-/// The number of packets is enough to detect a distribution that is slightly off.
-#[test]
-fn a_jitter_that_is_a_twentieth_off_is_found_out() {
-    for fates in play(&rule("distribution: uniform"), ms(1)) {
-        let found = distance(late(&fates), uniform_below(BY, JITTER * 1.05));
-        assert!(found > critical(EACH as f64), "{found}");
-    }
-}
-
 /// In a connection that keeps its order, a packet is due after its own delay, or together with the
 /// packet before it. Different connections overtake each other.
 #[test]

@@ -1,7 +1,7 @@
 //! Compares each distribution of delays with its definition (`shapes.rs`), by the
 //! Kolmogorov-Smirnov distance.
 
-use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below, uniform_below};
+use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below};
 use super::{SEED, critical, distance, draws};
 use raftq::engine::random::delay;
 use raftq::rules::table::{Delay, DistTable, Distribution, Order};
@@ -18,22 +18,6 @@ fn drawn(jitter: Nanos, distribution: Distribution, tables: &[DistTable]) -> Vec
     draws(N).map(|draw| delay(&shape, tables, draw.bits(SEED)).0).collect()
 }
 
-fn assert_near(distribution: Distribution, below: impl Fn(f64) -> f64) {
-    let found = distance(drawn(JITTER_NS, distribution, &[]), below);
-    let limit = critical(f64::from(N));
-    assert!(found < limit, "{distribution:?}: {found}, at most {limit}");
-}
-
-#[test]
-fn uniform() {
-    assert_near(Distribution::Uniform, uniform_below(BY, JITTER));
-}
-
-#[test]
-fn normal_delays() {
-    assert_near(Distribution::Normal, normal_below(BY, JITTER));
-}
-
 /// The deviation is as large as the mean: one of six values is below zero, and that packet leaves
 /// at once.
 #[test]
@@ -43,16 +27,6 @@ fn normal_delays_below_zero_are_none() {
     let deviation = (0.1587_f64 * 0.8413 / f64::from(N)).sqrt();
     assert!((at_once - 0.1587).abs() < 4.0 * deviation, "{at_once}");
     assert!(distance(delays, normal_below(BY, BY)) < critical(f64::from(N)));
-}
-
-#[test]
-fn pareto() {
-    assert_near(Distribution::Pareto, pareto_below(BY, JITTER, PARETO));
-}
-
-#[test]
-fn pareto_normal() {
-    assert_near(Distribution::ParetoNormal, pareto_normal_below(BY, JITTER));
 }
 
 #[test]

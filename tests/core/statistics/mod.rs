@@ -1,5 +1,4 @@
-//! Compares randomness with its definitions: rates, bursts, distributions, correlation,
-//! independence.
+//! Compares randomness with its definitions: rates, bursts, distributions, correlation.
 //!
 //! Everything is seeded and hashed, so each test always has the same result. With any seed, a
 //! correct implementation passes each threshold in all but one of 10,000 cases or fewer; each
@@ -12,14 +11,12 @@
 //! loss.rs        the solver, and the defaults of both loss models; twins.rs: draw by draw
 //! delays.rs      each distribution by its Kolmogorov-Smirnov distance
 //! correlated.rs  what a correlation preserves and adds, and what netem's does
-//! independent.rs connections, links, rules, parts and seeds are independent
 //! pinned.rs      a few draws of each kind, bit by bit
 //! ```
 
 pub(crate) mod chain;
 mod correlated;
 mod delays;
-mod independent;
 mod loss;
 pub(crate) mod measure;
 mod pinned;

@@ -90,7 +90,7 @@ fn elections(out: &mut String, decoded: &[&Decoded], names: &Names) {
             Kind::VoteRequest | Kind::PreVoteRequest => {
                 (from, format!("{} to {to} at {at:.3}", kind.word()))
             }
-            Kind::VoteAnswer | Kind::PreVoteAnswer => {
+            Kind::VoteResponse | Kind::PreVoteResponse => {
                 let answer = if granted == Some(true) { "granted" } else { "refused" };
                 (to, format!("{} {answer} by {from} at {at:.3}", kind.word()))
             }

@@ -32,8 +32,8 @@ struct Run {
 
 type Ends = (Endpoint, Endpoint);
 
-/// Sends the same bytes in other segments. What one side sends before the other answers stays
-/// before the answer. A direction whose start is missing in the capture stays unchanged up to the
+/// Sends the same bytes in other segments. What one side sends before the other responses stays
+/// before the response. A direction whose start is missing in the capture stays unchanged up to the
 /// segment where reading began.
 pub fn recut(capture: &Capture, dice: &mut Dice) -> Vec<Captured> {
     let fixed = fixed(capture);

@@ -35,7 +35,7 @@ pub struct Pace {
     pub size: u16,
 }
 
-/// Asks `count` questions one after the other. An answer that takes longer than `timeout` is
+/// Asks `count` questions one after the other. A response that takes longer than `timeout` is
 /// reported as late when it arrives. With `redial`, the connection is replaced if it failed or a
 /// question timed out. Without it, a failed TCP connection ends the function.
 pub fn ask(with: Dial, pace: Pace, timeout: Duration, redial: bool) -> io::Result<()> {
@@ -95,7 +95,7 @@ impl Asking {
         Ok(false)
     }
 
-    /// Waits until the next question is due, and reports late answers.
+    /// Waits until the next question is due, and reports late responses.
     fn listen_until(&mut self, deadline: Deadline) {
         let Some(connection) = &mut self.connection else {
             return pause(deadline.left());
@@ -111,7 +111,7 @@ impl Asking {
     }
 }
 
-/// Prints an answer. Returns true if it belongs to question `n`.
+/// Prints a response. Returns true if it belongs to question `n`.
 fn report_answer(frame: &Frame, n: u32, asked_us: &[u64]) -> bool {
     let Some(asked_us) = asked_us.get(frame.number as usize) else { return false };
     let in_time = frame.number == n;

@@ -16,7 +16,7 @@ fn port(address: IpAddr) -> SocketAddr {
     SocketAddr::new(address, 7000)
 }
 
-/// Waits for the events, because a server prints a line only after it has sent the answer.
+/// Waits for the events, because a server prints a line only after it has sent the response.
 fn reports(server: &mut Probe, what: What, all: &[u32]) {
     let complete = |events: &[Event]| numbers(events, what) == all;
     server.wait_until("the server to report all", LIMIT, complete).expect("it reports all");

@@ -30,9 +30,9 @@ const WAITING_MAX: usize = 1 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// A question, which needs an answer with the same number and length.
+    /// A question, which needs a response with the same number and length.
     Question = 1,
-    /// The answer to a question.
+    /// The response to a question.
     Answer = 2,
     /// A message of a one-way stream.
     Message = 3,

@@ -155,7 +155,7 @@ pub async fn devtools(client: &Client, command: &str, parameters: Value) -> Valu
     done.unwrap_or_else(|error| panic!("{command}: {error}"))
 }
 
-/// The browser's complaints since the last call: exceptions, refused resources.
+/// The browser's complaints since the last operation: exceptions, refused resources.
 pub async fn complaints(client: &Client) -> Vec<String> {
     let body = json!({ "type": "browser" });
     let log = client.issue_cmd(Special { path: "se/log", body }).await.expect("it keeps a log");

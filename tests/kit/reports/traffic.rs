@@ -1,4 +1,4 @@
-//! The leaders, the messages between nodes and the calls of clients, while links are cut.
+//! The leaders, the messages between nodes and the operations of clients, while links are cut.
 
 use super::{Dice, MS};
 use raftq::report::story::{Calls, ClientLane, Messages, NodeLane, RoleSpan, StateSpan, Story};
@@ -83,7 +83,7 @@ fn states(node: usize, downs: &[Down], length: i64) -> Vec<StateSpan> {
     spans
 }
 
-/// The leader's messages to the other nodes, one round per `every`, and their answers.
+/// The leader's messages to the other nodes, one round per `every`, and their responses.
 pub(super) fn messages(
     story: &mut Story,
     reigns: &[Reign],
@@ -163,7 +163,7 @@ impl Acting {
     }
 }
 
-/// The calls of clients, each with one at a time. Without a leader they fail or hang.
+/// The operations of clients, each with one at a time. Without a leader they fail or hang.
 pub(super) fn calls(
     story: &mut Story,
     clients: usize,

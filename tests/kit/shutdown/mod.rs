@@ -57,6 +57,13 @@ impl Lab {
         Self::of(Home::Empty(net))
     }
 
+    /// The same, with a rule file that has [`DELAY`].
+    pub fn with_rules(nodes: usize) -> (Self, PathBuf) {
+        let lab = Self::new(nodes);
+        let rules = lab.rules_file(DELAY);
+        (lab, rules)
+    }
+
     /// Three nodes of etcd.
     pub fn with_etcd() -> Self {
         Self::of(Home::Etcd(Box::new(Etcd::start(Topology::Namespaces))))
@@ -198,17 +205,7 @@ impl Raftq {
 
     /// Waits for the n-th status line that contains `word`.
     pub fn await_line(&mut self, word: &str, nth: usize) -> String {
-        let process = &mut self.process;
-        let found = wait_for("that line", SOON, STEP, || {
-            let ended = process.ended();
-            let text = process.stderr();
-            let line = text.lines().filter(|line| line.contains(word)).nth(nth - 1);
-            line.map(|line| Some(line.to_owned())).or_else(|| ended.map(|_| None))
-        });
-        match found {
-            Ok(Some(line)) => line,
-            _ => panic!("raftq said no {word:?} (number {nth}):\n{}", process.log_tail()),
-        }
+        crate::network::await_line(&mut self.process, word, nth - 1, SOON)
     }
 
     pub fn signal(&self, signal: Signal) {
@@ -218,6 +215,13 @@ impl Raftq {
     /// Waits until it has ended, and returns its exit code.
     pub fn exit_code(&mut self) -> Option<i32> {
         self.process.wait(SOON).expect("raftq ends").code()
+    }
+
+    /// Ends it by a signal, and checks its exit code and that nothing of it is left.
+    pub fn end_by(&mut self, signal: Signal, code: Option<i32>, lab: &Lab) {
+        self.signal(signal);
+        assert_eq!(self.exit_code(), code, "{signal}: {}", self.process.log_tail());
+        lab.await_nothing_left();
     }
 
     /// The pid of its guardian, which it printed when it attached.

@@ -7,7 +7,7 @@ use raftq_common::clock::Deadline;
 use raftq_common::process::{self, Stat};
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
 use raftq_harness::clock::wait_for;
-use raftq_harness::cluster::{Here, Machine};
+use raftq_harness::cluster::{LocalNode, Machine};
 use raftq_harness::helper::Helper;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
@@ -184,7 +184,7 @@ fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
         netns: None,
         url: None,
     };
-    let mut node = Here::new(&adapter, &[place], 0);
+    let mut node = LocalNode::new(&adapter, &[place], 0);
     for (line, status) in [("exit 3", Some("exit status: 3")), ("exec sleep 600", None)] {
         fs::write(&script, line).expect("a script");
         for by_kill in [true, false] {

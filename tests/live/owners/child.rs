@@ -1,7 +1,7 @@
 //! A process that opens sockets on command: this test binary, started again.
 //!
-//! It reads one command per line from its standard input, and prints one answer each, after an `@`.
-//! Sockets are numbered from 0 in the order of their creation. It ends when its input ends.
+//! It reads one command per line from its standard input, and prints one response each, after an
+//! `@`. Sockets are numbered from 0 in the order of their creation. It ends when its input ends.
 
 use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{
@@ -55,7 +55,7 @@ impl Role {
         self.made()
     }
 
-    /// Starts a connection without waiting for the answer. Returns the new socket's number and
+    /// Starts a connection without waiting for the response. Returns the new socket's number and
     /// local end.
     pub(crate) fn dial(&mut self, to: &str) -> (usize, Endpoint) {
         let local = self.send_command(&format!("dial {to}"));
@@ -101,7 +101,7 @@ impl Role {
         self.send_command(&format!("survey {addrs}"))
     }
 
-    /// Searches for a socket's owner from within the process, for one node. Returns the answer as
+    /// Searches for a socket's owner from within the process, for one node. Returns the response as
     /// text.
     pub(crate) fn ask(&mut self, node: &str, local: Endpoint, remote: Endpoint) -> String {
         self.send_command(&format!("ask {node} {} {}", local.socket_addr(), remote.socket_addr()))

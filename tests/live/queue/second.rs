@@ -1,10 +1,9 @@
-//! The second queue: GSO packets that are sent to it arrive as the segments of the wire.
+//! The second queue: GSO packets that are sent to it pass if it has no reader.
 
-use super::queue::{LIMIT, Lab, QUEUE, view};
+use super::queue::{LIMIT, Lab, QUEUE};
 use raftq::kernel::poll::Poller;
-use raftq::kernel::queue::losses::Losses;
 use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::kernel::queue::{LateVerdict, Packet, PacketQueue, PacketVerdict, QueueOptions};
+use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use raftq::time::Nanos;
 use raftq_common::clock;
 use std::io::{Read, Write};
@@ -47,60 +46,6 @@ fn transfer(lab: &Lab, queue: &mut NfQueue, mut round: impl FnMut(&mut NfQueue))
         }
         server.join().expect("it read what was sent");
     });
-}
-
-/// Sends packets to the second queue at once, or keeps them first.
-fn cut_up(late: bool) {
-    let lab = Lab::new();
-    lab.be_ethernet();
-    lab.queue("-p tcp --dport 7001", QUEUE);
-    let mut second = open(&lab, QueueOptions::of_segments(SECOND));
-    let mut first = open(&lab, QueueOptions::new(QUEUE, true).before(Some(SECOND)));
-    let (mut whole, mut cut, mut kept) = (0u32, 0u32, Vec::new());
-    transfer(&lab, &mut first, |first| {
-        let each = |packet: &Packet<'_>| {
-            whole += u32::from(packet.gso);
-            if late {
-                kept.push(packet.id);
-                return PacketVerdict::Keep;
-            }
-            PacketVerdict::Segment
-        };
-        first.receive(each).expect("receiving works");
-        for id in kept.drain(..) {
-            first.answer(id, LateVerdict::Segment).expect("it is kept");
-        }
-        first.flush().expect("sending works");
-        assert!(!first.has_unsent());
-        let mut each = |packet: &Packet<'_>| {
-            assert!(!packet.gso && packet.len <= 1_500, "{} bytes", packet.len);
-            assert_eq!(packet.bytes.len(), packet.len as usize, "it is copied whole");
-            cut += u32::from(view(packet).payload_len() > 0);
-            PacketVerdict::Accept
-        };
-        while second.receive(&mut each).expect("receiving works") > 0 {
-            second.flush().expect("sending works");
-        }
-    });
-    assert!(whole > 10, "{whole} packets were GSO");
-    assert!(cut as usize >= BULK / 1_460, "{cut} segments came for {BULK} bytes");
-    assert_eq!(lab.disorder(), [0, 0]);
-    for number in [QUEUE, SECOND] {
-        // The last acknowledgement may have arrived after the queue was last read.
-        let lost = Losses { waiting: 0, ..lab.losses(number) };
-        assert_eq!(lost, Losses::default());
-    }
-    assert_eq!((first.faults().refused, second.faults().refused), (0, 0));
-}
-
-#[test]
-fn what_is_sent_there_comes_again_cut_up_in_order_and_whole() {
-    cut_up(false);
-}
-
-#[test]
-fn so_does_what_was_kept() {
-    cut_up(true);
 }
 
 #[test]

@@ -113,7 +113,7 @@ fn an_adapter_that_starts_nothing_useful_gets_a_message_with_the_cause() {
         ("./hraftkv", "./nothing", "the adapter names the program ./nothing, which does not exist"),
         ("-id=", "-idd=", "the following arguments are required: -id"),
         ("== \"Leader\"", "== \"leader\"", "leads: false, follows n1, term 2"),
-        ("body.leader", "body.lead", "follows nobody, term 2"),
+        ("body.leader", "body.lead", "follows no node, term 2"),
     ] {
         let change = |text: String| text.replacen(from, to, 1).replace("20s", "10s");
         let run = Run::new("", change, &[]);

@@ -23,7 +23,7 @@ fn places(port: u16) -> Vec<NodePlace> {
     (1..=3).map(place).collect()
 }
 
-fn remove(port: u16, member: Option<&str>) -> std::result::Result<Response, Failure> {
+fn remove(port: u16, member: Option<&str>) -> Result<Response, Failure> {
     let adapter = read(&(own(WRITE) + ADMIN), &[]).expect("an adapter");
     let subject = Subject { asked: 0, target: 1, member };
     let limit = Duration::from_secs(5);
@@ -79,7 +79,7 @@ fn a_wrong_call_to_the_cluster_is_reported_by_its_name() {
         (compact, "", "admin.compact: it needs exactly one of get, put, post, delete"),
         (compact, "    promise: stale\n    post: /snapshot\n", "unknown key `promise`"),
         ("at: target", "at: anybody", "`anybody` is not valid"),
-        ("is: refused", "value: text", "admin.remove: its answers have no data"),
+        ("is: refused", "value: text", "admin.remove: its responses have no data"),
         ("    promise: linearizable\n", "", "operations.write needs `promise`"),
         (
             "    promise: linearizable\n",

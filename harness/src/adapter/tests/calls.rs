@@ -1,13 +1,9 @@
-//! Commands and drivers: what their answers mean, and what happens when they misbehave.
+//! Commands and drivers: what their responses mean, and what happens when they misbehave.
 
 use super::*;
 use crate::owner::{Scratch, runs};
 
-fn call(
-    adapter: &str,
-    request: &Request,
-    limit: Duration,
-) -> std::result::Result<Response, Failure> {
+fn call(adapter: &str, request: &Request, limit: Duration) -> Result<Response, Failure> {
     session(&read(adapter, &[]).expect("an adapter"), 1).call(request, limit)
 }
 
@@ -23,7 +19,7 @@ fn command(script: &str) -> String {
     )
 }
 
-fn run(script: &str) -> std::result::Result<Response, Failure> {
+fn run(script: &str) -> Result<Response, Failure> {
     call(&own(&command(script)), &write(), LIMIT)
 }
 
@@ -116,13 +112,13 @@ fn a_driver_says_what_its_answers_are_worth() {
 #[test]
 fn a_late_answer_is_not_taken_for_the_next_calls() {
     let scratch = Scratch::new("rqunit").expect("a directory");
-    // The first answer arrives only during the second call, before that call's own answer.
+    // The first response arrives only during the second call, before that request's own response.
     let adapter = driver(
         &scratch,
         "    if line['id'] == 2: say({'id': 1, 'value': 'late'})\n    \
          if line['id'] > 1: say({'id': line['id'], 'value': str(line['id'])})\n",
     );
-    // Shared, so that the same process continues after a call that timed out.
+    // Shared, so that the same process continues after a request that timed out.
     let adapter = adapter.replace("options:", "shared: true, options:");
     let adapter = read(&adapter, &[]).expect("an adapter");
     let mut session = session(&adapter, 1);

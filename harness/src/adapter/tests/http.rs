@@ -1,4 +1,4 @@
-//! HTTP over real sockets: a call is made once, and an answer means what the adapter defines.
+//! HTTP over real sockets: a request is made once, and a response means what the adapter defines.
 
 use super::*;
 use std::io::{Read, Write};
@@ -42,7 +42,7 @@ fn no_connection(listener: &TcpListener) -> bool {
 
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
-fn once(answer: &'static [u8], limit: Duration) -> std::result::Result<Response, Failure> {
+fn once(answer: &'static [u8], limit: Duration) -> Result<Response, Failure> {
     let (port, server, listener) = serve(1, move |_, stream| {
         let came = request(stream);
         // The write fails if the client gives up early, which is not a failure of the server.
@@ -87,7 +87,7 @@ fn a_body_that_never_ends_is_unknown_at_the_limit() {
     let (port, server, _) = serve(1, move |_, stream| {
         let came = request(stream);
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nslow");
-        // Keep the connection open until the client has its answer.
+        // Keep the connection open until the client has its response.
         let _ = ended.recv();
         usize::from(came)
     });
@@ -124,7 +124,7 @@ fn a_request_on_a_kept_connection_that_dies_is_not_sent_again() {
     let (port, server, listener) = serve(1, |_, stream| {
         let first = request(stream);
         stream.write_all(OK).expect("an answer");
-        // The second request is read, and then the connection closes without an answer.
+        // The second request is read, and then the connection closes without a response.
         usize::from(first) + usize::from(request(stream))
     });
     let adapter = read(&own(WRITE), &[]).expect("an adapter");

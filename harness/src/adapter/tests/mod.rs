@@ -1,4 +1,5 @@
-//! Tests of adapter files, of the errors reported for invalid ones, and of the meaning of answers.
+//! Tests of adapter files, of the errors reported for invalid ones, and of the meaning of
+//! responses.
 
 mod admin;
 mod calls;
@@ -13,7 +14,7 @@ use crate::system::{Request, Response};
 use std::io::Read;
 use std::net::Ipv4Addr;
 
-/// A time limit that is long enough for every answer in these tests.
+/// A time limit that is long enough for every response in these tests.
 const LIMIT: Duration = Duration::from_secs(10);
 
 fn read(text: &str, variants: &[&str]) -> Result<Adapter> {
@@ -65,10 +66,10 @@ fn write() -> Request {
     Request::Write { key: "k".into(), value: "v".into() }
 }
 
-fn is_unknown(answer: &std::result::Result<Response, Failure>) -> bool {
+fn is_unknown(answer: &Result<Response, Failure>) -> bool {
     matches!(answer, Err(Failure::Unknown(_)))
 }
 
-fn is_not_done(answer: &std::result::Result<Response, Failure>) -> bool {
+fn is_not_done(answer: &Result<Response, Failure>) -> bool {
     matches!(answer, Err(Failure::NotDone(_)))
 }

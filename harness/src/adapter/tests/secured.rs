@@ -37,7 +37,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// A node with TLS that sends one answer per connection. Its thread returns the requests that it
+/// A node with TLS that sends one response per connection. Its thread returns the requests that it
 /// received.
 fn serve(directory: &Path, asks: bool, answers: Vec<String>) -> (u16, JoinHandle<Vec<String>>) {
     use rustls::pki_types::pem::PemObject;
@@ -177,7 +177,7 @@ fn a_secret_that_a_node_sends_back_is_shown_nowhere() {
         let adapter = adapter(directory.path(), "insecure: true").expect("an adapter");
         let mut session = session(&adapter, port);
         let read = session.call(&Request::Read { key: "k".into() }, LIMIT);
-        let why = "the answer contains a secret, so it was not recorded";
+        let why = "the response contains a secret, so it was not recorded";
         assert_eq!(read, Err(Failure::Unknown(why.into())));
         drop(session);
         let missing = adapter.members(&format!("https://127.0.0.1:{port}"), LIMIT);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-type Outcome = std::result::Result<Response, Failure>;
+type Outcome = Result<Response, Failure>;
 
 /// Lists a set by a command that prints `output`. Also returns what is reported about it.
 fn list(entry: &str, output: &str, prefix: &str) -> (Outcome, String) {
@@ -37,7 +37,7 @@ fn a_listing_of_the_wrong_shape_is_unknown_and_its_cause_is_reported() {
         assert!(said.contains(cause), "{said}");
     }
     let (_, said) = list("value: text", "a", "set/s/");
-    assert!(said.contains("this call needs `listing`, not `value`"), "{said}");
+    assert!(said.contains("this request needs `listing`, not `value`"), "{said}");
 }
 
 #[test]
@@ -63,9 +63,9 @@ fn errors_of_etcd_mean_the_same_in_all_releases() {
     let etcd = Adapter::load("etcd").expect("the adapter");
     let Inner { file, templates, .. } = &*etcd.inner;
     let means = |body: String| {
-        let answered = response::Answered::Http { status: 400, text: body };
+        let answered = response::RawResponse::Http { status: 400, text: body };
         let answers = &file.admin[&Admin::Promote].answers;
-        answered.worth(answers, &minijinja::context! {}, templates).ok().map(|it| it.answer)
+        answered.interpret(answers, &minijinja::context! {}, templates).ok().map(|it| it.answer)
     };
     let why = "etcdserver: can only promote a learner member";
     for key in ["error", "message"] {

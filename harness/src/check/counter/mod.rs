@@ -19,7 +19,7 @@
 mod sums;
 mod sweep;
 
-use super::budget::{Meter, Spent};
+use super::budget::{BudgetExhausted, Meter};
 use super::operation::Operation;
 use super::state::Action;
 use crate::number::to_u32;
@@ -38,7 +38,7 @@ pub(super) fn decide(
     operations: &[&Operation<'_>],
     initial: i64,
     meter: &mut Meter<'_>,
-) -> Result<Option<bool>, Spent> {
+) -> Result<Option<bool>, BudgetExhausted> {
     let Some(counter) = Counter::new(operations, initial) else { return Ok(None) };
     for care in Strategy::ALL {
         let Outcome::Stuck { at, .. } = sweep::search(&counter, Mode::Find, care, meter)? else {
@@ -57,7 +57,7 @@ fn is_refuted(
     initial: i64,
     time: u64,
     meter: &mut Meter<'_>,
-) -> Result<bool, Spent> {
+) -> Result<bool, BudgetExhausted> {
     let reads = operations.iter().filter(|operation| operation.action.only_reads());
     let mut ends: Vec<u64> = reads.filter_map(|read| read.end).filter(|end| *end < time).collect();
     ends.sort_unstable();

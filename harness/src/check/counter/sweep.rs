@@ -9,7 +9,7 @@
 
 use super::sums::selections;
 use super::{Counter, Item, Totals};
-use crate::check::budget::{Meter, Spent};
+use crate::check::budget::{BudgetExhausted, Meter};
 use crate::check::state::name;
 use crate::number::to_usize;
 use rustc_hash::FxHashMap;
@@ -107,7 +107,7 @@ pub(super) fn search(
     mode: Mode,
     care: Strategy,
     meter: &mut Meter<'_>,
-) -> Result<Outcome, Spent> {
+) -> Result<Outcome, BudgetExhausted> {
     let mut sweep = Sweep {
         counter,
         mode,

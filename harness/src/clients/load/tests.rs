@@ -95,16 +95,16 @@ fn sessions(store: &Store) -> Sessions {
     Arc::new(move |_| Ok(store.session(made.fetch_add(1, Ordering::Relaxed) as u64)))
 }
 
-/// A system that returns the same result for every call.
-struct Always(fn() -> std::result::Result<Response, Failure>);
+/// A system that returns the same result for every operation.
+struct Always(fn() -> Result<Response, Failure>);
 
 impl Session for Always {
-    fn call(&mut self, _: &Request, _: Duration) -> std::result::Result<Response, Failure> {
+    fn call(&mut self, _: &Request, _: Duration) -> Result<Response, Failure> {
         (self.0)()
     }
 }
 
-fn always(what: fn() -> std::result::Result<Response, Failure>) -> Sessions {
+fn always(what: fn() -> Result<Response, Failure>) -> Sessions {
     Arc::new(move |_| Ok(Box::new(Always(what))))
 }
 

@@ -1,4 +1,4 @@
-//! The probe with systems that answer immediately, late or never, or that refuse.
+//! The probe with systems that response immediately, late or never, or that refuse.
 
 use super::*;
 use crate::clock::{pause, wait_for};
@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-type Answered = std::result::Result<Response, Failure>;
+type Answered = Result<Response, Failure>;
 
 /// How a system answers a write that has the given time limit.
 type Manner = fn(Duration) -> Answered;
@@ -24,7 +24,7 @@ impl Session for Stub {
     }
 }
 
-/// A probe of one node, with counters of its calls and its connections.
+/// A probe of one node, with counters of its operations and its connections.
 fn probe(manner: Manner) -> (Probe, Arc<AtomicU64>, Arc<AtomicU64>) {
     let (calls, opened) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let (counted, made) = (Arc::clone(&calls), Arc::clone(&opened));
@@ -45,7 +45,7 @@ fn after(calls: u64, (probe, made, _): (Probe, Arc<AtomicU64>, Arc<AtomicU64>)) 
 }
 
 /// Checks that the probe sent its writes on time: up to one every 50 ms, or one every 200 ms while
-/// six are unanswered. The lower limit allows for a busy machine. A probe that waited for answers
+/// six are unanswered. The lower limit allows for a busy machine. A probe that waited for responses
 /// would send only one per second.
 fn sent_on_time(seen: &Availability) {
     let last = seen.samples.last().expect("samples").sent;
@@ -69,7 +69,7 @@ fn answers_that_are_late_hold_up_no_later_write() {
 fn a_system_that_never_answers_is_asked_on_time_and_was_never_available() {
     let never = |limit: Duration| {
         pause(limit);
-        Err(Failure::Unknown("no answer".into()))
+        Err(Failure::Unknown("no response".into()))
     };
     let seen = after(20, probe(never));
     sent_on_time(&seen);
@@ -89,7 +89,7 @@ fn a_system_that_refuses_at_once_is_not_asked_faster() {
 fn calls_that_take_too_long_are_limited_and_reported() {
     let stuck = |limit: Duration| {
         pause(limit * 3);
-        Err(Failure::Unknown("no answer".into()))
+        Err(Failure::Unknown("no response".into()))
     };
     let seen = after(WORKERS_MAX as u64 + 1, probe(stuck));
     assert!(seen.unsent > 0, "{seen:?}");
@@ -105,7 +105,7 @@ impl Session for Queue {
     }
 }
 
-/// If the probe sent more writes than the system can handle, their answers would take longer and
+/// If the probe sent more writes than the system can handle, their responses would take longer and
 /// longer.
 #[test]
 fn a_slow_system_is_measured_before_the_faults_and_not_flooded() {

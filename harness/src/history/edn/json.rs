@@ -1,17 +1,17 @@
 //! Reads JSON as the EDN values that it was written from: the keys of objects become keywords.
 
-use super::{Edn, Wrong};
+use super::{Edn, SyntaxError};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use std::fmt;
 
 /// Reads the value that begins at a byte offset. Also returns the offset of its end.
-pub(super) fn value(text: &str, at: usize) -> Result<(Edn, usize), Wrong> {
+pub(super) fn value(text: &str, at: usize) -> Result<(Edn, usize), SyntaxError> {
     let rest = &text[at..];
     let mut values = serde_json::Deserializer::from_str(rest).into_iter::<Edn>();
     let e = match values.next() {
         Some(Ok(value)) => return Ok((value, at + values.byte_offset())),
         Some(Err(e)) => e,
-        None => return Err(Wrong { what: "a value is missing".into(), at, is_cut: true }),
+        None => return Err(SyntaxError { what: "a value is missing".into(), at, is_cut: true }),
     };
     let lines = rest.split_inclusive('\n').take(e.line().saturating_sub(1));
     let at = at + lines.map(str::len).sum::<usize>() + e.column().saturating_sub(1);
@@ -19,7 +19,7 @@ pub(super) fn value(text: &str, at: usize) -> Result<(Edn, usize), Wrong> {
     // The parser counts lines from the beginning of the value.
     let why = e.to_string();
     let why = why.split(" at line ").next().unwrap_or_default();
-    Err(Wrong { what: format!("invalid JSON: {why}"), at, is_cut: e.is_eof() })
+    Err(SyntaxError { what: format!("invalid JSON: {why}"), at, is_cut: e.is_eof() })
 }
 
 impl<'de> Deserialize<'de> for Edn {

@@ -11,7 +11,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 
-pub(super) use read::{Reader, Wrong};
+pub(super) use read::{Reader, SyntaxError};
 use std::fmt;
 
 /// An EDN value.

@@ -7,7 +7,7 @@ const DEPTH_MAX: usize = 200;
 
 /// An error in a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wrong {
+pub(crate) struct SyntaxError {
     /// The error, and how to correct it if that is known.
     pub(crate) what: String,
     /// The byte offset of the error.
@@ -23,7 +23,7 @@ pub(crate) struct Reader<'t> {
     at: usize,
 }
 
-type Read<T> = Result<T, Wrong>;
+type Read<T> = Result<T, SyntaxError>;
 
 impl<'t> Reader<'t> {
     pub(crate) fn new(text: &'t str) -> Self {
@@ -67,11 +67,11 @@ impl<'t> Reader<'t> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn wrong(&self, what: impl Into<String>) -> Wrong {
-        Wrong { what: what.into(), at: self.at, is_cut: self.at >= self.text.len() }
+    fn wrong(&self, what: impl Into<String>) -> SyntaxError {
+        SyntaxError { what: what.into(), at: self.at, is_cut: self.at >= self.text.len() }
     }
 
-    fn cut(&self, what: &str) -> Wrong {
+    fn cut(&self, what: &str) -> SyntaxError {
         self.wrong(format!("the text ends within {what}"))
     }
 
@@ -145,7 +145,7 @@ impl<'t> Reader<'t> {
         while let Some(key) = values.next() {
             let Some(value) = values.next() else {
                 let what = format!("the last key of this map, `{key}`, has no value");
-                return Err(Wrong { at: begin, ..self.wrong(what) });
+                return Err(SyntaxError { at: begin, ..self.wrong(what) });
             };
             entries.push((key, value));
         }
@@ -173,7 +173,7 @@ impl<'t> Reader<'t> {
                     other => {
                         let what =
                             format!("`##{other}` is not a number; there are ##Inf, ##-Inf, ##NaN");
-                        Err(Wrong { at: begin, ..self.wrong(what) })
+                        Err(SyntaxError { at: begin, ..self.wrong(what) })
                     }
                 }
             }
@@ -192,7 +192,7 @@ impl<'t> Reader<'t> {
                 let tag = self.token();
                 if !tag.starts_with(|c: char| c.is_alphabetic() || "_'*".contains(c)) {
                     let what = format!("`#{tag}` is not a tag");
-                    return Err(Wrong { at: begin, ..self.wrong(what) });
+                    return Err(SyntaxError { at: begin, ..self.wrong(what) });
                 }
                 let value = self.nested(depth + 1)?;
                 Ok(Edn::Tagged(Box::new((tag.into(), value))))
@@ -214,7 +214,7 @@ impl<'t> Reader<'t> {
     fn word(&mut self) -> Read<Edn> {
         let begin = self.at;
         let token = self.token();
-        let wrong = |what: String| Err(Wrong { at: begin, ..self.wrong(what) });
+        let wrong = |what: String| Err(SyntaxError { at: begin, ..self.wrong(what) });
         let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
         match token {
             "nil" => Ok(Edn::Nil),
@@ -251,7 +251,7 @@ impl<'t> Reader<'t> {
             };
             char::from_u32(code.ok()?)
         };
-        named.or_else(by_code).ok_or_else(|| Wrong {
+        named.or_else(by_code).ok_or_else(|| SyntaxError {
             at: begin,
             ..self.wrong(format!("`\\{name}` is not a character"))
         })
@@ -274,7 +274,7 @@ impl<'t> Reader<'t> {
             }
         }
         self.at = self.text.len();
-        Err(Wrong { at: begin - 1, ..self.cut("the text in quotes that begins here") })
+        Err(SyntaxError { at: begin - 1, ..self.cut("the text in quotes that begins here") })
     }
 
     fn text(&mut self) -> Read<String> {
@@ -292,7 +292,7 @@ impl<'t> Reader<'t> {
                 let escape: String = self.text[at..].chars().take(2).collect();
                 let what =
                     format!("`{escape}` is not an escape sequence; write \\\\ for a backslash");
-                return Err(Wrong { at, ..self.wrong(what) });
+                return Err(SyntaxError { at, ..self.wrong(what) });
             };
             text.push(c);
             rest = after;

@@ -1,10 +1,10 @@
 //! Checks that printed values read back as the same values, and that known texts have the right
 //! values.
 
-use super::{Edn, Reader, Wrong};
+use super::{Edn, Reader, SyntaxError};
 use proptest::prelude::*;
 
-fn read(text: &str) -> Result<Edn, Wrong> {
+fn read(text: &str) -> Result<Edn, SyntaxError> {
     Reader::new(text).value()
 }
 

@@ -2,7 +2,7 @@
 
 use super::super::{CUT_OFF, Calls, Header, Place, VERSION};
 use super::pair::{Pair, Pairs};
-use super::workload::{Form, Made};
+use super::workload::{Converted, Form};
 use super::{Read, Word, queue, txn};
 use std::collections::BTreeMap;
 
@@ -80,7 +80,7 @@ pub(super) fn calls(pairs: Pairs) -> Read {
     let Pairs { all, notes, is_cut, .. } = pairs;
     let family = Family::of(&all)?;
     let form = if family == Family::Txn { Form::default() } else { Form::of(&all)? };
-    let mut made = Made::new(form, all.len());
+    let mut made = Converted::new(form, all.len());
     made.notes = notes;
     made.unsure = is_cut.then(|| CUT_OFF.into());
     if form.has_versions {
@@ -101,6 +101,6 @@ pub(super) fn calls(pairs: Pairs) -> Read {
         isolation: None,
         seed: 0,
     };
-    let Made { calls, notes, unsure, are_texts, .. } = made;
+    let Converted { calls, notes, unsure, are_texts, .. } = made;
     Ok(Calls { header, calls, notes, unsure, initial: None, are_texts })
 }

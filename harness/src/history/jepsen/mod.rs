@@ -14,7 +14,7 @@
 //! workload   converts operations to calls for the checkers
 //! txn        transactions
 //! queue      queues
-//! value      EDN to the values of calls
+//! value      EDN to the values of operations
 //! ```
 //!
 //! The types of operations follow Jepsen's convention: `:fail` means that the operation had no

@@ -6,12 +6,12 @@ use super::super::{Function, Kind, Place};
 use super::Word;
 use super::pair::Pair;
 use super::value::json;
-use super::workload::Made;
+use super::workload::Converted;
 use raftq_common::keyword::Keyword;
 use serde_json::Value;
 
 /// Converts all operations to calls.
-pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Keyword, Place> {
+pub(super) fn calls(pairs: Vec<Pair>, made: &mut Converted) -> Result<Keyword, Place> {
     for pair in pairs {
         let (key, asked, answer) = made.parts(&pair)?;
         let mut push = |f, asked, answer| made.push(&pair, f, key, asked, answer);

@@ -1,6 +1,6 @@
 //! Reads files as operations.
 
-use super::super::edn::{Edn, Reader, Wrong};
+use super::super::edn::{Edn, Reader, SyntaxError};
 use super::super::{Kind, Place};
 use super::pair::Pairs;
 use super::{Operation, Read, Word, family};
@@ -37,7 +37,7 @@ pub(crate) fn read_json(text: &str) -> Read {
 /// `map` reads one operation, and `marker` occurs once in each.
 fn read_maps<'t>(
     text: &'t str,
-    map: impl Fn(&mut Reader<'t>) -> Result<Edn, Wrong>,
+    map: impl Fn(&mut Reader<'t>) -> Result<Edn, SyntaxError>,
     marker: &str,
 ) -> Read {
     let mut lines = Lines { text, at: 0, line: 1 };
@@ -79,7 +79,7 @@ fn read_maps<'t>(
                 }
                 Err(wrong) if wrong.is_cut => {
                     let what = format!("{}: a closing bracket or quote is missing", wrong.what);
-                    return Err(lines.place(Wrong { what, at: begin, is_cut: true }));
+                    return Err(lines.place(SyntaxError { what, at: begin, is_cut: true }));
                 }
                 Err(wrong) => return Err(lines.place(wrong)),
             },
@@ -315,7 +315,7 @@ impl Lines<'_> {
         self.line
     }
 
-    fn place(&mut self, wrong: Wrong) -> Place {
+    fn place(&mut self, wrong: SyntaxError) -> Place {
         let line = self.of(wrong.at);
         let begin = self.text[..wrong.at].rfind('\n').map_or(0, |at| at + 1);
         let column = 1 + self.text[begin..wrong.at].chars().count();

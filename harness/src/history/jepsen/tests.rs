@@ -1,4 +1,4 @@
-//! Small histories of Jepsen, and the calls that they are converted to.
+//! Small histories of Jepsen, and the operations that they are converted to.
 
 use super::super::{Calls, Function, Kind};
 use super::{Read, read_edn, read_lines, value};

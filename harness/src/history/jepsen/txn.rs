@@ -5,7 +5,7 @@ use super::super::shape::{Step, TXN};
 use super::super::{Function, Kind, Place};
 use super::pair::Pair;
 use super::value::json;
-use super::workload::{Made, list};
+use super::workload::{Converted, list};
 use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ const OPERATIONS: [(&str, Function); 5] = [
 ];
 
 /// Converts all transactions to calls.
-pub(super) fn calls(pairs: Vec<Pair>, made: &mut Made) -> Result<Keyword, Place> {
+pub(super) fn calls(pairs: Vec<Pair>, made: &mut Converted) -> Result<Keyword, Place> {
     let change = change(&pairs)?;
     for pair in pairs {
         let asked = operations(&pair.asked, pair.lines.0)?;

@@ -1,4 +1,4 @@
-//! Converts EDN to the values of calls, which are JSON. Equal values stay equal, and different
+//! Converts EDN to the values of operations, which are JSON. Equal values stay equal, and different
 //! values stay different: a value that JSON cannot represent becomes a text that no other value is
 //! converted to.
 

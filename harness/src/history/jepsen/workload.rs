@@ -64,9 +64,9 @@ fn tuple(value: &Edn) -> &Edn {
     }
 }
 
-/// The calls that were converted so far.
+/// The operations that were converted so far.
 #[derive(Default)]
-pub(super) struct Made {
+pub(super) struct Converted {
     pub(super) form: Form,
     pub(super) calls: Vec<Call>,
     names: HashSet<Arc<str>>,
@@ -75,13 +75,13 @@ pub(super) struct Made {
     pub(super) are_texts: bool,
 }
 
-impl Made {
-    /// Room for this many calls.
+impl Converted {
+    /// Room for this many operations.
     pub(super) fn new(form: Form, calls: usize) -> Self {
         Self { form, calls: Vec::with_capacity(calls), ..Self::default() }
     }
 
-    /// Adds a call with this key and these values. Its other fields are those of the pair.
+    /// Adds an operation with this key and these values. Its other fields are those of the pair.
     pub(super) fn push(
         &mut self,
         pair: &Pair,

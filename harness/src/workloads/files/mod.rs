@@ -1,5 +1,5 @@
 //! The workload `files`: small directory trees. Directories are created and never removed. Files in
-//! them are written, read and removed. No call affects two trees.
+//! them are written, read and removed. No operation affects two trees.
 //!
 //! Directory `d` is the key `tree/d/`, and file `d/f` is the key `tree/d/f`.
 

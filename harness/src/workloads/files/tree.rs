@@ -23,7 +23,7 @@ pub(crate) struct Tree<'c> {
 }
 
 impl<'c> Tree<'c> {
-    /// Collects all paths in the calls.
+    /// Collects all paths in the operations.
     pub(crate) fn of(calls: &'c [Call]) -> Self {
         let mut tree = Self::default();
         for (i, call) in calls.iter().enumerate() {
@@ -40,7 +40,8 @@ impl<'c> Tree<'c> {
         tree
     }
 
-    /// The object of a call: the topmost listed directory above it, or else its own directory.
+    /// The object of an operation: the topmost listed directory above it, or else its own
+    /// directory.
     pub(crate) fn object_of(&self, call: &'c Call) -> &'c str {
         let own = match call.f {
             Function::Make | Function::List => &*call.key,
@@ -59,12 +60,12 @@ impl<'c> Tree<'c> {
     }
 
     /// The number of a directory. It differs from every file's number, because each number is the
-    /// index of the call that used the path first.
+    /// index of the operation that used the path first.
     pub(crate) fn directory(&self, path: &str) -> u32 {
         self.directories[path]
     }
 
-    /// The names in the answer to a listing, sorted by number. `None` for an absent directory.
+    /// The names in the response to a listing, sorted by number. `None` for an absent directory.
     pub(crate) fn names(&mut self, answer: &Value) -> Option<Vec<u32>> {
         let names = answer.as_array()?;
         let mut names: Vec<u32> =

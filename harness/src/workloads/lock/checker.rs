@@ -1,6 +1,6 @@
 //! Locks with leases: no two clients hold one lock at a time, and no lease ends early.
 //!
-//! A lease lasts at least its time from the beginning of the call that granted or renewed it,
+//! A lease lasts at least its time from the beginning of the operation that granted or renewed it,
 //! unless its client begins to release it.
 
 use super::{ACQUIRE, DESCRIPTION, Lease, RELEASE, RENEW};
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 /// A lock that was acquired.
 struct Hold<'c> {
     acquired: &'c Call,
-    /// The last call that has extended the lease.
+    /// The last operation that has extended the lease.
     renewed: &'c Call,
     expires: u64,
     released: u64,

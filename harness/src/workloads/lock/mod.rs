@@ -26,7 +26,7 @@ const RENEW: Function = Function::of_workload("renew");
 /// Ends a lease, and so frees its lock.
 const RELEASE: Function = Function::of_workload("release");
 
-/// The value of each call.
+/// The value of each operation.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Lease {
@@ -105,7 +105,8 @@ impl Workload for Lock {
     }
 }
 
-/// The call by which a client has acquired its lock. A lease whose release fails is left to expire.
+/// The operation by which a client has acquired its lock. A lease whose release fails is left to
+/// expire.
 struct Holder(Option<Call>);
 
 impl Generator for Holder {

@@ -1,7 +1,7 @@
 //! Queues of unique elements: none is invented, taken twice, lost or overtaken.
 //!
-//! A dequeue without an answer may have taken any element, so each excuses one that is missing.
-//! After a drain without an answer, a missing element is undecided.
+//! A dequeue without a response may have taken any element, so each excuses one that is missing.
+//! After a drain without a response, a missing element is undecided.
 
 use super::DESCRIPTION;
 use crate::check::{Check, Verdict, call_text, durable, key_text, shortened, value_text};
@@ -14,14 +14,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// An element that came out, or null if the queue was empty.
 #[derive(Clone, Copy)]
-struct Taken<'c> {
+struct Dequeued<'c> {
     element: &'c Value,
     call: &'c Call,
     /// Its position in a final read.
     position: usize,
 }
 
-impl Taken<'_> {
+impl Dequeued<'_> {
     /// Whether it certainly came out before the other.
     fn precedes(&self, other: &Self) -> bool {
         self.call.end < Some(other.call.begin)
@@ -89,22 +89,22 @@ fn keeps_all(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
 }
 
 /// A final read counts as taking out all elements, until the queue is empty.
-fn taken<'c>(calls: &[&'c Call]) -> Result<Vec<Taken<'c>>, Verdict> {
+fn taken<'c>(calls: &[&'c Call]) -> Result<Vec<Dequeued<'c>>, Verdict> {
     let mut all = Vec::new();
     for (i, &call) in calls.iter().enumerate().filter(|(_, call)| call.kind == Kind::Ok) {
         if call.f == DEQUEUE {
-            all.push(Taken { element: &call.answer, call, position: 0 });
+            all.push(Dequeued { element: &call.answer, call, position: 0 });
         } else if call.f == Function::Read {
             let overlaps = || calls[..i].iter().any(|other| other.end > Some(call.begin));
             if !is_drain(call) && (i + 1 < calls.len() || overlaps()) {
                 let process = call.process;
                 return Err(Verdict::undecided(format!(
-                    "process {process} at {}: a queue is read before its last call",
+                    "process {process} at {}: a queue is read before its last operation",
                     call.begin
                 )));
             }
             let elements = call.answer.as_array().into_iter().flatten().chain([&Value::Null]);
-            all.extend(elements.enumerate().map(|(position, element)| Taken {
+            all.extend(elements.enumerate().map(|(position, element)| Dequeued {
                 element,
                 call,
                 position,
@@ -124,7 +124,7 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
         return Err(Verdict::undecided("an element is enqueued twice; each has to be unique"));
     }
     let mut all = taken(calls)?;
-    let mut out: HashMap<&Value, Taken<'_>> = HashMap::new();
+    let mut out: HashMap<&Value, Dequeued<'_>> = HashMap::new();
     for &one in all.iter().filter(|one| !one.element.is_null()) {
         if added.get(one.element).is_none_or(|add| Some(add.begin) > one.call.end) {
             return wrong(one.element, "came out, but had not been enqueued", &[one.call]);
@@ -133,8 +133,8 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
             return wrong(one.element, "came out twice", &[first.call, one.call]);
         }
     }
-    // What was enqueued before this call has to come out first.
-    let after = |one: &Taken<'_>| added.get(one.element).map_or(one.call.begin, |add| add.begin);
+    // What was enqueued before this operation has to come out first.
+    let after = |one: &Dequeued<'_>| added.get(one.element).map_or(one.call.begin, |add| add.begin);
     all.sort_by_key(after);
     let mut acknowledged: Vec<&Call> = of(ENQUEUE).filter(|call| call.end.is_some()).collect();
     acknowledged.sort_by_key(|call| call.end);
@@ -142,7 +142,7 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
     let unknown: Vec<&Call> = of(DEQUEUE).filter(|call| call.end.is_none()).collect();
     let drain = of(Function::Read).find(|call| call.end.is_none());
     let mut result = Ok(());
-    let (mut missing, mut last) = (Vec::new(), None::<Taken<'_>>);
+    let (mut missing, mut last) = (Vec::new(), None::<Dequeued<'_>>);
     for one in &all {
         while let Some(add) = acknowledged.next_if(|add| add.end < Some(after(one))) {
             match out.get(&add.asked) {

@@ -29,7 +29,7 @@ const DESCRIPTION: Description = Description {
     },
     mix: &[(ENQUEUE, 1), (DEQUEUE, 1)],
     check: CheckName::of_workload("queue"),
-    advice: "See the calls on the element below, and whether the leader changed between them.",
+    advice: "See the operations on the element below, and whether the leader changed between them.",
     local_reads: &[Extra::LocalRead],
     ..Description::USUAL
 };

@@ -4,7 +4,7 @@ use super::generator::{Call, Choices, Generator, Mix};
 use super::requests::{self, Outcome};
 use super::workload::{Description, Workload};
 use crate::Result;
-use crate::check::direct::{self, Wrong};
+use crate::check::direct::{self, Contradiction};
 use crate::check::operation::{Model, Object, Values};
 use crate::check::state::{Action, State, Val};
 use crate::check::{Budget, Check, Judgement, Watch, objects};
@@ -105,7 +105,7 @@ pub(crate) fn check(objects: &[Object<'_>]) -> Check {
 }
 
 /// Finds two reads of a set of which neither contains the other.
-fn fork<'o>(object: &'o Object<'o>) -> Wrong<'o> {
+fn fork<'o>(object: &'o Object<'o>) -> Contradiction<'o> {
     let reads = object.operations.iter().filter_map(|read| match &read.action {
         Action::ReadSet(elements) if read.judged => Some((elements, read)),
         _ => None,

@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, HashMap};
 /// The changes whose revisions are known.
 #[derive(Default)]
 struct Log<'c> {
-    /// Each with the first call that showed it.
+    /// Each with the first operation that showed it.
     changes: BTreeMap<u64, (Change, &'c Call)>,
-    /// The calls that may have given a key a value, or removed it.
+    /// The operations that may have given a key a value, or removed it.
     causes: HashMap<(String, Value), Vec<&'c Call>>,
     /// The revisions at which that happened.
     revisions: HashMap<(String, Value), Vec<u64>>,

@@ -3,7 +3,7 @@
 //! Each reads and updates its state for this direction of the flow, or for the link.
 
 use super::random::{self, Draw};
-use crate::rules::table::{Delay, Lot, Rate, Reorder, Slot};
+use crate::rules::table::{Delay, Probability, Rate, Reorder, Slot};
 use crate::time::Nanos;
 
 /// How a payload is changed; everything random is drawn already.
@@ -32,7 +32,7 @@ pub struct Copies {
 }
 
 /// Whether an action with this chance hits. `draw` is the draw for it.
-pub(super) fn hits(lot: Lot, seed: u64, draw: Draw, memory: &mut [u64]) -> bool {
+pub(super) fn hits(lot: Probability, seed: u64, draw: Draw, memory: &mut [u64]) -> bool {
     if lot.share >= 1 << 32 {
         return true;
     }

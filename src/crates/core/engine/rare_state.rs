@@ -5,8 +5,8 @@ use super::Facts;
 use crate::observe::{self, Leaders};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::table::{
-    Action, Bounds, Hold, Masks, MessageFilter, Narrow, NodeBits, On, OpenSides, ResolvedSides,
-    Role, Rule, Until, Window,
+    Action, Bounds, Hold, Masks, MessageFilter, NodeBits, On, OpenSides, PacketConditions,
+    ResolvedSides, Role, Rule, Until, Window,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -24,7 +24,7 @@ pub(super) struct Planned {
 /// The additional state of a rule.
 #[derive(Clone, Debug)]
 pub(super) struct Special {
-    narrow: Narrow,
+    narrow: PacketConditions,
     /// How it holds packets, if it does.
     pub(super) hold: Option<Hold>,
     /// Whether its hold has ended in this activation.

@@ -19,7 +19,7 @@ pub const TIMEOUT: Nanos = Nanos::from_secs(1);
 pub struct Question {
     /// The flow it is about; returned with the answer.
     pub flow: FlowId,
-    /// The flow's generation; an answer to an older one is ignored.
+    /// The flow's generation; a response to an older one is ignored.
     pub generation: u32,
     /// Transport.
     pub proto: Proto,

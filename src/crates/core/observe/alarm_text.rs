@@ -126,12 +126,12 @@ pub(super) fn kind(kind: Kind) -> &'static str {
         Kind::Snapshot => "a snapshot",
         Kind::TimeoutNow => "an order to start an election",
         Kind::VoteRequest => "a vote request",
-        Kind::VoteAnswer => "an answer to a vote request",
+        Kind::VoteResponse => "a response to a vote request",
         Kind::PreVoteRequest => "a pre-vote request",
-        Kind::PreVoteAnswer => "an answer to a pre-vote request",
-        Kind::AppendAnswer => "an answer to an append",
-        Kind::HeartbeatAnswer => "an answer to a heartbeat",
-        Kind::SnapshotAnswer => "an answer to a snapshot",
+        Kind::PreVoteResponse => "a response to a pre-vote request",
+        Kind::AppendResponse => "a response to an append",
+        Kind::HeartbeatResponse => "a response to a heartbeat",
+        Kind::SnapshotResponse => "a response to a snapshot",
         Kind::Other => "a message",
     }
 }

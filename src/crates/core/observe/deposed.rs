@@ -18,7 +18,7 @@
 
 use super::alarm::{Alarm, Context, Invariant};
 use super::alarm_text::{self, Names};
-use super::{Keep, Seen};
+use super::{Seen, SharedMessage};
 use crate::time::Nanos;
 use crate::wire::{Kind, Position, Way};
 use rustc_hash::FxHashMap;
@@ -32,7 +32,7 @@ const KEPT_MAX: usize = 256;
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
-struct Talk {
+struct Direction {
     /// Appends, heartbeats and snapshots that were not answered yet.
     under_way: u32,
     /// The highest term that the sender used in this direction, and the first message of that term,
@@ -43,13 +43,13 @@ struct Talk {
 /// How the receiver answered an append.
 #[derive(Debug)]
 enum AppendResult {
-    /// No answer was seen yet. `alone`: the next answer on the connection is to this append.
+    /// No response was seen yet. `alone`: the next answer on the connection is to this append.
     Awaited {
         alone: bool,
     },
     Accepted(Arc<Seen>),
     Rejected(Arc<Seen>),
-    /// An answer was seen that may be to an earlier append.
+    /// A response was seen that may be to an earlier append.
     Unclear,
 }
 
@@ -81,7 +81,7 @@ enum Outcome {
 /// The deposed leaders of one group.
 #[derive(Debug, Default)]
 pub(super) struct Deposed {
-    talks: FxHashMap<(u64, Way), Talk>,
+    talks: FxHashMap<(u64, Way), Direction>,
     /// Requests may be missing here for connections that were opened before this time.
     since: Nanos,
     late: Vec<Late>,
@@ -93,7 +93,7 @@ impl Deposed {
     pub(super) fn follow(
         &mut self,
         term: u64,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) -> Option<Arc<Seen>> {
         let seen = keep.seen;
@@ -130,7 +130,7 @@ impl Deposed {
         before: Option<Arc<Seen>>,
         beyond: Option<Arc<Seen>>,
         has_learnt: bool,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
     ) {
         let seen = keep.seen;
         let is_whole = seen.opened.is_some_and(|opened| opened >= self.since);
@@ -156,7 +156,7 @@ impl Deposed {
         }
     }
 
-    fn answered(&mut self, term: u64, keep: &mut Keep<'_>, context: &mut Context<'_>) {
+    fn answered(&mut self, term: u64, keep: &mut SharedMessage<'_>, context: &mut Context<'_>) {
         let seen = keep.seen;
         for late in &mut self.late {
             let AppendResult::Awaited { alone } = late.answer else { continue };
@@ -279,5 +279,5 @@ const fn is_request(kind: Kind) -> bool {
 }
 
 const fn is_answer(kind: Kind) -> bool {
-    matches!(kind, Kind::AppendAnswer | Kind::HeartbeatAnswer | Kind::SnapshotAnswer)
+    matches!(kind, Kind::AppendResponse | Kind::HeartbeatResponse | Kind::SnapshotResponse)
 }

@@ -12,6 +12,7 @@ use crate::time::Nanos;
 use crate::wire::{
     Entry, Group, Kind, Member, Message, Position, Protocol, Quirks, Way, protocols,
 };
+use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 
@@ -227,10 +228,6 @@ struct SeenLine {
     granted: Option<bool>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     for_read: bool,
-}
-
-fn is_zero<T: Default + PartialEq>(n: &T) -> bool {
-    *n == T::default()
 }
 
 impl SeenLine {

@@ -3,7 +3,7 @@
 use super::alarm::{Context, Invariant};
 use super::incarnations::{Incarnations, Place};
 use super::results::{ELECTIONS_MAX, Election, GroupSeen};
-use super::{Keep, Seen, alarm_text};
+use super::{Seen, SharedMessage, alarm_text};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Member, Position};
@@ -28,7 +28,7 @@ const CANDIDATES_MAX: usize = 16;
 /// Limit of members of a group whose terms and requests are remembered.
 const MEMBERS_MAX: usize = 1_024;
 
-/// The sender of a message: a member, or its node if the answers do not contain the member's id.
+/// The sender of a message: a member, or its node if the responses do not contain the member's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Who {
     Member(Member),
@@ -155,7 +155,7 @@ impl GroupState {
         place: Place,
         term: u64,
         exact: bool,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let Some(own) = place.incarnation else { return };
@@ -241,7 +241,7 @@ impl GroupState {
         &mut self,
         voter: Voter,
         term: u64,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) -> bool {
         let Some(member) = keep.seen.message.from else { return false };
@@ -265,12 +265,12 @@ impl GroupState {
     ///
     /// The vote counts only if the candidate was seen to request votes in that term, and in none
     /// above it: NATS 2.9 answers with the term that it had before it received the candidate's, and
-    /// such an answer proves nothing about the term that it contains.
+    /// such a response proves nothing about the term that it contains.
     pub(super) fn grant(
         &mut self,
         voter: Voter,
         term: u64,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let Some(candidate) = keep.seen.message.to else { return };
@@ -284,7 +284,7 @@ impl GroupState {
         voter: Voter,
         term: u64,
         candidate: Member,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let Some(vote) = self.votes.get(&(voter, term)) else {
@@ -326,7 +326,7 @@ impl GroupState {
         &mut self,
         member: Member,
         term: u64,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) -> bool {
         let Some(led) = self.leaders.get(&term) else {
@@ -385,7 +385,7 @@ impl GroupState {
         terms.dedup();
         let mut votes: FxHashMap<(u64, Member), FxHashSet<Voter>> = FxHashMap::default();
         for ((voter, term), vote) in &self.votes {
-            if vote.seen.message.kind == Kind::VoteAnswer {
+            if vote.seen.message.kind == Kind::VoteResponse {
                 votes.entry((*term, vote.candidate)).or_default().insert(*voter);
             }
         }

@@ -6,7 +6,7 @@
 //! - A message that is seen before the first border was sent before it.
 //! - A connection that was opened after a border belongs to a process after it.
 //! - A message that is seen after a border, on a connection from before it, may come from the
-//!   buffers of the old process, or be the new process's answer to a SYN that was delayed. It is
+//!   buffers of the old process, or be the new process's response to a SYN that was delayed. It is
 //!   attributed to no process.
 //! - A message that is seen after an end, and before it is reported how the node came back, proves
 //!   nothing: the data may be gone.

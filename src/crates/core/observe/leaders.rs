@@ -60,7 +60,7 @@ impl Turn {
     pub fn as_message(self, group: Group) -> (NodeId, Message) {
         let (node, kind) = match self {
             Self::LeaderElected { node, .. } => (node, Kind::Heartbeat),
-            Self::TermChange { by, .. } => (by, Kind::HeartbeatAnswer),
+            Self::TermChange { by, .. } => (by, Kind::HeartbeatResponse),
             Self::ElectionStarted { node, .. } => (node, Kind::VoteRequest),
             Self::FirstEntry { node, .. } => (node, Kind::Append),
         };
@@ -116,11 +116,12 @@ pub enum Role {
 /// The term of a message, if its sender has adopted that term. `None` for a term that a pre-vote
 /// only asks about, for terms of old entries, and for unknown groups.
 ///
-/// An answer to a pre-vote proves no term, whether granted or refused: hashicorp/raft refuses with
+/// A response to a pre-vote proves no term, whether granted or refused: hashicorp/raft refuses with
 /// the term that it was asked about, etcd with its own.
 #[must_use]
 pub fn adopted_term(message: &Message) -> Option<u64> {
-    let adopted = !matches!(message.kind, Kind::PreVoteRequest | Kind::PreVoteAnswer | Kind::Other);
+    let adopted =
+        !matches!(message.kind, Kind::PreVoteRequest | Kind::PreVoteResponse | Kind::Other);
     message.term.filter(|&term| adopted && term > 0 && message.group != Group::UNKNOWN)
 }
 

@@ -36,7 +36,7 @@ use super::deposed::Deposed;
 use super::group::{GroupState, Voter};
 use super::incarnations::Place;
 use super::store::{Fact, Store};
-use super::{Keep, Seen, alarm_text};
+use super::{Seen, SharedMessage, alarm_text};
 use crate::wire::{Kind, Member, Position, Way};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ struct Claim {
 
 /// The last exact commit index that a leader sent in one direction of a connection.
 #[derive(Debug)]
-struct Rising {
+struct LastCommit {
     term: u64,
     member: Member,
     commit: u64,
@@ -77,7 +77,7 @@ pub(super) struct Logs {
     id: u32,
     claims: BTreeMap<u64, Claim>,
     contested: BTreeSet<u64>,
-    rising: FxHashMap<(u64, Way), Rising>,
+    rising: FxHashMap<(u64, Way), LastCommit>,
     pub(super) deposed: Deposed,
 }
 
@@ -109,7 +109,7 @@ impl Logs {
         store: &mut Store,
         member: Member,
         term: u64,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let message = &keep.seen.message;
@@ -142,7 +142,7 @@ impl Logs {
         store: &Store,
         sender: Sender,
         before: Option<Arc<Seen>>,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &Context<'_>,
     ) -> bool {
         let Sender { voter, place, term } = sender;
@@ -183,7 +183,7 @@ impl Logs {
         leader_term: u64,
         at: Position,
         hash: Option<u64>,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         self.deposed.learnt(at, context);
@@ -271,7 +271,7 @@ impl Logs {
         state: &GroupState,
         store: &Store,
         declared: Declared,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let Declared { member, term, commit } = declared;
@@ -355,7 +355,7 @@ impl Logs {
         &mut self,
         store: &Store,
         declared: Declared,
-        keep: &mut Keep<'_>,
+        keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let Declared { member, term, commit } = declared;
@@ -391,12 +391,18 @@ impl Logs {
         } else if self.rising.len() >= RISING_MAX {
             self.rising.clear();
         }
-        self.rising.insert(way, Rising { term, member, commit, seen: keep.arc() });
+        self.rising.insert(way, LastCommit { term, member, commit, seen: keep.arc() });
     }
 }
 
 /// Raises an alarm: a leader reports two different terms for one index of its own log.
-fn changed_own(fact: &Fact, at: Position, term: u64, keep: &Keep<'_>, context: &mut Context<'_>) {
+fn changed_own(
+    fact: &Fact,
+    at: Position,
+    term: u64,
+    keep: &SharedMessage<'_>,
+    context: &mut Context<'_>,
+) {
     let now = keep.seen;
     context.alarms.made(Invariant::LeaderAppendOnly);
     context.alarms.raise(Invariant::LeaderAppendOnly, (term, 0), &[&fact.seen, now], || {
@@ -415,7 +421,7 @@ fn changed_own(fact: &Fact, at: Position, term: u64, keep: &Keep<'_>, context: &
 }
 
 /// Raises an alarm: there are two different entries with the same index and term.
-fn mismatch(fact: &Fact, at: Position, keep: &Keep<'_>, context: &mut Context<'_>) {
+fn mismatch(fact: &Fact, at: Position, keep: &SharedMessage<'_>, context: &mut Context<'_>) {
     let now = keep.seen;
     let key = (at.index, at.term);
     context.alarms.raise(Invariant::LogMatching, key, &[&fact.seen, now], || {

@@ -79,12 +79,12 @@ pub struct Observer {
 }
 
 /// A message, and its one shared copy, which is made when it is first needed.
-struct Keep<'a> {
+struct SharedMessage<'a> {
     seen: &'a Seen,
     arc: Option<Arc<Seen>>,
 }
 
-impl Keep<'_> {
+impl SharedMessage<'_> {
     fn arc(&mut self) -> Arc<Seen> {
         Arc::clone(self.arc.get_or_insert_with(|| Arc::new(self.seen.clone())))
     }
@@ -195,7 +195,7 @@ impl Observer {
             let made = self.alarms.tests(invariant);
             let stand = match self.alarms.count(invariant) {
                 0 if is_open && invariant == Invariant::LeaderCompleteness => InvariantState::Open(
-                    "a deposed leader sent an append, and no answer to it was seen",
+                    "a deposed leader sent an append, and no response to it was seen",
                 ),
                 0 if made == 0 => InvariantState::NotMade(invariant.unmet()),
                 0 => InvariantState::Holds(made),
@@ -237,14 +237,14 @@ impl Observer {
         let Some(voter) = Voter::of(seen, place) else { return };
         let Self { names, lives, alarms, .. } = self;
         let context = &mut Context { names, lives, alarms };
-        let mut keep = Keep { seen, arc: None };
+        let mut keep = SharedMessage { seen, arc: None };
         let mut moments = [None; 2];
         if term > state.term {
             state.term = term;
             moments[0] = Some(What::TermChange { group: state.group, term });
         }
         let exact =
-            !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendAnswer);
+            !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendResponse);
         state.hold_terms(voter, place, term, exact, &mut keep, context);
         let before = logs.deposed.follow(term, &mut keep, context);
         match (message.kind, message.from) {
@@ -255,7 +255,7 @@ impl Observer {
                 }
                 logs.elected(state, term, context);
             }
-            (Kind::VoteAnswer, _) if message.granted == Some(true) => {
+            (Kind::VoteResponse, _) if message.granted == Some(true) => {
                 state.grant(voter, term, &mut keep, context);
             }
             (kind, Some(leader)) if kind.is_leaders() => {

@@ -135,12 +135,6 @@ pub struct Watched {
 }
 
 impl Watched {
-    /// The highest term of all groups.
-    #[must_use]
-    pub fn highest_term(&self) -> u64 {
-        self.groups.iter().map(|group| group.term).max().unwrap_or(0)
-    }
-
     /// The state of one invariant.
     #[must_use]
     pub fn state_of(&self, invariant: Invariant) -> Option<InvariantState> {

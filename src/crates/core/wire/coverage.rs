@@ -1,6 +1,7 @@
 //! How much of the traffic was read.
 
 use super::message::Kind;
+use raftq_common::number::is_zero;
 
 /// What was read, and what was not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -43,11 +44,6 @@ pub(super) const STOPPED: &str = "raftq was stopped";
 
 /// How the reasons begin that say nothing about what a connection carries.
 const MAY_HIDE_RAFT: [&str; 5] = ["TLS", "compressed", MISSING, TOO_MUCH, STOPPED];
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
-fn is_zero(n: &u64) -> bool {
-    *n == 0
-}
 
 impl Coverage {
     /// Adds what was read of one connection. It carries something other than Raft if it has no

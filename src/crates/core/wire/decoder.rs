@@ -75,7 +75,7 @@ pub trait Decoder: Send + std::fmt::Debug {
     /// once, in the step that processes its last byte, or skips it.
     ///
     /// It must not panic, whatever the bytes, nor allocate by a size that they contain.
-    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Known, emit: Emit<'_>) -> Step;
+    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step;
 
     /// The framing of a direction is lost: bytes are missing or invalid, or the connection was
     /// joined in the middle. The decoder forgets the framing, and the values that messages inherit.
@@ -87,9 +87,9 @@ pub trait Decoder: Send + std::fmt::Debug {
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize>;
 }
 
-/// A request whose answer is another message, maybe on another connection.
+/// A request whose response is another message, maybe on another connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct PendingRequest {
     /// The kind of the request.
     pub kind: Kind,
     /// Its group.
@@ -105,13 +105,13 @@ const QUESTIONS_MAX: usize = 4_096;
 
 /// What all connections of a cluster share: bounded, the oldest is forgotten.
 #[derive(Debug)]
-pub struct Known {
-    questions: HashMap<u64, Question, FxBuildHasher>,
+pub struct Shared {
+    questions: HashMap<u64, PendingRequest, FxBuildHasher>,
     order: Vec<u64>,
     hand: usize,
 }
 
-impl Default for Known {
+impl Default for Shared {
     fn default() -> Self {
         Self {
             // Below half of its capacity the map cleans up after removals in place.
@@ -122,9 +122,9 @@ impl Default for Known {
     }
 }
 
-impl Known {
-    /// Remembers a question by a key that its answer will have.
-    pub fn asked(&mut self, key: u64, question: Question) {
+impl Shared {
+    /// Remembers a question by a key that its response will have.
+    pub fn asked(&mut self, key: u64, question: PendingRequest) {
         if self.questions.insert(key, question).is_some() {
             return;
         }
@@ -137,9 +137,9 @@ impl Known {
         self.hand = (self.hand + 1) % QUESTIONS_MAX;
     }
 
-    /// The question of an answer. One question may have several answers.
+    /// The question of a response. One question may have several responses.
     #[must_use]
-    pub fn question(&self, key: u64) -> Option<&Question> {
+    pub fn question(&self, key: u64) -> Option<&PendingRequest> {
         self.questions.get(&key)
     }
 }

@@ -2,7 +2,7 @@
 //! whether the framing is lost.
 
 use super::coverage::{self, Coverage};
-use super::decoder::{Decoder, KEPT_MAX, Known, Step, Way};
+use super::decoder::{Decoder, KEPT_MAX, Shared, Step, Way};
 use super::message::{Entry, Message};
 use super::stream::Piece;
 use crate::time::Nanos;
@@ -20,7 +20,7 @@ pub(super) struct Reading<'a> {
     pub(super) at: Nanos,
     pub(super) way: Way,
     pub(super) decoder: &'a mut dyn Decoder,
-    pub(super) known: &'a mut Known,
+    pub(super) known: &'a mut Shared,
     pub(super) coverage: &'a mut Coverage,
     pub(super) emit: &'a mut dyn FnMut(&Message, &[Entry]),
 }

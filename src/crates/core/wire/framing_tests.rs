@@ -1,6 +1,6 @@
 //! A framing with a scripted decoder: the bytes that it gets, and when it is informed of a loss.
 
-use super::decoder::{Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use super::decoder::{Decoder, Emit, KEPT_MAX, Shared, Step, Way};
 use super::framing::{Framing, Reading};
 use super::stream::Piece;
 use super::*;
@@ -16,7 +16,7 @@ struct ScriptedDecoder {
 }
 
 impl Decoder for ScriptedDecoder {
-    fn step(&mut self, _: Way, bytes: &[u8], _: &mut Known, _: Emit<'_>) -> Step {
+    fn step(&mut self, _: Way, bytes: &[u8], _: &mut Shared, _: Emit<'_>) -> Step {
         self.seen.push(String::from_utf8_lossy(bytes).into_owned());
         self.steps.pop_front().unwrap_or(Step::Took(bytes.len()))
     }
@@ -47,7 +47,7 @@ fn run(
         at: Nanos::ZERO,
         way: Way::There,
         decoder: &mut puppet,
-        known: &mut Known::default(),
+        known: &mut Shared::default(),
         coverage: &mut coverage,
         emit: &mut |_, _| (),
     };

@@ -29,7 +29,7 @@ impl Group {
     /// The only group of its cluster.
     pub const ONLY: Self = Self { len: 0, text: [0; NAME_MAX] };
 
-    /// The group of an answer whose question was not seen. No real group has this name.
+    /// The group of a response whose question was not seen. No real group has this name.
     pub const UNKNOWN: Self = {
         let mut text = [0; NAME_MAX];
         text[0] = b'?';
@@ -110,24 +110,24 @@ impl Groups {
 pub enum Kind {
     /// A candidate asks for a vote.
     VoteRequest,
-    /// The answer to that.
-    VoteAnswer,
+    /// The response to that.
+    VoteResponse,
     /// A member asks whether it would get a vote in the next term, which it has not adopted.
     PreVoteRequest,
-    /// The answer to that.
-    PreVoteAnswer,
+    /// The response to that.
+    PreVoteResponse,
     /// A leader replicates: previous position, entries (maybe none), commit index.
     Append,
-    /// The answer to that.
-    AppendAnswer,
+    /// The response to that.
+    AppendResponse,
     /// A leader announces that it leads, and nothing else.
     Heartbeat,
-    /// The answer to that.
-    HeartbeatAnswer,
+    /// The response to that.
+    HeartbeatResponse,
     /// A leader sends its state instead of entries.
     Snapshot,
-    /// The answer to that, where it has a message of its own.
-    SnapshotAnswer,
+    /// The response to that, where it has a message of its own.
+    SnapshotResponse,
     /// A leader asks a follower to start an election at once.
     TimeoutNow,
     /// Any other: forwarded proposals, read indexes, keep-alives, catch-up.
@@ -138,15 +138,15 @@ impl Kind {
     /// All of them.
     pub const ALL: [Self; 12] = [
         Self::VoteRequest,
-        Self::VoteAnswer,
+        Self::VoteResponse,
         Self::PreVoteRequest,
-        Self::PreVoteAnswer,
+        Self::PreVoteResponse,
         Self::Append,
-        Self::AppendAnswer,
+        Self::AppendResponse,
         Self::Heartbeat,
-        Self::HeartbeatAnswer,
+        Self::HeartbeatResponse,
         Self::Snapshot,
-        Self::SnapshotAnswer,
+        Self::SnapshotResponse,
         Self::TimeoutNow,
         Self::Other,
     ];
@@ -156,15 +156,15 @@ impl Kind {
     pub const fn word(self) -> &'static str {
         match self {
             Self::VoteRequest => "vote_request",
-            Self::VoteAnswer => "vote_answer",
+            Self::VoteResponse => "vote_answer",
             Self::PreVoteRequest => "pre_vote_request",
-            Self::PreVoteAnswer => "pre_vote_answer",
+            Self::PreVoteResponse => "pre_vote_answer",
             Self::Append => "append_entries",
-            Self::AppendAnswer => "append_answer",
+            Self::AppendResponse => "append_answer",
             Self::Heartbeat => "heartbeat",
-            Self::HeartbeatAnswer => "heartbeat_answer",
+            Self::HeartbeatResponse => "heartbeat_answer",
             Self::Snapshot => "snapshot",
-            Self::SnapshotAnswer => "snapshot_answer",
+            Self::SnapshotResponse => "snapshot_answer",
             Self::TimeoutNow => "timeout_now",
             Self::Other => "other",
         }
@@ -202,9 +202,10 @@ pub struct Message {
     pub kind: Kind,
     /// Its group.
     pub group: Group,
-    /// The term that its sender is in. For a pre-vote request and its answer it is the term in the
-    /// message, which its sender may not have adopted ([`crate::observe::adopted_term`]). `None` if
-    /// the message has none, if it may be another one, or if an inherited one is not known yet.
+    /// The term that its sender is in. For a pre-vote request and its response it is the term in
+    /// the message, which its sender may not have adopted ([`crate::observe::adopted_term`]).
+    /// `None` if the message has none, if it may be another one, or if an inherited one is not
+    /// known yet.
     pub term: Option<u64>,
     /// Its sender.
     pub from: Option<Member>,
@@ -213,8 +214,8 @@ pub struct Message {
     /// Append: the position before its first entry. Vote and pre-vote requests: the last one in the
     /// candidate's log. Snapshot: the last one that it covers.
     pub previous: Option<Position>,
-    /// Answers to appends, heartbeats and snapshots: their index, as the protocol defines it (etcd:
-    /// the last that matches, or the one that was rejected).
+    /// Responses to appends, heartbeats and snapshots: their index, as the protocol defines it
+    /// (etcd: the last that matches, or the one that was rejected).
     pub index: Option<u64>,
     /// Number of its entries; those with a known hash are returned next to the message. A lower
     /// bound if the message is too large to be kept whole ([`super::decoder::KEPT_MAX`]).
@@ -222,7 +223,7 @@ pub struct Message {
     /// The commit index in the message: a lower bound of the sender's, and in a heartbeat of etcd
     /// not more than the receiver is known to have.
     pub commit: Option<u64>,
-    /// Answers: granted, or accepted.
+    /// Responses: granted, or accepted.
     pub granted: Option<bool>,
     /// Whether it asks for a read index, returns one, or is a heartbeat or answer that confirms
     /// one.

@@ -40,7 +40,7 @@ mod stream_tests;
 mod test_driver;
 
 pub use coverage::Coverage;
-pub use decoder::{Connection, Decoder, Emit, Known, Step, Way};
+pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 pub use listener::Listener;
 pub use message::{Entry, Group, Groups, Kind, Member, Message, Position};
 pub use protocol::{Protocol, Quirks};

@@ -11,7 +11,7 @@
 //! these bytes together ([`KEPT_ALL_MAX`]).
 
 use super::coverage::{self, Coverage};
-use super::decoder::{Connection, Decoder, Known, Way};
+use super::decoder::{Connection, Decoder, Shared, Way};
 use super::decrypt::{Decryption, Decryptor};
 use super::framing::{Framing, Reading};
 use super::message::{Entry, Kind, Message};
@@ -98,7 +98,7 @@ pub struct Reader {
     flows: Vec<Flow>,
     by_ends: HashMap<[Endpoint; 2], usize, FxBuildHasher>,
     next_id: u64,
-    known: Known,
+    known: Shared,
     /// Of the connections that are not in `flows` any more.
     coverage: Coverage,
     /// Bytes of memory that all directions use.
@@ -117,7 +117,7 @@ impl Reader {
             // Below half of its capacity the map cleans up after removals in place.
             by_ends: HashMap::with_capacity_and_hasher(FLOWS_MAX * 2, FxBuildHasher),
             next_id: 0,
-            known: Known::default(),
+            known: Shared::default(),
             coverage: Coverage::default(),
             kept: 0,
         }
@@ -335,7 +335,7 @@ impl Flow {
 }
 
 /// Forgets what a direction keeps; its framing is lost.
-fn give_way(flow: &mut Flow, way: Way, why: &'static str, at: Nanos, known: &mut Known) {
+fn give_way(flow: &mut Flow, way: Way, why: &'static str, at: Nanos, known: &mut Shared) {
     let coverage = &mut flow.coverage;
     let Direction { stream, framing } = &mut flow.directions[way.index()];
     stream.release();

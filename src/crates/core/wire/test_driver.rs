@@ -1,7 +1,7 @@
 //! A loop for tests of decoders: it keeps incomplete messages, and checks that the decoder does
 //! what the trait requires.
 
-use super::decoder::{Connection, Decoder, KEPT_MAX, Known, Step, Way};
+use super::decoder::{Connection, Decoder, KEPT_MAX, Shared, Step, Way};
 use super::message::{Entry, Message};
 use crate::packet::Endpoint;
 
@@ -11,7 +11,7 @@ pub(super) type Decoded = (Way, Message, Vec<Entry>);
 /// A decoder, and the messages that it has returned.
 pub(super) struct Driven<D> {
     pub(super) decoder: D,
-    pub(super) known: Known,
+    pub(super) known: Shared,
     pub(super) decoded: Vec<Decoded>,
     /// Why the framing of a direction is lost, if it is.
     pub(super) lost: [Option<&'static str>; 2],
@@ -21,7 +21,7 @@ pub(super) struct Driven<D> {
 
 impl<D: Decoder> Driven<D> {
     pub(super) fn new(decoder: D) -> Self {
-        let known = Known::default();
+        let known = Shared::default();
         Self {
             decoder,
             known,

@@ -201,6 +201,12 @@ pub struct Report {
     unlisted: usize,
 }
 
+impl From<Report> for raftq_common::Error {
+    fn from(report: Report) -> Self {
+        Self::input(report.render(false).trim_end())
+    }
+}
+
 impl Report {
     /// A report whose diagnostics have no place in a file.
     #[must_use]

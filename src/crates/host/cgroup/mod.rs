@@ -10,7 +10,7 @@ pub(crate) use tree::{release, remove};
 
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::process::Stat;
-use raftq_kernel::recovery::undo::{Change, Known, Recorded, put_back};
+use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded, put_back};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -66,7 +66,7 @@ pub struct Group {
     pub path: PathBuf,
     pub(crate) is_v2: bool,
     /// The processes that it is for.
-    pub(crate) processes: Vec<Known>,
+    pub(crate) processes: Vec<ProcessId>,
     inode: u64,
     hierarchy: Hierarchy,
     /// The record of the group, if raftq has made it.
@@ -91,7 +91,7 @@ impl Group {
         let mut all = Vec::new();
         let _lock = tree::lock(&hierarchy.mount);
         let mut homes: BTreeMap<PathBuf, Vec<u32>> = BTreeMap::new();
-        for &pid in processes.iter().filter(|pid| Known::of(**pid).is_some()) {
+        for &pid in processes.iter().filter(|pid| ProcessId::of(**pid).is_some()) {
             let Some(mut home) = hierarchy.group_of(pid) else { continue };
             if home.ends_with(tree::OTHERS) {
                 home.pop();
@@ -116,7 +116,7 @@ impl Group {
                 inode: path.metadata().context(failed)?.ino(),
                 path: path.clone(),
                 is_v2: hierarchy.is_v2(),
-                processes: pids.iter().filter_map(|pid| Known::of(*pid)).collect(),
+                processes: pids.iter().filter_map(|pid| ProcessId::of(*pid)).collect(),
                 hierarchy: hierarchy.clone(),
                 made,
                 settings: BTreeMap::new(),

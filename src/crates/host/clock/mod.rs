@@ -25,7 +25,7 @@ use findings::Findings;
 use patch::{Memory, Plan};
 use raftq_common::error::{Context, Result};
 use raftq_common::host_fault::Skew;
-use raftq_kernel::recovery::undo::{Change, Known, Recorded};
+use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded};
 use shift::{Skews, real};
 use std::collections::BTreeMap;
 use tracer::Tracing;
@@ -61,7 +61,7 @@ impl Clocks {
     pub(crate) fn adopt(&mut self, processes: &[u32]) -> Result<()> {
         let Some(Traced { tracing, mark, records }) = &mut self.traced else { return Ok(()) };
         if !processes.is_empty() {
-            let processes = processes.iter().filter_map(|pid| Known::of(*pid)).collect();
+            let processes = processes.iter().filter_map(|pid| ProcessId::of(*pid)).collect();
             records.push(crate::record(&Change::Clocks { mark: *mark, processes })?);
         }
         let found = tracing.apply(&self.skews, processes)?;
@@ -89,8 +89,8 @@ impl Clocks {
 }
 
 /// Sets right the clocks that a killed helper has left wrong. Returns the number of processes.
-pub(crate) fn reset(mark: u32, adopted: &[Known]) -> Result<usize> {
-    for pid in adopted.iter().filter_map(Known::pid) {
+pub(crate) fn reset(mark: u32, adopted: &[ProcessId]) -> Result<usize> {
+    for pid in adopted.iter().filter_map(ProcessId::pid) {
         Memory::of(pid).context(|| format!("the memory of process {pid}"))?;
     }
     let plan = Plan::new(mark).context(|| "the vDSO".into())?;

@@ -2,7 +2,7 @@
 
 use super::PAGE;
 use fastrand::Rng;
-use raftq_common::host_fault::{Damage, Harm};
+use raftq_common::host_fault::{Damage, FileDamage};
 use rustix::fs::{SeekFrom, seek};
 use std::fs::{self, File};
 use std::io;
@@ -90,14 +90,14 @@ fn harm(file: &File, damage: &Damage, rng: &mut Rng) -> io::Result<Vec<u64>> {
         }
     }
     let Some(end) = used.last().map(|(at, len)| at + *len as u64) else { return Ok(Vec::new()) };
-    if damage.how == Harm::Truncate {
+    if damage.how == FileDamage::Truncate {
         let left = damage.count.map_or_else(|| rng.u64(..end), |count| end.saturating_sub(count));
         return file.set_len(left).map(|()| vec![left]);
     }
     let once = |_| {
         let (mut at, len) = used[rng.usize(..used.len())];
-        let mut bytes = vec![0; if damage.how == Harm::Flip { 1 } else { len }];
-        if damage.how == Harm::Flip {
+        let mut bytes = vec![0; if damage.how == FileDamage::Flip { 1 } else { len }];
+        if damage.how == FileDamage::Flip {
             at += rng.u64(..len as u64);
             file.read_exact_at(&mut bytes, at)?;
             bytes[0] ^= 1 << rng.u8(..8);

@@ -5,7 +5,7 @@ use super::cache::Cache;
 use super::faults::Faults;
 use super::files::identity;
 use super::inodes::{Inodes, attributes};
-use super::passthrough::{Below, CHANGE};
+use super::passthrough::{Backend, CHANGE};
 use super::{nameless, path_of};
 use crate::lock;
 use fuser::{
@@ -35,13 +35,13 @@ const TTL: Duration = Duration::from_millis(100);
 type Listing = Vec<(u64, FileType, OsString)>;
 
 pub(super) struct Layer {
-    below: Arc<Below>,
+    below: Arc<Backend>,
     /// The entries of open directories. They keep their places while a program removes some.
     listings: Mutex<HashMap<u64, Listing>>,
     opened: AtomicU64,
 }
 
-/// Sends the error of a result, or the answer for its value.
+/// Sends the error of a result, or the response for its value.
 macro_rules! reply {
     ($reply:ident, $result:expr) => {
         reply!($reply, $result, () => $reply.ok())
@@ -75,7 +75,7 @@ fn xattr(reply: ReplyXattr, size: u32, read: impl FnOnce(&mut [u8]) -> io::Resul
 
 impl Layer {
     pub(super) fn new(root: File, cache: Arc<Cache>, faults: Arc<Faults>) -> Self {
-        let below = Arc::new(Below { inodes: Inodes::new(root), cache, faults });
+        let below = Arc::new(Backend { inodes: Inodes::new(root), cache, faults });
         Self { below, listings: Mutex::default(), opened: AtomicU64::new(0) }
     }
 
@@ -151,7 +151,7 @@ impl Filesystem for Layer {
             TimeOrNow::SpecificTime(time) => time,
             TimeOrNow::Now => SystemTime::now(),
         };
-        let set = move |below: &Below, file: Arc<File>| {
+        let set = move |below: &Backend, file: Arc<File>| {
             let path = path_of(&file);
             if uid.or(gid).is_some() {
                 unix::chown(&path, uid, gid)?;

@@ -77,7 +77,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Mounts an empty disk at `folder`, in a new mount namespace of this process.
+    /// Mounts an empty disk at `directory`, in a new mount namespace of this process.
     pub(crate) fn new(directory: PathBuf, plan: DiskPlan) -> Result<Self> {
         let attach = || {
             unshare(CloneFlags::CLONE_NEWNS)?;

@@ -34,7 +34,7 @@ pub(super) fn device() -> io::Result<File> {
 }
 
 impl Mounted {
-    /// Shows the directory `root` at `folder`.
+    /// Shows the directory `root` at `directory`.
     pub(super) fn new(
         directory: &Path,
         root: &File,

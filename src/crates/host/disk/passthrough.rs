@@ -19,13 +19,13 @@ use std::{io, thread};
 pub(super) const CHANGE: (Operation, usize) = (Operation::Write, 0);
 
 /// What an operation works on, in whichever thread.
-pub(super) struct Below {
+pub(super) struct Backend {
     pub(super) inodes: Inodes,
     pub(super) cache: Arc<Cache>,
     pub(super) faults: Arc<Faults>,
 }
 
-impl Below {
+impl Backend {
     /// Calls `work` when an operation on so many bytes of a file has passed the faults, or failed.
     pub(super) fn with_file(
         self: &Arc<Self>,

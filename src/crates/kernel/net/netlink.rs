@@ -2,7 +2,7 @@
 //!
 //! Serves `nftables.rs` and `links.rs`, which need three or four message types each; the
 //! packet queue has a socket of its own. It is no general library: one request, its
-//! answers, nothing asynchronous.
+//! responses, nothing asynchronous.
 
 use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;

@@ -44,7 +44,7 @@ pub struct Injected {
 #[derive(Debug, Default)]
 pub struct Injectors {
     ways: Vec<Way>,
-    homes: HashMap<u128, Home, FxBuildHasher>,
+    homes: HashMap<u128, Destination, FxBuildHasher>,
     /// The way to other addresses, such as those that nodes of a shared stack dial from.
     elsewhere: Option<usize>,
     counts: Injected,
@@ -84,7 +84,7 @@ impl Exits {
 
 /// The way to an address of a node.
 #[derive(Clone, Copy, Debug)]
-struct Home {
+struct Destination {
     way: usize,
     /// The device behind a bridge, once a packet from it was seen.
     behind: Option<Neighbour>,
@@ -105,7 +105,7 @@ impl Injectors {
             all.ways.push(open(site).map_err(|e| forbidden(site, &e))?);
             let local = |NodeId(id): &NodeId| crate::net::topology::ips(&nodes[usize::from(*id)]);
             let addresses = site.local.iter().flat_map(local);
-            all.homes.extend(addresses.map(|ip| (mapped(ip), Home { way, behind: None })));
+            all.homes.extend(addresses.map(|ip| (mapped(ip), Destination { way, behind: None })));
         }
         let mut inside = plan.sites.iter().enumerate().filter(|(_, s)| s.hook == Hook::Input);
         let shared = plan.sites.iter().position(|site| site.shared);
@@ -159,7 +159,7 @@ impl Injectors {
     fn try_send(&self, packet: &[u8]) -> io::Result<()> {
         let to = destination(packet).ok_or(io::ErrorKind::InvalidInput)?;
         let home = self.homes.get(&mapped(to)).copied();
-        let elsewhere = || self.elsewhere.map(|way| Home { way, behind: None });
+        let elsewhere = || self.elsewhere.map(|way| Destination { way, behind: None });
         let home = home.or_else(elsewhere).ok_or(io::ErrorKind::AddrNotAvailable)?;
         let flags = MsgFlags::MSG_DONTWAIT;
         let sent = match (&self.ways[home.way], to) {

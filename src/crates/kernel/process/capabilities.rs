@@ -96,7 +96,7 @@ impl Capability {
 }
 
 /// Calls [`keep_only`] at the start of a thread, or after a setup that needs more. A failure is
-/// logged and changes nothing else. `folder` is where the thread still has files to write.
+/// logged and changes nothing else. `directory` is where the thread still has files to write.
 pub fn limit_thread(needed: &[Capability], directory: Option<&Path>) {
     let own = nix::unistd::geteuid().as_raw();
     let is_foreign = |path: &Path| path.metadata().is_ok_and(|directory| directory.uid() != own);

@@ -4,7 +4,7 @@
 //! Stopped processes are listed in a file next to raftq's record before SIGSTOP is sent, so that
 //! the guardian or `raftq clean` can continue them if raftq cannot.
 
-use super::undo::{self, Known};
+use super::undo::{self, ProcessId};
 use crate::state_directory::directory;
 use nix::errno::Errno;
 use raftq_common::clock::Deadline;
@@ -23,14 +23,15 @@ pub use raftq_common::process::Signal;
 #[derive(Debug)]
 pub struct Pidfd {
     fd: OwnedFd,
-    who: Known,
+    who: ProcessId,
 }
 
 impl Pidfd {
     /// The process that has this number now.
     pub fn open(pid: u32) -> io::Result<Self> {
         let fd = process::open(pid)?;
-        let who = Known::of(pid).filter(|_| Stat::of(pid).is_some_and(|stat| !stat.is_ending()));
+        let who =
+            ProcessId::of(pid).filter(|_| Stat::of(pid).is_some_and(|stat| !stat.is_ending()));
         Ok(Self { fd, who: who.ok_or(Errno::ESRCH)? })
     }
 
@@ -166,7 +167,7 @@ impl Paused {
 pub fn resume_all(run_id: &str) -> io::Result<usize> {
     undo::thaw();
     let path = path_of(run_id);
-    let known: Vec<Known> = match fs::read(&path) {
+    let known: Vec<ProcessId> = match fs::read(&path) {
         Ok(text) => serde_json::from_slice(&text)?,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return remove(&path).map(|()| 0),
         Err(e) => return Err(e),
@@ -211,7 +212,7 @@ fn write(path: &Path, held: &[(usize, Pidfd)]) -> io::Result<()> {
     let half = path.with_extension("half");
     let mut options = fs::File::options();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-    let known: Vec<Known> = held.iter().map(|(_, process)| process.who).collect();
+    let known: Vec<ProcessId> = held.iter().map(|(_, process)| process.who).collect();
     serde_json::to_writer(&mut file, &known)?;
     file.write_all(b"\n")?;
     fs::rename(&half, path)

@@ -46,13 +46,13 @@ pub enum Change {
         former: String,
     },
     /// A process had this soft limit of open files.
-    Files(Known, u64),
+    Files(ProcessId, u64),
     /// Clocks were made wrong.
     Clocks {
         /// It is in the vDSO of all processes with these clocks.
         mark: u32,
         /// The first of them.
-        processes: Vec<Known>,
+        processes: Vec<ProcessId>,
     },
     /// A command of the user was started.
     Command(Box<Undo>),
@@ -70,7 +70,7 @@ pub struct Undo {
     /// How long that may take.
     pub timeout: Duration,
     /// The first process of the node.
-    pub node: Option<Known>,
+    pub node: Option<ProcessId>,
     /// The namespace of the node.
     pub net: Network,
     /// The working directory.
@@ -81,12 +81,12 @@ pub struct Undo {
 
 /// What identifies a process: its number, and when it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct ProcessId {
     pub(crate) pid: u32,
     start_time: u64,
 }
 
-impl Known {
+impl ProcessId {
     /// The process that has this number now, unless it has ended.
     #[must_use]
     pub fn of(pid: u32) -> Option<Self> {

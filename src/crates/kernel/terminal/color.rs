@@ -182,20 +182,20 @@ mod tests {
         Line::new()
             .piece("faults", TextStyle::Strong, 9)
             .piece("----", TextStyle::Quiet, 1)
-            .piece("12 calls/s", TextStyle::Plain, 5)
+            .piece("1234 ops/s", TextStyle::Plain, 5)
             .list("[cut the leader off]", TextStyle::Doubt, 7)
     }
 
     #[test]
     fn the_least_important_gives_way_first_and_nothing_reaches_the_last_column() {
-        assert_eq!(line().fitted(80, false), "faults  ----  12 calls/s  [cut the leader off]");
-        assert_eq!(line().fitted(47, false), "faults  ----  12 calls/s  [cut the leader off]");
+        assert_eq!(line().fitted(80, false), "faults  ----  1234 ops/s  [cut the leader off]");
+        assert_eq!(line().fitted(47, false), "faults  ----  1234 ops/s  [cut the leader off]");
         assert_eq!(
             line().fitted(46, false),
-            "faults  ----  12 calls/s  [cut the leader of\u{2026}"
+            "faults  ----  1234 ops/s  [cut the leader of\u{2026}"
         );
-        assert_eq!(line().fitted(36, false), "faults  ----  12 calls/s  [cut the\u{2026}");
-        assert_eq!(line().fitted(35, false), "faults  12 calls/s  [cut the lead\u{2026}");
+        assert_eq!(line().fitted(36, false), "faults  ----  1234 ops/s  [cut the\u{2026}");
+        assert_eq!(line().fitted(35, false), "faults  1234 ops/s  [cut the lead\u{2026}");
         assert_eq!(line().fitted(20, false), "faults  [cut the l\u{2026}");
         assert_eq!(line().fitted(17, false), "faults");
         assert_eq!(line().fitted(5, false), "fau\u{2026}");

@@ -1,8 +1,8 @@
 //! Compares a run with its repetition, from the files in their directories.
 //!
-//! Only what should be the same is compared. The calls of each client are compared in order, as far
-//! as both runs went: by function, key and written value. The generation of a key, and the value
-//! that a compare-and-set expects, depend on the system's answers and are left out.
+//! Only what should be the same is compared. The operations of each client are compared in order,
+//! as far as both runs went: by function, key and written value. The generation of a key, and the
+//! value that a compare-and-set expects, depend on the system's responses and are left out.
 
 use crate::rules::table::ProcessAction;
 use crate::time::Nanos;
@@ -29,7 +29,7 @@ pub struct Comparison {
     pub of: String,
     /// Starts and ends of rules, faults and phases.
     pub schedule: Schedule,
-    /// Calls, by history.
+    /// Operations, by history.
     pub calls: Vec<Calls>,
     /// Decisions of rules, if both runs logged every packet.
     pub decisions: Option<Decisions>,
@@ -50,14 +50,14 @@ pub struct Schedule {
     pub differences: Vec<String>,
 }
 
-/// The calls of one workload.
+/// The operations of one workload.
 #[derive(Debug, Serialize)]
 pub struct Calls {
     /// Its file's name in both directories.
     pub history: String,
     /// Number of clients that are in both runs.
     pub clients: usize,
-    /// Calls that both runs made, as far as each client went in both.
+    /// Operations that both runs made, as far as each client went in both.
     pub common: usize,
     /// How many of them are equal, up to each client's first difference.
     pub alike: usize,
@@ -203,7 +203,7 @@ fn calls_of(history: String, first: &Path, second: &Path) -> Calls {
     result
 }
 
-/// The calls of each client in order, without the final reads.
+/// The operations of each client in order, without the final reads.
 fn by_client(history: &Path) -> BTreeMap<u64, Vec<String>> {
     let mut clients = BTreeMap::<u64, Vec<String>>::new();
     for line in lines(history).skip(1) {
@@ -216,7 +216,7 @@ fn by_client(history: &Path) -> BTreeMap<u64, Vec<String>> {
     clients
 }
 
-/// A call, without the parts that depend on the system's answers.
+/// An operation, without the parts that depend on the system's responses.
 fn called(event: &Event) -> String {
     let key = event.key.as_deref().unwrap_or_default();
     // `k2.7/s0` is the eighth generation of the third key.

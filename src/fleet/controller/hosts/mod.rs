@@ -14,7 +14,7 @@ mod silences;
 mod tables;
 
 use super::host::Host;
-use super::merged_rules::{OnAll, Rules};
+use super::merged_rules::{FleetEdge, Rules};
 use crate::datapath::copies::Arrived;
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
 use crate::datapath::remote_reports::{Live, RemoteReports};
@@ -278,11 +278,11 @@ impl Agents {
         live.trips.sort_by_key(|trip| (trip.from, trip.to));
     }
 
-    fn report_edges(&mut self, all: Vec<OnAll>) {
+    fn report_edges(&mut self, all: Vec<FleetEdge>) {
         if !all.is_empty() {
             self.add_up();
         }
-        for OnAll { edge, spread } in all {
+        for FleetEdge { edge, spread } in all {
             let rule = self.current.table().rules.get(usize::from(edge.rule));
             let (follows, fault) = rule
                 .map_or((false, None), |rule| (rule.on.is_some(), rule.trigger().map(|t| t.fault)));

@@ -1,5 +1,5 @@
-//! What the answers to pings show: the clock of each host, messages that it has missed, and whether
-//! it is still there.
+//! What the responses to pings show: the clock of each host, messages that it has missed, and
+//! whether it is still there.
 
 use super::Agents;
 use crate::datapath::mailbox::Report;
@@ -15,7 +15,7 @@ impl Agents {
     pub(super) fn pong(&mut self, i: usize, pong: Pong, came: Nanos) {
         let host = &mut self.hosts[i];
         if host.link.is_lost() {
-            // Only its answers were lost, so it still has its rules.
+            // Only its responses were lost, so it still has its rules.
             return host.link.send(RequestBody::Leave);
         }
         host.offsets.add(&Exchange { here: (pong.sent, came), there: pong.came });

@@ -16,11 +16,11 @@ use std::collections::BTreeMap;
 pub(super) struct Tables {
     /// The version that is in force on all hosts.
     pub(super) version: u64,
-    later: BTreeMap<u64, Later>,
+    later: BTreeMap<u64, PendingTable>,
 }
 
 /// A table that is not in force on all hosts yet.
-struct Later {
+struct PendingTable {
     prepared: Box<Prepared>,
     ordered: Nanos,
     /// For each host, since when it is in force, and the rules that were active then.
@@ -34,7 +34,9 @@ impl Agents {
         let version = self.tables.version + self.tables.later.len() as u64 + 1;
         let (ordered, table) = (self.t(), Table::clone(prepared.table()));
         let adopted = vec![None; self.hosts.len()];
-        self.tables.later.insert(version, Later { prepared, ordered, adopted, edges: Vec::new() });
+        self.tables
+            .later
+            .insert(version, PendingTable { prepared, ordered, adopted, edges: Vec::new() });
         self.order_all(ControllerCommand::Adopt(Box::new(table.clone())));
         let stored = Versioned { run: self.wiring.run.clone(), version, table };
         self.wiring.bucket.put_soon(TABLE, encode(&stored));
@@ -67,7 +69,8 @@ impl Agents {
             if hosts.any(|(adopted, host)| adopted.is_none() && !host.link.is_lost()) {
                 return;
             }
-            let (version, Later { prepared, ordered, adopted, edges }) = first.remove_entry();
+            let (version, PendingTable { prepared, ordered, adopted, edges }) =
+                first.remove_entry();
             let at = adopted.iter().flatten().map(|(at, _)| *at).fold(ordered, Nanos::max);
             let there = adopted.into_iter().zip(&self.hosts);
             let active: Vec<_> =

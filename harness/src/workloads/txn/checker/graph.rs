@@ -23,7 +23,7 @@ pub(super) struct Edge {
     pub(super) key: usize,
 }
 
-/// Which order of the calls counts.
+/// Which order of the operations counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Order {
     Any,

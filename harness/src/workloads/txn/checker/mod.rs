@@ -187,12 +187,12 @@ fn explain(history: &History<'_>, cycle: &[(usize, Edge)]) -> Verdict {
     violated(&Graph::name(cycle), &summary, &calls)
 }
 
-/// What the calls of [`by_key`] mean.
+/// What the operations of [`by_key`] mean.
 fn model<'c>(history: &History<'_>) -> Box<dyn Model<'c>> {
     if history.has_lists { Box::new(Append) } else { Box::new(Register) }
 }
 
-/// Makes a call of each chosen step. What contradicts itself within a key is not strictly
+/// Makes an operation of each chosen step. What contradicts itself within a key is not strictly
 /// serializable.
 fn by_key(calls: &Calls, history: &History<'_>, chosen: fn(&Call, &Step) -> bool) -> Calls {
     let steps = history.txns.iter().flat_map(|txn| txn.steps.iter().map(|step| (txn.call, step)));

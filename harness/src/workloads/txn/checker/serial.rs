@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// What a node of the graph does to keys.
 #[derive(Default, Clone)]
-struct Uses {
+struct KeyUses {
     reads: Vec<usize>,
     /// Each key with the number of reads of the written value.
     writes: Vec<(usize, usize)>,
@@ -27,7 +27,7 @@ struct Uses {
 struct Search<'g> {
     graph: &'g Graph,
     order: Order,
-    uses: Vec<Uses>,
+    uses: Vec<KeyUses>,
     /// For each key, the reads of its present value that are not done.
     unread: Vec<usize>,
     /// For each node, the edges to it from nodes that are not done.
@@ -120,8 +120,8 @@ fn around(history: &History<'_>, mut stuck: Vec<usize>) -> Vec<usize> {
 impl<'g> Search<'g> {
     fn new(history: &History<'_>, graph: &'g Graph, goal: Goal<'_>, order: Order) -> Self {
         let mut rng = fastrand::Rng::with_seed(0);
-        let mut uses: Vec<Uses> =
-            graph.0.iter().map(|_| Uses { hash: rng.u128(..), ..Uses::default() }).collect();
+        let mut uses: Vec<KeyUses> =
+            graph.0.iter().map(|_| KeyUses { hash: rng.u128(..), ..KeyUses::default() }).collect();
         let mut unread = Vec::new();
         let snapshot = |txn: usize| txn * goal.width();
         let commit = |txn: usize| snapshot(txn + 1) - 1;
@@ -165,7 +165,7 @@ impl<'g> Search<'g> {
     }
 
     fn is_free(&self, node: usize) -> bool {
-        let Uses { reads, writes, .. } = &self.uses[node];
+        let KeyUses { reads, writes, .. } = &self.uses[node];
         writes
             .iter()
             .all(|(key, _)| self.unread[*key] == reads.iter().filter(|read| *read == key).count())

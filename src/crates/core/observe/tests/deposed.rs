@@ -66,7 +66,7 @@ fn an_append_that_is_rejected_or_covers_everything_is_a_warning() {
     let rejected = "n1, deposed, still sent in its old term 3 at 5.000 s: an append with entries \
                     of term 5 and commit index 2, learnt from its successor; n2 rejected it";
     assert_eq!(warned(&format!("{later}\nn2>n1 declined 5 2")), rejected);
-    // There is no answer, but another message of n2 shows that it had left the term.
+    // There is no response, but another message of n2 shows that it had left the term.
     assert_eq!(warned(&later.replace("n2>n1 took 3 1", "n2>n3 refused 5")), rejected);
     let accepted = warned(&format!("{later}\nn2>n1 took 3 1"));
     assert!(accepted.ends_with("n2 accepted it, and had no further entries that it could commit"));
@@ -74,12 +74,13 @@ fn an_append_that_is_rejected_or_covers_everything_is_a_warning() {
 
 #[test]
 fn without_an_answer_it_is_undecided() {
-    let open =
-        Some(InvariantState::Open("a deposed leader sent an append, and no answer to it was seen"));
+    let open = Some(InvariantState::Open(
+        "a deposed leader sent an append, and no response to it was seen",
+    ));
     let late = format!("{DEPOSED}n1>n2 append 3 at 0/0 + 1/3 commit 2 @again");
     assert!(warned(&late).ends_with("; whether n2 accepted it was not seen"));
     assert_eq!(completeness(&watch(&late)), open);
-    // The answer may be to the append before it.
+    // The response may be to the append before it.
     let two =
         late.replace("commit 2 @again", "commit 1 @again\nn1>n2 append 3 at 0/0 commit 2 @again");
     assert_eq!(completeness(&watch(&format!("{two}\nn2>n1 took 3 9 @again"))), open);

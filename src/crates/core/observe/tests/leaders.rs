@@ -164,20 +164,20 @@ fn only_adopted_terms_count_as_the_senders() {
         adopted_term(&Message { term: Some(5), granted, ..Message::new(kind) }).is_some()
     };
     let adopted: Vec<Kind> = Kind::ALL.into_iter().filter(|&kind| term(kind, None)).collect();
-    let not = [Kind::PreVoteRequest, Kind::PreVoteAnswer, Kind::Other];
+    let not = [Kind::PreVoteRequest, Kind::PreVoteResponse, Kind::Other];
     assert_eq!(adopted.len() + not.len(), Kind::ALL.len());
     assert!(not.iter().all(|kind| !adopted.contains(kind)));
     // hashicorp/raft refuses a pre-vote with the term that it was asked about.
-    assert!(!term(Kind::PreVoteAnswer, Some(false)) && !term(Kind::PreVoteAnswer, Some(true)));
+    assert!(!term(Kind::PreVoteResponse, Some(false)) && !term(Kind::PreVoteResponse, Some(true)));
     assert_eq!(adopted_term(&Message { term: Some(0), ..Message::new(Kind::Heartbeat) }), None);
 }
 
 #[test]
 fn answers_whose_group_is_not_known_take_no_place_and_never_count() {
     let mut leaders = Leaders::default();
-    let lost = Message { group: Group::UNKNOWN, ..Message::new(Kind::AppendAnswer) };
+    let lost = Message { group: Group::UNKNOWN, ..Message::new(Kind::AppendResponse) };
     assert!(leaders.receive(Some(N1), &lost, &[]).is_empty());
-    let refused = Message { kind: Kind::VoteAnswer, granted: Some(false), term: Some(9), ..lost };
+    let refused = Message { kind: Kind::VoteResponse, granted: Some(false), term: Some(9), ..lost };
     assert!(leaders.receive(Some(N1), &refused, &[]).is_empty());
     assert_eq!((leaders.group(), leaders.term()), (None, 0));
     // Neither does a group in which no adopted term was seen.

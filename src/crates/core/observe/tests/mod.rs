@@ -9,7 +9,7 @@
 //!                              `prerefused 5` likewise
 //! n1>n2 append 5 at 7/3 + 8/5a 9/5b commit 6     entries after 7/3, each with its data
 //! n1>n2 beat 5 commit 6        a heartbeat; `snap 5 at 9/5` a snapshot, `go 5` timeout-now
-//! n2>n1 took 5 9               an answer to an append, and the last index of its sender's log;
+//! n2>n1 took 5 9               a response to an append, and the last index of its sender's log;
 //!                              `declined 5 9` likewise, `alive 5` to a heartbeat
 //! n1>n2 other 3                anything else
 //! end n2   start n2   wipe n2  what happens to a node
@@ -169,16 +169,16 @@ fn position(word: &str) -> (Position, &str) {
 fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, Vec<Entry>) {
     let (kind, granted) = match words[0] {
         "vote" => (Kind::VoteRequest, None),
-        "granted" => (Kind::VoteAnswer, Some(true)),
-        "refused" => (Kind::VoteAnswer, Some(false)),
+        "granted" => (Kind::VoteResponse, Some(true)),
+        "refused" => (Kind::VoteResponse, Some(false)),
         "prevote" => (Kind::PreVoteRequest, None),
-        "pregranted" => (Kind::PreVoteAnswer, Some(true)),
-        "prerefused" => (Kind::PreVoteAnswer, Some(false)),
+        "pregranted" => (Kind::PreVoteResponse, Some(true)),
+        "prerefused" => (Kind::PreVoteResponse, Some(false)),
         "append" => (Kind::Append, None),
-        "took" => (Kind::AppendAnswer, Some(true)),
-        "declined" => (Kind::AppendAnswer, Some(false)),
+        "took" => (Kind::AppendResponse, Some(true)),
+        "declined" => (Kind::AppendResponse, Some(false)),
         "beat" => (Kind::Heartbeat, None),
-        "alive" => (Kind::HeartbeatAnswer, Some(true)),
+        "alive" => (Kind::HeartbeatResponse, Some(true)),
         "snap" => (Kind::Snapshot, None),
         "go" => (Kind::TimeoutNow, None),
         "other" => (Kind::Other, None),
@@ -190,7 +190,7 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
         |word: &str| words.iter().position(|other| *other == word).map(|place| words[place + 1]);
     message.previous = behind("last").or(behind("at")).map(|word| position(word).0);
     message.commit = behind("commit").map(number);
-    if kind == Kind::AppendAnswer {
+    if kind == Kind::AppendResponse {
         message.index = Some(number(words[2]));
     }
     let entries = words.iter().skip_while(|word| **word != "+").skip(1);

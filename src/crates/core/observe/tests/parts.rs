@@ -31,7 +31,7 @@ pub(super) enum Look {
     /// A granted vote contains the term that its voter had before it. Used only if no message is
     /// omitted or reordered, since the observer finds out from the requests which one is answered.
     OldVoteTerm,
-    /// An answer to an append contains the term of the log's last entry.
+    /// A response to an append contains the term of the log's last entry.
     LogTerm,
     /// Answers do not contain their sender.
     Nameless,

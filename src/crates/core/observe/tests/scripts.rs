@@ -24,7 +24,7 @@ fn an_election_holds_and_is_reported() {
     let Election { term, candidate, leader, votes, rivals, .. } = *election;
     assert_eq!((term, votes, rivals), (2, 2, 0));
     assert_eq!((candidate, leader), (Some(member("n1")), Some(member("n1"))));
-    assert_eq!(watched.highest_term(), 2);
+    assert_eq!(watched.groups[0].term, 2);
     let state = |invariant| watched.state_of(invariant).expect("each has one");
     assert_eq!(state(Invariant::ElectionSafety), InvariantState::Holds(1));
     assert_eq!(state(Invariant::OneVote), InvariantState::Holds(3), "its own, and two");
@@ -374,5 +374,5 @@ fn answers_of_an_unknown_group_are_not_put_together() {
     let script = "n1>n2 refused 50 in ?\nend n1\nstart n1\nn1>n2 refused 3 in ?";
     healthy(script);
     let watched = watch(script).finish();
-    assert_eq!((watched.groups.len(), watched.highest_term(), watched.messages), (0, 0, 2));
+    assert_eq!((watched.groups.len(), watched.messages), (0, 2));
 }

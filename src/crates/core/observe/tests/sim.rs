@@ -331,7 +331,10 @@ impl World {
         let lane = self.dice.below(2);
         let is_request = !matches!(
             packet.message.kind,
-            Kind::VoteAnswer | Kind::AppendAnswer | Kind::HeartbeatAnswer | Kind::PreVoteAnswer
+            Kind::VoteResponse
+                | Kind::AppendResponse
+                | Kind::HeartbeatResponse
+                | Kind::PreVoteResponse
         );
         packet.shown.from = (is_request || !self.looks(Look::Nameless)).then(|| name(from));
         packet.shown.to = Some(name(to));
@@ -423,16 +426,16 @@ impl World {
         let term = message.term.unwrap_or(0);
         let before = self.nodes[to].term;
         let asks = message.kind == Kind::PreVoteRequest
-            || message.kind == Kind::PreVoteAnswer && message.granted == Some(true);
+            || message.kind == Kind::PreVoteResponse && message.granted == Some(true);
         if term > before && !asks {
             let me = &mut self.nodes[to];
             (me.term, me.vote, me.role) = (term, None, Role::Follower);
         }
         match message.kind {
             Kind::VoteRequest | Kind::PreVoteRequest => self.vote(from, to, packet, before),
-            Kind::VoteAnswer | Kind::PreVoteAnswer => {
+            Kind::VoteResponse | Kind::PreVoteResponse => {
                 let me = &mut self.nodes[to];
-                let is_pre = message.kind == Kind::PreVoteAnswer;
+                let is_pre = message.kind == Kind::PreVoteResponse;
                 let role = if is_pre { Role::PreCandidate } else { Role::Candidate };
                 let own = me.term + u64::from(is_pre);
                 if message.granted == Some(true) && me.role == role && own == term {
@@ -440,7 +443,9 @@ impl World {
                     self.count(to);
                 }
             }
-            Kind::AppendAnswer | Kind::HeartbeatAnswer => self.receive_answer(from, to, message),
+            Kind::AppendResponse | Kind::HeartbeatResponse => {
+                self.receive_answer(from, to, message);
+            }
             Kind::TimeoutNow if term == self.nodes[to].term => self.stand(to),
             Kind::TimeoutNow => {}
             _ => self.follow(from, to, packet),
@@ -465,7 +470,7 @@ impl World {
             me.vote = Some(from);
             self.truth.votes.entry((to, me.life, me.term)).or_default().insert(from);
         }
-        let kind = if is_pre { Kind::PreVoteAnswer } else { Kind::VoteAnswer };
+        let kind = if is_pre { Kind::PreVoteResponse } else { Kind::VoteResponse };
         let mut message = Message::new(kind);
         message.term = Some(if granted { asked } else { me.term });
         message.granted = Some(granted);
@@ -483,7 +488,7 @@ impl World {
             return;
         }
         let (index, last) = (message.index.unwrap_or(0), me.last().index);
-        if message.kind == Kind::AppendAnswer {
+        if message.kind == Kind::AppendResponse {
             if message.granted == Some(true) {
                 me.matched[from] = me.matched[from].max(index.min(last));
                 me.next[from] = me.next[from].max(index.min(last) + 1);
@@ -519,7 +524,7 @@ impl World {
         let healthy = self.bug.is_none();
         let me = &mut self.nodes[to];
         let is_append = message.kind != Kind::Heartbeat;
-        let kind = if is_append { Kind::AppendAnswer } else { Kind::HeartbeatAnswer };
+        let kind = if is_append { Kind::AppendResponse } else { Kind::HeartbeatResponse };
         let mut answer = Message { granted: Some(false), ..Message::new(kind) };
         if message.term == Some(me.term) {
             assert!(!healthy || me.role != Role::Leader, "two leaders in term {}", me.term);

@@ -1,12 +1,12 @@
 //! `accept`: the packet passes.
 
 use super::Action;
-use super::{Alone, Describe, Grammar, Properties, RuleNames, Written};
+use super::{Describe, Grammar, Properties, RuleNames, WithoutValue, Written};
 use serde_json::{Value, json};
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "accept",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Done(Action::Accept),
         "`accept`: the packet passes, after the delays so far; later rules do not apply.",
     ),

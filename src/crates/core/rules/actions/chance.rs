@@ -12,7 +12,7 @@ use std::fmt::Write as _;
 
 /// A probability whose outcomes may be correlated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lot {
+pub struct Probability {
     /// The probability, of 2^32.
     pub share: u64,
     /// How often the last draw of this direction of the connection is used again, of 2^32: outcomes
@@ -20,7 +20,7 @@ pub struct Lot {
     pub correlation: u64,
 }
 
-impl Lot {
+impl Probability {
     /// Always.
     pub const ALWAYS: Self = Self { share: ALWAYS, correlation: 0 };
 

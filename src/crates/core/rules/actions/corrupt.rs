@@ -1,9 +1,9 @@
 //! `corrupt`: the payload of some packets is changed.
 
-use super::chance::{Lot, correlation};
+use super::chance::{Probability, correlation};
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::Refused;
@@ -19,7 +19,7 @@ const KEYS: &[&str] = &["chance", "correlation", "bytes", "checksum"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "corrupt",
-    alone: Alone::Needs("corrupt: 1%"),
+    alone: WithoutValue::Needs("corrupt: 1%"),
     value: Some(ValueForm { read, schema: short_or_long::<Chance, CorruptFields>, keys: &[KEYS] }),
 };
 
@@ -56,7 +56,7 @@ words!(Checksum: "wrong" => Wrong, "right" => Right);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Corrupt {
     /// How often.
-    pub lot: Lot,
+    pub lot: Probability,
     /// The part of the payload.
     pub part: Part,
     /// Whether the checksum is corrected, so that the receiving process gets the changed bytes.
@@ -95,7 +95,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let part =
         fields.bytes.map_or(Part::Bit, |at| Part::Bytes { from: at.value.0, to: at.value.1 });
     Some(Written::Done(Action::Corrupt(Corrupt {
-        lot: Lot::of(fields.chance, fields.correlation),
+        lot: Probability::of(fields.chance, fields.correlation),
         part,
         fixes_checksum: fields.checksum.is_some_and(|at| at.value == Checksum::Right),
     })))

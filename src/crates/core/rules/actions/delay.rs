@@ -1,7 +1,7 @@
 //! `delay`: the packet is held for a time.
 
 use super::{
-    Alone, Describe, Grammar, Properties, RuleNames, State, ValueForm, Written, correlation,
+    Describe, Grammar, Properties, RuleNames, State, ValueForm, WithoutValue, Written, correlation,
     is_short,
 };
 use crate::rules::model::format::{percent, share};
@@ -24,7 +24,7 @@ const KEYS: &[&str] = &["by", "jitter", "distribution", "table", "correlation", 
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "delay",
-    alone: Alone::Needs("delay: 20ms"),
+    alone: WithoutValue::Needs("delay: 20ms"),
     value: Some(ValueForm { read, schema: short_or_long::<Nanos, DelayFields>, keys: &[KEYS] }),
 };
 

@@ -1,6 +1,6 @@
 //! `drop`: the packet is dropped, and TCP sends it again.
 
-use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
+use super::{Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written};
 use crate::rules::values::At;
 use crate::rules::values::fields::Reader;
 use crate::yaml::diagnostic::Diagnostic;
@@ -15,7 +15,7 @@ const KEYS: &[&str] = &["what", "keep", "heal"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "drop",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Drop(DropFields { what: None, keep: None, heal: None }),
         "`drop`: the packet is dropped; TCP sends it again.",
     ),

@@ -1,9 +1,9 @@
 //! `duplicate`: some packets arrive more than once.
 
-use super::chance::{Lot, correlation};
+use super::chance::{Probability, correlation};
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
@@ -24,7 +24,7 @@ pub const COPIES_MAX: u8 = 16;
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "duplicate",
-    alone: Alone::Needs("duplicate: 1%"),
+    alone: WithoutValue::Needs("duplicate: 1%"),
     value: Some(ValueForm {
         read,
         schema: short_or_long::<Chance, DuplicateFields>,
@@ -54,7 +54,7 @@ struct DuplicateFields {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Duplicate {
     /// How often.
-    pub lot: Lot,
+    pub lot: Probability,
     /// Copies in addition to the packet itself, at least 1.
     pub count: u8,
     /// How long after the packet they are sent.
@@ -64,7 +64,7 @@ pub struct Duplicate {
 fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let done = |duplicate| Some(Written::Done(Action::Duplicate(duplicate)));
     if is_short(node) {
-        let lot = Lot::of(Some(reader.chance(node)?), None);
+        let lot = Probability::of(Some(reader.chance(node)?), None);
         return done(Duplicate { lot, count: 1, delay: Nanos::ZERO });
     }
     let object = reader.object(node, "`duplicate`", KEYS)?;
@@ -79,7 +79,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         delay: reader.field(&object, "delay", Reader::duration),
     };
     done(Duplicate {
-        lot: Lot::of(fields.chance, fields.correlation),
+        lot: Probability::of(fields.chance, fields.correlation),
         count: fields.count.map_or(1, |count| to_u8(count.value)),
         delay: fields.delay.map_or(Nanos::ZERO, |delay| delay.value),
     })

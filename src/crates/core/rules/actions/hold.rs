@@ -1,7 +1,7 @@
 //! `hold`: the packet waits for a common end, and so does everything after it in its direction of
 //! the connection.
 
-use super::{Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short};
+use super::{Describe, Grammar, Properties, RuleNames, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::raft_conditions::Event;
 use crate::rules::values::At;
 use crate::rules::values::fields::Reader;
@@ -19,7 +19,7 @@ const KEYS: &[&str] = &["until", "release"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "hold",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Hold(HoldFields { until: None, release: None }),
         "`hold`: the packet waits until the rule ends, and all packets behind it in its direction \
          of the connection.",

@@ -1,9 +1,9 @@
 //! `loss`: some packets are dropped, at random or by a model.
 
-use super::chance::{Lot, correlation};
+use super::chance::{Probability, correlation};
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::model::format::{percent, share};
 use crate::rules::model::random::Loss;
@@ -22,7 +22,7 @@ const STATE_KEYS: &[&str] = &["p13", "p31", "p32", "p23", "p14"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "loss",
-    alone: Alone::Needs("loss: 1%"),
+    alone: WithoutValue::Needs("loss: 1%"),
     value: Some(ValueForm {
         read,
         schema: short_or_long::<Chance, LossFields>,
@@ -91,7 +91,7 @@ struct StateFields {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LossModel {
     /// By chance, independent or correlated.
-    Lot(Lot),
+    Lot(Probability),
     /// By a model with a state for each direction of each connection.
     Model(Loss),
 }
@@ -100,7 +100,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let lose = |losing| Some(Written::Done(Action::Lose(losing)));
     if is_short(node) {
         let chance = reader.chance(node)?;
-        return lose(LossModel::Lot(Lot::of(Some(chance), None)));
+        return lose(LossModel::Lot(Probability::of(Some(chance), None)));
     }
     let before = reader.sink.errors();
     let object = reader.object(node, "`loss`", KEYS)?;
@@ -131,7 +131,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let model = model.or_else(|| fields.state.as_ref().map(markov));
     lose(match model {
         Some(model) => LossModel::Model(model),
-        None => LossModel::Lot(Lot::of(Some(fields.chance?), fields.correlation)),
+        None => LossModel::Lot(Probability::of(Some(fields.chance?), fields.correlation)),
     })
 }
 

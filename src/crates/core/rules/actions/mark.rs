@@ -1,7 +1,7 @@
 //! `mark`: the packet gets a netfilter mark.
 
 use super::{
-    Action, Alone, Describe, Grammar, Properties, RuleNames, ValueForm, Written, is_short,
+    Action, Describe, Grammar, Properties, RuleNames, ValueForm, WithoutValue, Written, is_short,
 };
 use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
@@ -16,7 +16,7 @@ const KEYS: &[&str] = &["set", "mask"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "mark",
-    alone: Alone::Needs("mark: 0x10"),
+    alone: WithoutValue::Needs("mark: 0x10"),
     value: Some(ValueForm { read, schema: short_or_long::<u32, MarkFields>, keys: &[KEYS] }),
 };
 

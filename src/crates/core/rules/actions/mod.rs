@@ -36,7 +36,7 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
-pub use chance::Lot;
+pub use chance::Probability;
 pub use corrupt::{Corrupt, Part};
 pub use delay::{Delay, Order};
 pub use drop::Dropped;
@@ -257,12 +257,12 @@ pub(super) enum Written {
 /// How an action is written.
 struct Grammar {
     word: &'static str,
-    alone: Alone,
+    alone: WithoutValue,
     value: Option<ValueForm>,
 }
 
 /// What the word of an action means without a value.
-enum Alone {
+enum WithoutValue {
     /// An action, with its description for editors.
     Means(fn() -> Written, &'static str),
     /// A mistake. This is an example with a value.
@@ -317,8 +317,8 @@ fn step(reader: &mut Reader<'_>, node: &Node) -> Option<At<Written>> {
 /// Reads an action without a value.
 fn word(reader: &mut Reader<'_>, node: &Node, text: &str) -> Option<Written> {
     let wrong = match grammars().find(|action| is_word(text, action.word)) {
-        Some(Grammar { alone: Alone::Means(action, _), .. }) => return Some(action()),
-        Some(Grammar { word, alone: Alone::Needs(example), .. }) => {
+        Some(Grammar { alone: WithoutValue::Means(action, _), .. }) => return Some(action()),
+        Some(Grammar { word, alone: WithoutValue::Needs(example), .. }) => {
             let wrong = Diagnostic::error(format!("{} needs a value", quote(word)));
             wrong.help(format!("write {{ {example} }}"))
         }
@@ -417,8 +417,8 @@ fn is_short(node: &Node) -> bool {
 
 forms!(Written, "Action", |generator| {
     let alone = grammars().filter_map(|action| match action.alone {
-        Alone::Means(_, about) => Some((action.word, about)),
-        Alone::Needs(_) => None,
+        WithoutValue::Means(_, about) => Some((action.word, about)),
+        WithoutValue::Needs(_) => None,
     });
     let (words, about): (Vec<&str>, Vec<&str>) = alone.unzip();
     let mut forms = vec![

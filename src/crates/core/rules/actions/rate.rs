@@ -1,8 +1,8 @@
 //! `rate`: a limit on bandwidth; packets that come faster have to wait.
 
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::{self, Refused, show};
@@ -24,7 +24,7 @@ const RATE_LIMIT: Nanos = Nanos::from_secs(1);
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "rate",
-    alone: Alone::Needs("rate: 100mbit"),
+    alone: WithoutValue::Needs("rate: 100mbit"),
     value: Some(ValueForm { read, schema: short_or_long::<Bits, RateFields>, keys: &[KEYS] }),
 };
 

@@ -1,7 +1,8 @@
 //! `reject`: the packet is dropped, and its sender gets an error.
 
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written, is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written,
+    is_short,
 };
 use crate::rules::values::At;
 use crate::rules::values::fields::Reader;
@@ -16,7 +17,7 @@ const KEYS: &[&str] = &["with"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "reject",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Done(Action::Reject(Reject::default())),
         "`reject`: the packet is dropped, and its sender gets an ICMP error.",
     ),
@@ -32,7 +33,7 @@ struct RejectFields {
     with: At<Reject>,
 }
 
-/// The answer that the sender of a rejected packet gets.
+/// The response that the sender of a rejected packet gets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reject {
     /// No process listens on that port.

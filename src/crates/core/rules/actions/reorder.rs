@@ -1,9 +1,9 @@
 //! `reorder`: some packets skip the delays that are listed before it.
 
-use super::chance::{Lot, correlation};
+use super::chance::{Probability, correlation};
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
@@ -18,7 +18,7 @@ const KEYS: &[&str] = &["chance", "correlation", "gap"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "reorder",
-    alone: Alone::Needs("reorder: 25%"),
+    alone: WithoutValue::Needs("reorder: 25%"),
     value: Some(ValueForm { read, schema: short_or_long::<Chance, ReorderFields>, keys: &[KEYS] }),
 };
 
@@ -41,7 +41,7 @@ struct ReorderFields {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reorder {
     /// How often a packet that may overtake does so.
-    pub lot: Lot,
+    pub lot: Probability,
     /// Of this many packets in a row, only the last may overtake; at least 1.
     pub gap: u32,
 }
@@ -49,7 +49,7 @@ pub struct Reorder {
 fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let done = |reorder| Some(Written::Done(Action::Reorder(reorder)));
     if is_short(node) {
-        let lot = Lot::of(Some(reader.chance(node)?), None);
+        let lot = Probability::of(Some(reader.chance(node)?), None);
         return done(Reorder { lot, gap: 1 });
     }
     let before = reader.sink.errors();
@@ -66,7 +66,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         reader.report(wrong.at(node.span).help(help));
     }
     let gap = fields.gap.map_or(1, |gap| gap.value);
-    done(Reorder { lot: Lot::of(fields.chance, fields.correlation), gap })
+    done(Reorder { lot: Probability::of(fields.chance, fields.correlation), gap })
 }
 
 impl Describe for Reorder {

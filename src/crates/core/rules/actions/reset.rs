@@ -1,12 +1,12 @@
 //! `reset`: the packet's connection is reset at both ends.
 
 use super::Action;
-use super::{Alone, Describe, Grammar, Needs, Properties, RuleNames, Written};
+use super::{Describe, Grammar, Needs, Properties, RuleNames, WithoutValue, Written};
 use serde_json::{Value, json};
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "reset",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Done(Action::Reset),
         "`reset`: its connection is reset at both ends; for TCP, other packets are not affected.",
     ),

@@ -3,8 +3,8 @@
 use super::delay::{Delay, Order};
 use super::rate::GSO_MAX;
 use super::{
-    Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, Written,
-    is_short,
+    Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
+    Written, is_short,
 };
 use crate::rules::model::random::Distribution;
 use crate::rules::values::fields::Reader;
@@ -23,7 +23,7 @@ const KEYS: &[&str] = &["every", "jitter", "distribution", "packets", "bytes"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "slot",
-    alone: Alone::Needs("slot: 20ms"),
+    alone: WithoutValue::Needs("slot: 20ms"),
     value: Some(ValueForm { read, schema: short_or_long::<Range, SlotFields>, keys: &[KEYS] }),
 };
 

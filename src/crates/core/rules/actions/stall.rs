@@ -1,6 +1,8 @@
 //! `stall`: from this packet on, only acknowledgements pass in its direction of the connection.
 
-use super::{Action, Alone, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, Written};
+use super::{
+    Action, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written,
+};
 use crate::rules::values::At;
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
@@ -14,7 +16,7 @@ const KEYS: &[&str] = &["reset_after"];
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "stall",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Done(Action::Stall { reset_after: None }),
         "`stall`: from this packet on only acknowledgements pass in its direction of the \
          connection, until the connection ends, so that its data is lost; for TCP, other packets \

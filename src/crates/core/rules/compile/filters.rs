@@ -5,7 +5,7 @@ use super::protocol::DeclaredProtocol;
 use crate::packet::Proto;
 use crate::rules::actions::Written;
 use crate::rules::conditions::Where;
-use crate::rules::conditions::packet::{ContainsFields, Narrow};
+use crate::rules::conditions::packet::{ContainsFields, PacketConditions};
 use crate::rules::file::{At, RuleEntry};
 use crate::rules::model::pattern::Pattern;
 use crate::rules::table::{Action, Bounds, Filter};
@@ -55,7 +55,7 @@ fn narrow(
     written: &Where,
     collected: &mut Collected<'_>,
     push: &mut impl FnMut(Diagnostic),
-) -> Narrow {
+) -> PacketConditions {
     let mut never = |bounds: Bounds, span: Span, most: u64, key: &str| {
         if bounds.least > most {
             let wrong = format!("no packet has more than {most} bytes: the rule can never match");
@@ -73,7 +73,7 @@ fn narrow(
         }
     }
     too_little(entry, written, push);
-    Narrow {
+    PacketConditions {
         dialled: written.dialled_by.map(|at| at.value),
         size: written.size.map(|at| at.value),
         payload: written.payload.map(|at| at.value),

@@ -53,16 +53,16 @@ pub(crate) fn filter(
     };
     let none = |kinds: &[Kind]| !kinds.iter().any(|kind| filter.has(*kind));
     let granting = [
-        Kind::VoteAnswer,
-        Kind::PreVoteAnswer,
-        Kind::AppendAnswer,
-        Kind::HeartbeatAnswer,
-        Kind::SnapshotAnswer,
+        Kind::VoteResponse,
+        Kind::PreVoteResponse,
+        Kind::AppendResponse,
+        Kind::HeartbeatResponse,
+        Kind::SnapshotResponse,
         Kind::Other,
     ];
     if let Some(granted) = written.granted.filter(|_| none(&granting)) {
         let wrong = Diagnostic::error("these messages neither grant nor refuse a vote");
-        let help = "`granted` is for answers, such as message: vote_answer";
+        let help = "`granted` is for responses, such as message: vote_answer";
         push(wrong.at(granted.span).first(span).field("where.granted").help(help));
     }
     let some = written.entries.filter(|entries| entries.value.least > 0);

@@ -118,18 +118,23 @@ fn kinds_of_links(rules: &[Compiled<'_>], nodes: usize) -> Vec<(LinkId, Vec<usiz
 }
 
 /// The largest sum of delays on a link.
-struct Worst {
+struct LongestDelay {
     sum: Nanos,
     at: Nanos,
     rules: Vec<usize>,
 }
 
-fn worst(rules: &[Compiled<'_>], met: &[usize], max_rate: u32, work: &mut usize) -> Option<Worst> {
+fn worst(
+    rules: &[Compiled<'_>],
+    met: &[usize],
+    max_rate: u32,
+    work: &mut usize,
+) -> Option<LongestDelay> {
     let sum = met.iter().fold(Nanos::ZERO, |sum, i| sum + longest(&rules[*i].rule));
     if fits(sum, max_rate) {
         return None;
     }
-    let mut worst: Option<Worst> = None;
+    let mut worst: Option<LongestDelay> = None;
     for at in edges(rules, met) {
         if *work < met.len() {
             *work = 0;
@@ -139,7 +144,7 @@ fn worst(rules: &[Compiled<'_>], met: &[usize], max_rate: u32, work: &mut usize)
         for proto in [Proto::Tcp, Proto::Udp] {
             let (sum, rules) = held(rules, met, at, proto);
             if !fits(sum, max_rate) && worst.as_ref().is_none_or(|worst| sum > worst.sum) {
-                worst = Some(Worst { sum, at, rules });
+                worst = Some(LongestDelay { sum, at, rules });
             }
         }
     }
@@ -204,7 +209,7 @@ fn held(rules: &[Compiled<'_>], met: &[usize], at: Nanos, proto: Proto) -> (Nano
     base
 }
 
-fn too_much(rules: &[Compiled<'_>], worst: &Worst, max_rate: u32, link: &str) -> Diagnostic {
+fn too_much(rules: &[Compiled<'_>], worst: &LongestDelay, max_rate: u32, link: &str) -> Diagnostic {
     let packets = u128::from(worst.sum.0) * u128::from(max_rate) / SECOND;
     let sum = show(worst.sum);
     let numbers =

@@ -13,7 +13,9 @@ use crate::packet::Proto;
 use crate::wire::Kind;
 use crate::yaml::document::Node;
 use crate::yaml::word::words;
-use packet::{ContainsFields, ContainsSchema, Dialled, EcnWords, FlagWords, Flags, Narrow};
+use packet::{
+    ContainsFields, ContainsSchema, Dialled, EcnWords, FlagWords, Flags, PacketConditions,
+};
 use raftq_common::number::to_u8;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -163,7 +165,7 @@ pub struct Filter {
     /// Age of the flow relative to the rule's activation.
     pub flow: Option<FlowAge>,
     /// Further conditions on the packet itself.
-    pub narrow: Narrow,
+    pub narrow: PacketConditions,
     /// Conditions on a message that the packet completes: then the rule is about messages.
     pub message: Option<MessageFilter>,
     /// Of all that matches so far, only each n-th; at least 2.

@@ -21,7 +21,7 @@ pub(in crate::rules) const CONTAINS_KEYS: &[&str] = &["bytes", "at"];
 
 /// The conditions; each `None` matches everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Narrow {
+pub struct PacketConditions {
     /// Which end opened the connection.
     pub dialled: Option<Dialled>,
     /// Bytes of the packet, including its IP header.
@@ -41,7 +41,7 @@ pub struct Narrow {
     pub pattern: Option<u8>,
 }
 
-impl Narrow {
+impl PacketConditions {
     /// Whether there are no conditions.
     #[must_use]
     pub fn is_nothing(&self) -> bool {
@@ -228,7 +228,7 @@ fn hex(digits: &str) -> Option<Vec<u8>> {
 }
 
 /// Conditions on the packet itself, each as one text.
-pub(in crate::rules) fn words(patterns: &[Pattern], of: &Narrow) -> Vec<String> {
+pub(in crate::rules) fn words(patterns: &[Pattern], of: &PacketConditions) -> Vec<String> {
     let mut words = Vec::new();
     words.extend(of.dialled.map(|by| match by {
         Dialled::BySender => "dialled by the sender".to_owned(),
@@ -270,7 +270,7 @@ fn containing(pattern: &Pattern) -> String {
 }
 
 /// Conditions on the packet itself.
-pub(in crate::rules) fn json(patterns: &[Pattern], of: &Narrow) -> serde_json::Value {
+pub(in crate::rules) fn json(patterns: &[Pattern], of: &PacketConditions) -> serde_json::Value {
     if of.is_nothing() {
         return serde_json::Value::Null;
     }

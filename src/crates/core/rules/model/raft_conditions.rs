@@ -21,7 +21,7 @@ pub struct MessageFilter {
     pub entries: Option<Bounds>,
     /// The role of its sender, as far as the messages up to this one show it.
     pub from_role: Option<Role>,
-    /// Whether it grants a vote or accepts entries. A message that is no answer does neither.
+    /// Whether it grants a vote or accepts entries. A message that is no response does neither.
     pub granted: Option<bool>,
     /// Whether it is sent for a read.
     pub for_read: Option<bool>,

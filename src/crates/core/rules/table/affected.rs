@@ -2,7 +2,7 @@
 //!
 //! A link is left out only if no rule can act on its packets then, or has to know them later.
 
-use super::{Action, Filter, Hold, Narrow, OpenSides, Rule, Table, Until};
+use super::{Action, Filter, Hold, OpenSides, PacketConditions, Rule, Table, Until};
 use crate::packet::{LinkId, NodeId};
 use crate::time::Nanos;
 
@@ -117,7 +117,7 @@ impl Rule {
     pub fn always(&self) -> Option<Always> {
         let Filter { proto: _, port: _, flow, narrow, message, every_nth: _, first: _, chance: _ } =
             self.filter;
-        let Narrow { offset, dialled: _, size: _, payload: _, flags: _, .. } = narrow;
+        let PacketConditions { offset, dialled: _, size: _, payload: _, flags: _, .. } = narrow;
         let follows = self.sides.as_ref().is_some_and(OpenSides::follows);
         if message.is_some() || self.on.is_some() || follows {
             return Some(Always::Messages);
@@ -157,7 +157,7 @@ impl Table {
     }
 
     /// The links that rules affected since `from`, or may affect until `ahead` after `now`. Also
-    /// returns when to ask again, because until then the answer stays the same.
+    /// returns when to ask again, because until then the response stays the same.
     #[must_use]
     pub fn affected(&self, from: Nanos, now: Nanos, ahead: Nanos) -> (Links, Nanos) {
         if self.needs_all_links().is_some() {

@@ -11,10 +11,10 @@ pub(crate) mod window;
 use super::actions::host_faults::HostFault;
 pub use super::actions::process_action::ProcessAction;
 pub use super::actions::{
-    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, LossModel, Lot, Mark, Needs,
-    Order, Part, Per, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
+    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, LossModel, Mark, Needs, Order,
+    Part, Per, Probability, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
 };
-pub use super::conditions::packet::{Dialled, Flags, Narrow};
+pub use super::conditions::packet::{Dialled, Flags, PacketConditions};
 pub use super::conditions::{Filter, FlowAge};
 pub use super::model::distribution::DistTable;
 pub use super::model::names::CLIENTS;

@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn the_help_is_what_to_write() {
-        let help = |text| read(text).expect_err("no address").help.expect("a way out");
+        let help = |text| read(text).expect_err("no address").help.expect("a hint");
         assert_eq!(help("::1:2380"), "write \"[::1]:2380\", with the quotes");
         assert_eq!(help("fd00::1"), "write \"[fd00::1]:PORT\", with the quotes");
         assert!(help("localhost:2380").starts_with("write 127.0.0.1:2380, or"));

@@ -71,8 +71,8 @@ pub(crate) struct Bits(pub(super) u64);
 pub(crate) struct Size(pub(super) u64);
 
 words!(Proto: "tcp" => Tcp, "udp" => Udp);
-words!(Kind: "vote_request" => VoteRequest, "vote_answer" => VoteAnswer,
-    "pre_vote_request" => PreVoteRequest, "pre_vote_answer" => PreVoteAnswer,
-    "append_entries" => Append, "append_answer" => AppendAnswer, "heartbeat" => Heartbeat,
-    "heartbeat_answer" => HeartbeatAnswer, "snapshot" => Snapshot,
-    "snapshot_answer" => SnapshotAnswer, "timeout_now" => TimeoutNow, "other" => Other);
+words!(Kind: "vote_request" => VoteRequest, "vote_answer" => VoteResponse,
+    "pre_vote_request" => PreVoteRequest, "pre_vote_answer" => PreVoteResponse,
+    "append_entries" => Append, "append_answer" => AppendResponse, "heartbeat" => Heartbeat,
+    "heartbeat_answer" => HeartbeatResponse, "snapshot" => Snapshot,
+    "snapshot_answer" => SnapshotResponse, "timeout_now" => TimeoutNow, "other" => Other);

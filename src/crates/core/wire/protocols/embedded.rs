@@ -10,7 +10,7 @@
 //! direction has sent a frame, only frames follow.
 
 use super::raftpb;
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks};
 
@@ -37,7 +37,7 @@ const ANSWERS: [&[u8]; 2] = [b"id ", b"not yet: "];
 /// What comes next in a direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// A preamble, an answer, or the first frame.
+    /// A preamble, a response, or the first frame.
     Opening,
     Frame,
     /// Nothing: the only line was sent.
@@ -125,7 +125,7 @@ impl Embedded {
 }
 
 impl Decoder for Embedded {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Known, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
         if self.next[way.index()] == Next::Opening {
             let step = self.opening(way, bytes);
             if step != Step::Took(0) {
@@ -167,7 +167,7 @@ mod tests {
 
     fn step(decoder: &mut Embedded, way: Way, bytes: &[u8]) -> (Step, Vec<Message>) {
         let mut messages = Vec::new();
-        let step = decoder.step(way, bytes, &mut Known::default(), &mut |m, _| messages.push(*m));
+        let step = decoder.step(way, bytes, &mut Shared::default(), &mut |m, _| messages.push(*m));
         (step, messages)
     }
 

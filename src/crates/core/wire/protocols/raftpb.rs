@@ -174,15 +174,15 @@ impl Raw {
         let kind = match self.kind {
             HEARTBEAT if from.is_none() && to.is_none() => Kind::Other,
             APPEND => Kind::Append,
-            APPEND_ANSWER => Kind::AppendAnswer,
+            APPEND_ANSWER => Kind::AppendResponse,
             VOTE => Kind::VoteRequest,
-            VOTE_ANSWER => Kind::VoteAnswer,
+            VOTE_ANSWER => Kind::VoteResponse,
             SNAPSHOT => Kind::Snapshot,
             HEARTBEAT => Kind::Heartbeat,
-            HEARTBEAT_ANSWER => Kind::HeartbeatAnswer,
+            HEARTBEAT_ANSWER => Kind::HeartbeatResponse,
             TIMEOUT_NOW => Kind::TimeoutNow,
             PRE_VOTE => Kind::PreVoteRequest,
-            PRE_VOTE_ANSWER => Kind::PreVoteAnswer,
+            PRE_VOTE_ANSWER => Kind::PreVoteResponse,
             _ => Kind::Other,
         };
         let mut message = Message { term: some(self.term), from, to, ..Message::new(kind) };
@@ -200,13 +200,13 @@ impl Raw {
                 message.previous = Some(position);
                 message.commit = some(self.commit);
             }
-            Kind::VoteAnswer | Kind::PreVoteAnswer => message.granted = Some(!self.reject),
-            Kind::AppendAnswer => {
+            Kind::VoteResponse | Kind::PreVoteResponse => message.granted = Some(!self.reject),
+            Kind::AppendResponse => {
                 message.index = Some(self.index);
                 message.granted = Some(!self.reject);
                 message.commit = some(self.commit);
             }
-            Kind::HeartbeatAnswer => message.commit = some(self.commit),
+            Kind::HeartbeatResponse => message.commit = some(self.commit),
             Kind::Snapshot => message.previous = self.snapshot,
             _ => {}
         }

@@ -4,7 +4,7 @@ use super::{
     Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
     refuse,
 };
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::{self, Refused, show};
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "clock",
-    alone: Alone::Needs("clock: { jump: +30s }"),
+    alone: WithoutValue::Needs("clock: { jump: +30s }"),
     value: Some(ValueForm {
         read,
         schema: |all| json_schema!({ "anyOf": [{ "const": "strobe" }, schema(all)] }),
@@ -34,7 +34,7 @@ fields!(KEYS, schema:
     "jump": String = "A time that is added, such as `+30s` or `-2h`.",
     "drift": String = "How much faster the clock runs, such as `5%` or `-50%`.",
     "strobe": StrobeForm = "A time that is added and taken back by turns.",
-    "which": Which = "The clocks that are wrong. Default: `wall`.",
+    "which": ClockKind = "The clocks that are wrong. Default: `wall`.",
 );
 fields!(STROBE, strobe_schema:
     "by": String = "The time, such as `+1s`, which is the default.",
@@ -49,13 +49,13 @@ forms!(StrobeForm, "Strobe", |all| json_schema!({
 }));
 
 #[derive(Clone, Copy, PartialEq)]
-enum Which {
+enum ClockKind {
     Wall,
     Monotonic,
     Both,
 }
 
-words!(Which: "wall" => Wall, "monotonic" => Monotonic, "both" => Both);
+words!(ClockKind: "wall" => Wall, "monotonic" => Monotonic, "both" => Both);
 
 fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     if is_short(node) && reader.text(node)?.value.eq_ignore_ascii_case("strobe") {
@@ -64,12 +64,12 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     }
     let before = reader.sink.errors();
     let object = reader.object(node, "`clock`", KEYS)?;
-    let which = reader.field(&object, "which", Reader::word).map_or(Which::Wall, |it| it.value);
+    let which = reader.field(&object, "which", Reader::word).map_or(ClockKind::Wall, |it| it.value);
     let drift = |reader: &mut Reader<'_>, node: &Node| {
         signed(reader, node, "a percentage such as 5%", scalar::percentage)
     };
     let skew = Skew {
-        clocks: [which != Which::Monotonic, which != Which::Wall],
+        clocks: [which != ClockKind::Monotonic, which != ClockKind::Wall],
         jump: reader.field(&object, "jump", leap).unwrap_or(0),
         drift: reader.field(&object, "drift", drift).unwrap_or(0),
         strobe: reader.field(&object, "strobe", strobe),
@@ -77,7 +77,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     if reader.sink.errors() == before && (skew.jump, skew.drift, skew.strobe) == (0, 0, None) {
         return refuse(reader, node, "this changes no clock", "write `jump: +30s`, or `drift: 5%`");
     }
-    if which != Which::Wall && (skew.jump < 0 || skew.strobe.is_some()) {
+    if which != ClockKind::Wall && (skew.jump < 0 || skew.strobe.is_some()) {
         let help = "slow it down with `drift: -50%`, or leave `which` out";
         return refuse(reader, node, "the monotonic clock never goes back", help);
     }

@@ -3,7 +3,7 @@
 use super::{
     Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
 };
-use crate::rules::actions::{Alone, Grammar, Written, is_short};
+use crate::rules::actions::{Grammar, WithoutValue, Written, is_short};
 use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "command",
-    alone: Alone::Needs("command: ./break.sh, undo: ./mend.sh"),
+    alone: WithoutValue::Needs("command: ./break.sh, undo: ./mend.sh"),
     value: None,
 };
 

@@ -4,7 +4,7 @@ use super::{
     Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, is_period,
     period, refuse,
 };
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
 use crate::rules::values::Chance;
 use crate::rules::values::fields::Reader;
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "cpu",
-    alone: Alone::Needs("cpu: 10%"),
+    alone: WithoutValue::Needs("cpu: 10%"),
     value: Some(ValueForm {
         read,
         schema: |all| json_schema!({ "anyOf": [all.subschema_for::<Chance>(), schema(all)] }),

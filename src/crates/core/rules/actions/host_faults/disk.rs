@@ -1,7 +1,7 @@
 //! `disk`: the node's disk is full, hangs, is slow or fails, or its files are damaged.
 
 use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written, is_short};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::values::Size;
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::{self, show};
@@ -10,14 +10,14 @@ use crate::time::Nanos;
 use crate::yaml::document::Node;
 use crate::yaml::word::{Word, all_words};
 use raftq_common::Result;
-use raftq_common::host_fault::{Damage, Effect, Harm, IoFault, Operation};
+use raftq_common::host_fault::{Damage, Effect, FileDamage, IoFault, Operation};
 use schemars::json_schema;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "disk",
-    alone: Alone::Needs("disk: full"),
+    alone: WithoutValue::Needs("disk: full"),
     value: Some(ValueForm {
         read,
         schema: |all| json_schema!({ "anyOf": [{ "enum": all_words::<Kind>() }, schema(all)] }),
@@ -57,7 +57,7 @@ fields!(ERROR, error_schema:
     "times": u32 = "How many operations fail in each activation. Default: all.",
 );
 fields!(DAMAGE, damage_schema:
-    "how": HarmForm = "Flip bits, overwrite pages, or cut off the end. Default: `flip`.",
+    "how": FileDamageForm = "Flip bits, overwrite pages, or cut off the end. Default: `flip`.",
     "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
     "count": Size = "Bits, pages or bytes of each file. Default: 1, or a drawn number of bytes.",
 );
@@ -66,7 +66,7 @@ fields!(DAMAGE, damage_schema:
 struct SlowForm;
 struct ErrorForm;
 struct DamageForm;
-struct HarmForm;
+struct FileDamageForm;
 struct Operations;
 
 forms!(SlowForm, "SlowDisk", |all| json_schema!({
@@ -76,9 +76,9 @@ forms!(ErrorForm, "DiskError", |all| json_schema!({
     "anyOf": [{ "enum": all_words::<Operation>() }, error_schema(all)],
 }));
 forms!(DamageForm, "Damage", |all| json_schema!({
-    "anyOf": [all.subschema_for::<HarmForm>(), damage_schema(all)],
+    "anyOf": [all.subschema_for::<FileDamageForm>(), damage_schema(all)],
 }));
-forms!(HarmForm, "Harm", |_all| json_schema!({ "enum": all_words::<Harm>() }));
+forms!(FileDamageForm, "Harm", |_all| json_schema!({ "enum": all_words::<FileDamage>() }));
 forms!(Operations, "Operations", |_all| {
     let one = json_schema!({ "enum": all_words::<Operation>() });
     json_schema!({ "anyOf": [one, { "type": "array", "items": one, "minItems": 1 }] })
@@ -113,7 +113,7 @@ impl Word for Operation {
     ];
 }
 
-impl Word for Harm {
+impl Word for FileDamage {
     const WORDS: &'static [(&'static str, Self)] =
         &[("flip", Self::Flip), ("overwrite", Self::Overwrite), ("truncate", Self::Truncate)];
 }
@@ -127,7 +127,9 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
             Kind::Full => HostFault::Disk(DiskFault::Full),
             Kind::Hang => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Hang),
             Kind::Error => io(None, None, Effect::Error(u64::MAX)),
-            Kind::Damage => HostFault::Damage(Damage { how: Harm::Flip, files: None, count: None }),
+            Kind::Damage => {
+                HostFault::Damage(Damage { how: FileDamage::Flip, files: None, count: None })
+            }
         }));
     }
     let before = reader.sink.errors();
@@ -183,9 +185,9 @@ fn damage(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
         }));
     }
     let object = reader.object(node, "`damage`", DAMAGE)?;
-    let how = reader.field(&object, "how", Reader::word).map_or(Harm::Flip, |how| how.value);
+    let how = reader.field(&object, "how", Reader::word).map_or(FileDamage::Flip, |how| how.value);
     let count = reader.field(&object, "count", |reader, node| match how {
-        Harm::Truncate => Some(reader.size(node)?.value.0),
+        FileDamage::Truncate => Some(reader.size(node)?.value.0),
         _ => Some(reader.whole(node, 1, DAMAGE_MAX)?.value),
     });
     Some(HostFault::Damage(Damage { how, files: reader.field(&object, "files", pattern), count }))
@@ -228,7 +230,7 @@ fn damage_shown(Damage { how, files, count }: &Damage) -> String {
     let count = count.map_or(String::new(), |count| format!(" {count}x"));
     format!(
         "{}{count} in {}",
-        Harm::WORDS[*how as usize].0,
+        FileDamage::WORDS[*how as usize].0,
         files.as_deref().unwrap_or("all files")
     )
 }

@@ -1,14 +1,14 @@
 //! `files`: the node may have only so many files open.
 
 use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark};
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use raftq_common::Result;
 use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "files",
-    alone: Alone::Needs("files: 32"),
+    alone: WithoutValue::Needs("files: 32"),
     value: Some(ValueForm {
         read: |reader, node| {
             Some(Written::Host(HostFault::Files(Files(reader.count(node)?.value.into()))))

@@ -1,7 +1,7 @@
 //! `memory`: the node may use only so many bytes.
 
 use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::Size;
 use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "memory",
-    alone: Alone::Needs("memory: 64MB"),
+    alone: WithoutValue::Needs("memory: 64MB"),
     value: Some(ValueForm { read, schema: SchemaGenerator::subschema_for::<Size>, keys: &[] }),
 };
 

@@ -1,7 +1,7 @@
 //! `power_failure`: a crash after which the node's disk has only what was synced.
 
 use super::{Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark};
-use crate::rules::actions::{Alone, Grammar, ValueForm, Written};
+use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
 use raftq_common::Result;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "power_failure",
-    alone: Alone::Means(
+    alone: WithoutValue::Means(
         || Written::Host(HostFault::PowerFailure(PowerFailure { torn: false })),
         "`power_failure`: a crash after which the node's disk has only what was synced.",
     ),

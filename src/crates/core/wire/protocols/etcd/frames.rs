@@ -33,9 +33,9 @@ const MESSAGE: u8 = 2;
 /// The type of a body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Body {
-    /// The answer to `GET /raft/stream/message/<id>`.
+    /// The response to `GET /raft/stream/message/<id>`.
     Messages,
-    /// The answer to `GET /raft/stream/msgapp/<id>`.
+    /// The response to `GET /raft/stream/msgapp/<id>`.
     Appends,
     /// A response in chunks whose request was not seen. Its first chunk shows what it is.
     Stream,

@@ -18,13 +18,13 @@ pub(super) enum Length {
     Open,
 }
 
-/// A request, as far as its answer depends on it.
+/// A request, as far as its response depends on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SeenRequest {
-    /// The body of an answer with the status 200.
+    /// The body of a response with the status 200.
     pub(super) answer: Body,
     pub(super) route: Route,
-    /// `HEAD`: the answer has no body, whatever length it states.
+    /// `HEAD`: the response has no body, whatever length it states.
     pub(super) head_only: bool,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Request {
     pub(super) is_peers: bool,
 }
 
-/// The head of an answer.
+/// The head of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ResponseHead {
     /// The length of the head.

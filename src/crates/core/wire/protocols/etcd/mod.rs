@@ -6,7 +6,7 @@
 //! mod.rs      which body it is, and its bytes without their chunks
 //! ```
 //!
-//! Each member requests two streams from each other one. The answers never end, and carry the
+//! Each member requests two streams from each other one. The responses never end, and carry the
 //! messages of the *requested* member. Messages that do not fit into a stream are posted on a third
 //! connection. A chunk may end anywhere in a message: a message is read in place if it is in one
 //! chunk, and put together otherwise.
@@ -22,7 +22,7 @@ mod tests;
 
 use self::frames::{Body, Frames, Route, are_certain};
 use self::http::{HEAD_MAX, Length, NoHead, SeenRequest};
-use crate::wire::decoder::{Connection, Decoder, Emit, Known, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ pub const PROTOCOL: Protocol = Protocol {
     usual_ports: Some(UsualPorts { clients: 2379, peers: 2380 }),
 };
 
-/// Limit of a connection's requests that wait for their answers. Go's client sends one at a time.
+/// Limit of a connection's requests that wait for their responses. Go's client sends one at a time.
 const ASKED_MAX: usize = 16;
 
 /// What comes next in a direction.
@@ -70,7 +70,7 @@ pub struct Etcd {
     dialler: Option<Way>,
     lanes: [Lane; 2],
     asked: VecDeque<SeenRequest>,
-    /// The last request whose answer has begun.
+    /// The last request whose response has begun.
     answered: Option<SeenRequest>,
     entries: Vec<Entry>,
 }
@@ -174,7 +174,7 @@ impl Etcd {
 }
 
 impl Decoder for Etcd {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Known, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
         let lane = &mut self.lanes[way.index()];
         match lane.next {
             Next::Head => self.head(way, bytes),

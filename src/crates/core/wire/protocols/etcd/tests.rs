@@ -89,7 +89,7 @@ impl Talk {
     /// Passes bytes to the decoder as a reader does, `at_once` at a time.
     fn say(&mut self, way: Way, bytes: &[u8], at_once: usize) -> Result<(), &'static str> {
         let (mut start, mut end) = (0, 0);
-        let known = &mut Known::default();
+        let known = &mut Shared::default();
         while start < bytes.len() {
             end = (end + at_once).min(bytes.len()).max(start + 1).min(bytes.len());
             let mut need = 1;
@@ -205,7 +205,7 @@ fn each_stream_is_recognized_by_its_frames() {
     assert_eq!(talk.decoder.regain(Way::There, &chunk(&heartbeat)), Some(0));
     talk.say(Way::There, &chunk(&heartbeat), 10).expect("a chunk");
     assert_eq!(talk.brief(), [(Kind::Heartbeat, Some(2), None, 0, Some(5))]);
-    // The request shows it, too, even if the answer is lost.
+    // The request shows it, too, even if the response is lost.
     let mut talk = Talk::new(Some(Way::There));
     talk.say(Way::There, &get("msgapp"), 1_000).expect("a request");
     talk.say(Way::Back, CHUNKED, 1_000).expect("an answer");

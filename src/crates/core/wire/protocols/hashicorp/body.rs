@@ -1,4 +1,4 @@
-//! The map of a request or an answer, read pair by pair, so that a large one need not be complete.
+//! The map of a request or a response, read pair by pair, so that a large one need not be complete.
 
 use super::msgpack::{Stop, Values};
 use crate::packet::Endpoint;

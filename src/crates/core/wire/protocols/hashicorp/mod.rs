@@ -1,10 +1,10 @@
-//! hashicorp/raft: a request is a byte for its type, then a msgpack map with named keys. An answer
+//! hashicorp/raft: a request is a byte for its type, then a msgpack map with named keys. A response
 //! is the text of an error, usually empty, then a map.
 //!
-//! Requests go from the dialler to the acceptor, answers back in order. An answer does not name its
-//! request, and the answer to a heartbeat looks like that to an append. Requests need not be
+//! Requests go from the dialler to the acceptor, answers back in order. A response does not name
+//! its request, and the response to a heartbeat looks like that to an append. Requests need not be
 //! counted, though: any request but an append of a pipeline is sent only when no other is pending
-//! on its connection, and a pipeline has only appends of one leader in one term. So an answer
+//! on its connection, and a pipeline has only appends of one leader in one term. So a response
 //! always belongs to the type and the sender of the last request that was seen.
 //!
 //! Consul and Nomad have other connections at the same port, and mark those of Raft by a byte
@@ -21,7 +21,7 @@ mod msgpack;
 #[cfg(test)]
 mod tests;
 
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
 use body::{Body, Fields, Read, member_at};
@@ -228,13 +228,13 @@ impl Hashicorp {
         let nothing = failed && shape == (false, false, false);
         let asked = self.asked.filter(|asked| nothing || fits(asked.kind));
         let kind = match asked.map(|asked| asked.kind) {
-            Some(Kind::VoteRequest) => Kind::VoteAnswer,
-            Some(Kind::PreVoteRequest) => Kind::PreVoteAnswer,
-            Some(Kind::Append) => Kind::AppendAnswer,
-            Some(Kind::Heartbeat) => Kind::HeartbeatAnswer,
-            Some(Kind::Snapshot) => Kind::SnapshotAnswer,
+            Some(Kind::VoteRequest) => Kind::VoteResponse,
+            Some(Kind::PreVoteRequest) => Kind::PreVoteResponse,
+            Some(Kind::Append) => Kind::AppendResponse,
+            Some(Kind::Heartbeat) => Kind::HeartbeatResponse,
+            Some(Kind::Snapshot) => Kind::SnapshotResponse,
             // Answers to votes have always contained the peers, those to pre-votes never.
-            None if fields.granted.is_some() && fields.peers.is_some() => Kind::VoteAnswer,
+            None if fields.granted.is_some() && fields.peers.is_some() => Kind::VoteResponse,
             _ => Kind::Other,
         };
         let mut message = Message::new(kind);
@@ -281,7 +281,7 @@ fn request(head: Head, fields: &Fields) -> Message {
 }
 
 impl Decoder for Hashicorp {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Known, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
         if self.opens[way.index()] {
             let opening = OPENINGS.contains(&bytes[0]);
             match bytes.get(1) {

@@ -167,7 +167,7 @@ fn from_n2(kind: Kind, term: Option<u64>) -> Message {
     Message { term, from: Some(N2), to: Some(N1), ..Message::new(kind) }
 }
 
-/// The messages read from a request and its answer.
+/// The messages read from a request and its response.
 fn exchange(asked: &[u8], answered: &[u8]) -> [Message; 2] {
     let mut driven = new();
     driven.feed(ASKS, asked);
@@ -185,7 +185,7 @@ fn votes() {
         exchange(&vote_request(4), &vote_answer(4, true)),
         [
             Message { previous: last, ..from_n1(Kind::VoteRequest, Some(4)) },
-            Message { granted: Some(true), ..from_n2(Kind::VoteAnswer, Some(4)) },
+            Message { granted: Some(true), ..from_n2(Kind::VoteResponse, Some(4)) },
         ]
     );
     let granted =
@@ -194,7 +194,7 @@ fn votes() {
         exchange(&pre_vote_request(200), &granted),
         [
             Message { previous: last, ..from_n1(Kind::PreVoteRequest, Some(200)) },
-            Message { granted: Some(false), ..from_n2(Kind::PreVoteAnswer, Some(300)) },
+            Message { granted: Some(false), ..from_n2(Kind::PreVoteResponse, Some(300)) },
         ]
     );
 }
@@ -208,7 +208,7 @@ fn heartbeats_have_no_commit_and_appends_have() {
             Message {
                 index: Some(17),
                 granted: Some(true),
-                ..from_n2(Kind::HeartbeatAnswer, Some(2))
+                ..from_n2(Kind::HeartbeatResponse, Some(2))
             },
         ]
     );
@@ -220,7 +220,7 @@ fn heartbeats_have_no_commit_and_appends_have() {
             Message {
                 index: Some(0),
                 granted: Some(false),
-                ..from_n2(Kind::AppendAnswer, Some(3))
+                ..from_n2(Kind::AppendResponse, Some(3))
             },
         ]
     );
@@ -245,7 +245,7 @@ fn a_snapshot_is_skipped_and_answered() {
                 previous: Some(Position { index: 500, term: 3 }),
                 ..from_n1(Kind::Snapshot, Some(4))
             },
-            Message { granted: Some(true), ..from_n2(Kind::SnapshotAnswer, Some(4)) },
+            Message { granted: Some(true), ..from_n2(Kind::SnapshotResponse, Some(4)) },
         ]
     );
 }
@@ -278,13 +278,13 @@ fn members_may_be_hosts_names_and_answers_have_them_too() {
 fn an_answer_that_failed_has_a_text_and_maybe_no_map() {
     let nothing = [text(b"raft is already shutdown"), NIL.to_vec()].concat();
     let [_, decoded] = exchange(&vote_request(4), &nothing);
-    assert_eq!(decoded, from_n2(Kind::VoteAnswer, None));
+    assert_eq!(decoded, from_n2(Kind::VoteResponse, None));
     let [_, decoded] = exchange(&heartbeat(4), &nothing);
-    assert_eq!(decoded, from_n2(Kind::HeartbeatAnswer, None));
+    assert_eq!(decoded, from_n2(Kind::HeartbeatResponse, None));
     let mut refused = vote_answer(7, false);
     refused.splice(..1, text(b"a candidate that is not a voter"));
     let [_, decoded] = exchange(&vote_request(4), &refused);
-    assert_eq!(decoded, Message { granted: Some(false), ..from_n2(Kind::VoteAnswer, Some(7)) });
+    assert_eq!(decoded, Message { granted: Some(false), ..from_n2(Kind::VoteResponse, Some(7)) });
 }
 
 /// The entries of one append.
@@ -408,8 +408,8 @@ fn answers_of_a_pipeline_are_all_of_its_kind() {
     driven.feed(ASKS, &append(2, at(3), &[], 1));
     driven.feed(ANSWERS, &[append_answer(2, 2, true), append_answer(2, 3, true)].concat());
     let kinds: Vec<_> = driven.take().iter().map(|decoded| decoded.1.kind).collect();
-    let (asked, answered) = (Kind::Append, Kind::AppendAnswer);
-    assert_eq!(kinds[..2], [Kind::VoteRequest, Kind::VoteAnswer]);
+    let (asked, answered) = (Kind::Append, Kind::AppendResponse);
+    assert_eq!(kinds[..2], [Kind::VoteRequest, Kind::VoteResponse]);
     assert_eq!(kinds[2..], [asked, asked, answered, asked, answered, answered]);
 }
 
@@ -423,7 +423,7 @@ fn after_a_gap_answers_are_of_no_kind_until_a_request_is_seen() {
     let decoded = driven.take();
     assert_eq!(decoded[1].1.kind, Kind::Other);
     assert_eq!(decoded[1].1.to, None);
-    assert_eq!(decoded[2].1.kind, Kind::VoteAnswer, "nothing else shows that it is a peer");
+    assert_eq!(decoded[2].1.kind, Kind::VoteResponse, "nothing else shows that it is a peer");
     // Not from the middle of a message, nor from half of one.
     driven.feed(ASKS, &heartbeat(2)[9..]);
     driven.feed(ASKS, &heartbeat(2)[..40]);
@@ -432,7 +432,7 @@ fn after_a_gap_answers_are_of_no_kind_until_a_request_is_seen() {
     driven.feed(ANSWERS, &append_answer(2, 1, true));
     driven.feed(ASKS, &heartbeat(2)[20..]);
     let kinds: Vec<_> = driven.take().iter().map(|decoded| decoded.1.kind).collect();
-    assert_eq!(kinds, [Kind::Heartbeat, Kind::HeartbeatAnswer, Kind::Heartbeat]);
+    assert_eq!(kinds, [Kind::Heartbeat, Kind::HeartbeatResponse, Kind::Heartbeat]);
 }
 
 #[test]
@@ -488,7 +488,7 @@ fn members_are_numbers_where_they_are_addresses() {
     assert_eq!(Some(super::member_at(crate::packet::Endpoint::new(sixth))), member(others[0]));
 }
 
-/// A request with its answer.
+/// A request with its response.
 fn any_exchange() -> impl Strategy<Value = (Vec<u8>, Vec<u8>)> {
     let number = prop_oneof![0..200_u64, any::<u64>()];
     let data = proptest::collection::vec(any::<u8>(), 0..400);

@@ -53,7 +53,7 @@ pub(super) enum Line<'a> {
 pub(super) struct Head<'a> {
     /// Its subject after `$NRG.`, if it is one of Raft's.
     pub(super) subject: Option<&'a [u8]>,
-    /// The whole subject for answers.
+    /// The whole subject for responses.
     pub(super) reply: Option<&'a [u8]>,
     /// The length of its header.
     pub(super) header: usize,

@@ -1,16 +1,16 @@
 //! NATS `JetStream`: Raft's messages among others on the routes between servers, with many groups
 //! on one connection.
 //!
-//! A message has a subject with its type and group, and another one for its answers. An answer has
-//! only the latter. So questions are remembered for the whole cluster, since they may have used
-//! another connection. An answer whose question was not seen belongs to [`Group::UNKNOWN`], and has
-//! no term: each group counts its own.
+//! A message has a subject with its type and group, and another one for its responses. A response
+//! has only the latter. So questions are remembered for the whole cluster, since they may have used
+//! another connection. A response whose question was not seen belongs to [`Group::UNKNOWN`], and
+//! has no term: each group counts its own.
 //!
 //! What terms mean here, by the server's own source:
 //!
 //! - An append has one position in the log, after the previous one and in the append's term,
 //!   however many entries it carries. So it is returned as one entry.
-//! - An answer to an append has the term of the last entry in its sender's log, or the sender's
+//! - A response to an append has the term of the last entry in its sender's log, or the sender's
 //!   own if it refuses the leader. The term is kept only if it is not older than the append's, and
 //!   only if this connection had the append. The sender's own term may be higher: servers up to
 //!   2.10.22 accept appends of a leader whose term is lower than theirs.
@@ -31,7 +31,9 @@ mod payload;
 #[cfg(test)]
 mod tests;
 
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Known, Question, Step, Way};
+use crate::wire::decoder::{
+    Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Way,
+};
 use crate::wire::message::{Entry, Group, Kind, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use line::{Head, Line, NoLine};
@@ -52,21 +54,21 @@ pub const PROTOCOL: Protocol = Protocol {
     usual_ports: Some(UsualPorts { clients: 4222, peers: 6222 }),
 };
 
-/// Limit of the answer subjects that are remembered for one direction of a connection, two for each
-/// group. Beyond it all are forgotten, and learned again from the next heartbeats.
+/// Limit of the response subjects that are remembered for one direction of a connection, two for
+/// each group. Beyond it all are forgotten, and learned again from the next heartbeats.
 const ASKED_MAX: usize = 2_048;
 
 /// The state of one direction.
 #[derive(Debug, Default)]
-struct Half {
+struct Direction {
     /// Whether the CR LF of a skipped message comes next.
     ends: bool,
-    /// The subjects for answers to votes and appends, and the term of the latest of these. Only
+    /// The subjects for responses to votes and appends, and the term of the latest of these. Only
     /// what was read here without a gap counts: the gap may have contained a later one.
     asked: FxHashMap<u64, u64>,
 }
 
-impl Half {
+impl Direction {
     fn ask(&mut self, key: u64, term: u64) {
         if self.asked.len() == ASKED_MAX {
             self.asked.clear();
@@ -78,7 +80,7 @@ impl Half {
 /// Reads one route.
 #[derive(Debug, Default)]
 pub struct Nats {
-    halves: [Half; 2],
+    halves: [Direction; 2],
 }
 
 impl Nats {
@@ -90,7 +92,7 @@ impl Nats {
     }
 
     /// Reads a message, or only its first part if `whole` is false.
-    fn read(&mut self, way: Way, head: &Head, body: &[u8], whole: bool, to: (&mut Known, Emit)) {
+    fn read(&mut self, way: Way, head: &Head, body: &[u8], whole: bool, to: (&mut Shared, Emit)) {
         let Some(subject) = head.subject else { return };
         let (known, emit) = to;
         let dot = subject.iter().position(|&b| b == b'.').unwrap_or(subject.len());
@@ -116,7 +118,7 @@ impl Nats {
         group: &[u8],
         head: &Head,
         body: &[u8],
-        known: &mut Known,
+        known: &mut Shared,
     ) -> Message {
         let group = Group::named(group);
         let Some(request) = payload::vote_request(body) else {
@@ -133,14 +135,14 @@ impl Nats {
         message
     }
 
-    /// Reads a message to an answer subject; its length shows its type.
+    /// Reads a message to a response subject; its length shows its type.
     fn answer(
         &mut self,
         way: Way,
         subject: &[u8],
         head: &Head,
         body: &[u8],
-        known: &mut Known,
+        known: &mut Shared,
     ) -> Message {
         let key = answers_key(subject);
         let asked = known.question(key).copied();
@@ -153,7 +155,7 @@ impl Nats {
         if let Some(answer) = payload::vote_answer(body)
             && matches!(kind, None | Some(Kind::VoteRequest))
         {
-            message.kind = Kind::VoteAnswer;
+            message.kind = Kind::VoteResponse;
             message.from = answer.from;
             message.granted = Some(answer.granted);
             let is_own = !answer.granted || asked_here == Some(answer.term);
@@ -161,7 +163,7 @@ impl Nats {
         } else if let Some(answer) = payload::append_answer(body)
             && matches!(kind, None | Some(Kind::Append))
         {
-            message.kind = Kind::AppendAnswer;
+            message.kind = Kind::AppendResponse;
             message.from = answer.from;
             message.index = answer.index;
             message.granted = Some(answer.granted);
@@ -169,7 +171,8 @@ impl Nats {
             message.term = is_own.then_some(answer.term);
             if let Some(inbox) = head.reply {
                 // The follower asks to be brought up to date on that subject.
-                let question = Question { kind: Kind::Other, group, from: answer.from, term: None };
+                let question =
+                    PendingRequest { kind: Kind::Other, group, from: answer.from, term: None };
                 known.asked(xxh3_64(inbox), question);
             }
         } else if let Some(inbox) = head.reply
@@ -178,7 +181,7 @@ impl Nats {
             // Its progress is reported on that subject.
             known.asked(
                 xxh3_64(inbox),
-                Question { kind: Kind::Other, group, from: None, term: None },
+                PendingRequest { kind: Kind::Other, group, from: None, term: None },
             );
         }
         message
@@ -203,10 +206,10 @@ fn of(kind: Kind, group: Group) -> Message {
     Message { group, ..Message::new(kind) }
 }
 
-fn question(message: &Message) -> Question {
-    // Heartbeats and appends have the same answer subject, and the same answers.
+fn question(message: &Message) -> PendingRequest {
+    // Heartbeats and appends have the same response subject, and the same responses.
     let kind = if message.kind == Kind::Heartbeat { Kind::Append } else { message.kind };
-    Question { kind, group: message.group, from: message.from, term: message.term }
+    PendingRequest { kind, group: message.group, from: message.from, term: message.term }
 }
 
 fn append(
@@ -214,7 +217,7 @@ fn append(
     head: &Head,
     body: &[u8],
     whole: bool,
-    known: &mut Known,
+    known: &mut Shared,
 ) -> (Message, Option<Entry>) {
     let group = Group::named(group);
     let Some(append) = payload::append(body, whole) else {
@@ -240,7 +243,7 @@ fn append(
 }
 
 impl Decoder for Nats {
-    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Known, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         if self.halves[way.index()].ends {
             return match bytes {
                 [b'\r'] => Step::Need(2),
@@ -286,7 +289,7 @@ impl Decoder for Nats {
     }
 
     fn lose(&mut self, way: Way) {
-        self.halves[way.index()] = Half::default();
+        self.halves[way.index()] = Direction::default();
     }
 
     fn regain(&mut self, _: Way, bytes: &[u8]) -> Option<usize> {

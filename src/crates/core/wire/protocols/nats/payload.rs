@@ -16,11 +16,11 @@ pub(super) struct VoteRequest {
     pub(super) candidate: Option<Member>,
 }
 
-/// An answer, to a vote request or to an append.
+/// A response, to a vote request or to an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Reply {
     pub(super) term: u64,
-    /// Only in an answer to an append.
+    /// Only in a response to an append.
     pub(super) index: Option<u64>,
     pub(super) from: Option<Member>,
     pub(super) granted: bool,

@@ -102,7 +102,7 @@ fn a_vote_request_and_answers_of_both_versions() {
         (3, 1, None, true),
     ] {
         let answer =
-            Message { granted: Some(granted), ..from_follower(Kind::VoteAnswer, sent_term) };
+            Message { granted: Some(granted), ..from_follower(Kind::VoteResponse, sent_term) };
         let pieces = [(HERE, &vote_request(2)[..]), (BACK, &vote_answer(term, flag))];
         assert_eq!(decoded(&pieces), [request, answer]);
     }
@@ -140,7 +140,7 @@ fn heartbeats_and_appends() {
     let said = Message { kind: Kind::Append, commit: Some(4), entries: 1, ..said };
     assert_eq!(all[2], said);
     for (decoded, index) in [(all[1], 4), (all[3], 5)] {
-        let said = from_follower(Kind::AppendAnswer, Some(2));
+        let said = from_follower(Kind::AppendResponse, Some(2));
         assert_eq!(decoded, Message { index: Some(index), granted: Some(true), ..said });
     }
 }
@@ -169,7 +169,7 @@ fn an_answer_to_an_append_has_no_term_where_a_later_append_may_be_missing() {
     // The gap may have contained an append of term 6.
     driven.feed(BACK, &append_answer(5, 4, 1, ""));
     let message = driven.decoded[1].1;
-    assert_eq!((message.kind, message.term), (Kind::AppendAnswer, None));
+    assert_eq!((message.kind, message.term), (Kind::AppendResponse, None));
     assert_eq!((message.group, message.to), (group(), id(LEADER)));
 }
 
@@ -240,7 +240,7 @@ fn catching_up_is_never_a_leaders_word() {
         let said = Message {
             index: Some(11),
             granted: Some(false),
-            ..from_follower(Kind::AppendAnswer, None)
+            ..from_follower(Kind::AppendResponse, None)
         };
         assert_eq!(all[1], said);
         assert_eq!(
@@ -265,14 +265,14 @@ fn an_answer_is_known_on_another_connection_and_not_before_its_question() {
     let early = append_answer(2, 4, 1, "");
     answers.feed(BACK, &early);
     let message = answers.take()[0].1;
-    assert_eq!((message.kind, message.term), (Kind::AppendAnswer, None));
+    assert_eq!((message.kind, message.term), (Kind::AppendResponse, None));
     assert_eq!(message.group, Group::UNKNOWN);
     // Also of a refused vote: the group of its term is not known.
     answers.feed(BACK, &vote_answer(2, 0));
     let message = answers.take()[0].1;
     assert_eq!(
         (message.kind, message.group, message.term),
-        (Kind::VoteAnswer, Group::UNKNOWN, None)
+        (Kind::VoteResponse, Group::UNKNOWN, None)
     );
     asks.feed(HERE, &append(2, 3, Position { index: 4, term: 1 }, &[]));
     std::mem::swap(&mut asks.known, &mut answers.known);
