@@ -111,10 +111,10 @@ test("estimates are marked as such", () => {
     "In view: about 200 answered, 0 failed, 0 unknown; answers took 500 µs (half), " +
       "5.00 ms (90 %), 5.00 ms (99 %), at most 5.00 ms in the sample; estimated from a sample",
   );
-  assert.equal(callsOf(m, [0, 1, 2], 1, 3), "about 8 calls");
+  assert.equal(callsOf(m, [0, 1, 2], 1, 3), "about 8 operations");
   const whole = model(story(false));
   assert.match(callsInView(whole, 21 * S, 21.1 * S), /^In view: 100 answered.*5\.00 ms$/);
-  assert.equal(callsOf(whole, [0, 1, 2], 1, 3), "2 calls");
+  assert.equal(callsOf(whole, [0, 1, 2], 1, 3), "2 operations");
 });
 
 test("counts of some messages or packets are marked as a sample", () => {
