@@ -6,8 +6,10 @@ PREFIX ?= /usr/local
 
 FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 
+# The adapters whose systems `raftq get` downloads; some need micromamba.
+DOWNLOADED := consul ovsdb rabbitmq seaweedfs vault
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
-	power disk clock pressure bridge watch workloads
+	power disk clock pressure bridge watch workloads elections ids queue
 
 .PHONY: help setup setup-host setup-test setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
@@ -109,7 +111,8 @@ test: setup-test
 test-timing: setup-test
 	@tools/test.sh timing
 
-test-systems: setup-dev
+test-systems: setup-dev tests-built
+	@tools/run.sh user $(TARGET)/debug/raftq get $(DOWNLOADED)
 	@tools/test.sh systems
 	@tools/web.sh test
 
@@ -139,6 +142,7 @@ test-healthy: setup build
 		$(abspath $(TARGET))/healthy $(or $(RUNS),200)
 
 test-all: setup build
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
 	@tools/run.sh root tools/matrix.py $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/matrix docs/matrix.md $(SCENARIOS)
 

@@ -11,6 +11,7 @@ pub mod scenario;
 pub mod cli;
 pub mod control;
 pub mod datapath;
+pub mod describe;
 pub mod experiment;
 pub mod fleet;
 pub mod hunt;

@@ -44,6 +44,7 @@ fn attach_and_panic(rules: &Path) {
         inline: None,
         local: None,
         observes: false,
+        secrets: None,
     };
     let mut attached = attach(Arc::new(compiled.table), &options).expect("attached");
     assert!(attached.gaps().is_empty() && attached.guardian_pid() != 0);

@@ -415,6 +415,32 @@ fn reading_messages_allocates_nothing() {
 }
 
 #[test]
+fn described_protocols_and_tls_allocate_nothing() {
+    use raftq_traffic::{Framing, script, segments, tls};
+    let sent = script(1_000, true);
+    let suite = tls::suites().last().expect("one of TLS 1.2, which has no key update");
+    for (name, framing) in Framing::ALL {
+        let plain = framing.encode(&sent);
+        let (encrypted, secrets) = tls::encrypt(&plain, suite);
+        let secrets = std::sync::Arc::new(secrets);
+        for writes in [plain, encrypted] {
+            let mut reader = Reader::new(framing.protocol(), &raftq_traffic::ends()[1..]);
+            reader.decrypt(secrets.clone());
+            let (all, mut messages): (Vec<_>, _) = (segments(&writes).collect(), 0);
+            let mut read = |part: &[raftq::wire::Segment<'_>]| {
+                for segment in part {
+                    reader.take(segment, &mut |_, _, _| messages += 1);
+                }
+            };
+            // Buffers grow with the first messages.
+            read(&all[..1_000]);
+            assert_eq!(calls(|| read(&all[1_000..])), 0, "{name}");
+            assert_eq!(messages, sent.len(), "{name}");
+        }
+    }
+}
+
+#[test]
 fn reading_and_reporting_allocate_nothing() {
     let text = "cluster: { protocol: embedded, nodes: { n1: 10.77.0.1:7000, n2: 10.77.0.2:7000, \
                 n3: 10.77.0.3:7000 } }\nrules: []\n";

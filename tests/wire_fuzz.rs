@@ -11,7 +11,7 @@ use raftq::wire::decoder::KEPT_MAX;
 use raftq::wire::{Connection, Decoder, Protocol, Reader, Shared, Step, Way, protocols};
 use raftq_testkit::allocator::{Counting, most};
 use raftq_testkit::captures::recut::Dice;
-use raftq_testkit::captures::{Capture, Captured, capture, names};
+use raftq_testkit::captures::{Capture, Captured, all_names, capture};
 use std::sync::OnceLock;
 
 #[global_allocator]
@@ -22,7 +22,7 @@ fn seeds() -> &'static [(Protocol, Vec<u8>)] {
     static SEEDS: OnceLock<Vec<(Protocol, Vec<u8>)>> = OnceLock::new();
     SEEDS.get_or_init(|| {
         let mut seeds = Vec::new();
-        for name in names() {
+        for name in all_names() {
             let Capture { protocol, segments, .. } = capture(&name);
             let mut ends: Vec<_> = segments.iter().map(|s| (s.src, s.dst)).collect();
             ends.sort_unstable();
@@ -144,7 +144,8 @@ proptest! {
         let seeds = seeds();
         let dice = &mut Dice(seed);
         let end = Endpoint { addr: 1, port: 1 };
-        for &protocol in protocols::ALL {
+        let described = raftq_traffic::Framing::ALL.map(|(_, framing)| framing.protocol());
+        for &protocol in protocols::ALL.iter().chain(&described) {
             let connection = Connection { ends: [end, end], dialler, whole: seed % 2 == 0 };
             let own: Vec<_> = seeds.iter().filter(|(own, _)| *own == protocol).collect();
             let mut bytes = own[which.index(own.len())].1.clone();
@@ -175,7 +176,7 @@ proptest! {
         changes in 1..200_u64,
         only in 1..1_500_usize,
     ) {
-        let names = names();
+        let names = all_names();
         let name = &names[which.index(names.len())];
         let Capture { protocol, peers, mut segments, .. } = capture(name);
         let dice = &mut Dice(seed);

@@ -25,6 +25,13 @@ ADAPTERS = [
     "hashicorp",
     "nats",
     "pysyncobj",
+    "etcd:tls",
+    "vault",
+    "consul",
+    "ovsdb",
+    "openraft",
+    "seaweedfs",
+    "rabbitmq",
 ]
 
 # Scenario, adapter, expected exit code, and a description.

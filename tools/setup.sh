@@ -21,11 +21,11 @@ missing() {
         programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
         [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
         ;;
-    test) programs="$programs xfsprogs:mkfs.xfs" ;;
+    test) programs="$programs xfsprogs:mkfs.xfs curl:curl" ;;
     dev)
         programs="$programs chromium:chromium chromium-driver:chromedriver tshark:tshark npm:npm"
         programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
-        programs="$programs xfsprogs:mkfs.xfs shellcheck:shellcheck"
+        programs="$programs xfsprogs:mkfs.xfs shellcheck:shellcheck openssl:openssl curl:curl"
         ;;
     esac
     for pair in $programs; do

@@ -6,6 +6,8 @@
 //! before, so that they are new to the reader and every message is read. It measures the CPU time
 //! of this process, which other work on the machine disturbs less than elapsed time.
 
+mod described;
+
 use crate::Fault;
 use crate::clock::cpu_ns;
 use crate::stats::median;
@@ -46,11 +48,14 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
     let loads =
         LOADS.map(|(_, name, protocol, port)| Load::new(&options.captures, name, protocol, port));
     let mut samples: [Vec<Sample>; LOADS.len()] = std::array::from_fn(|_| Vec::new());
+    let mut described = described::Rows::new();
     for _ in 0..options.rounds {
         for (load, samples) in loads.iter().zip(&mut samples) {
             let load = load.as_ref().map_err(ToString::to_string)?;
             samples.push(load.sample(options.sample)?);
         }
+        let etcd = samples[0].last().map_or(f64::NAN, |it| it.ns / it.messages);
+        described.sample(options.sample, etcd)?;
     }
     let mut missed = false;
     for ((title, ..), samples) in LOADS.iter().zip(&samples) {
@@ -69,6 +74,7 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
         );
     }
     println!("target: {TARGET_NS} ns a message; medians of {} rounds", options.rounds);
+    described.print();
     Ok(u8::from(missed))
 }
 

@@ -85,6 +85,12 @@ pub enum Extra {
     Renew,
     /// Ends a `lease`.
     Revoke,
+    /// Adds a `value` at the end of the queue.
+    Enqueue,
+    /// Takes the first value out of the queue.
+    Dequeue,
+    /// Returns a new id.
+    NextId,
 }
 
 impl Extra {
@@ -104,6 +110,9 @@ impl Extra {
             Self::Lock => "lock",
             Self::Renew => "renew",
             Self::Revoke => "revoke",
+            Self::Enqueue => "enqueue",
+            Self::Dequeue => "dequeue",
+            Self::NextId => "next_id",
         }
     }
 }

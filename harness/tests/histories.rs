@@ -87,7 +87,7 @@ fn a_file_that_is_no_history_is_refused_with_its_line() {
     assert!(message(&format!("{header}nonsense\n{}", call("invoke", 1))).contains("h.jsonl:2:"));
     let twice = [call("invoke", 1), call("invoke", 2)].concat();
     assert!(message(&format!("{header}{twice}")).contains("starts an operation before"));
-    assert!(message(&format!("{header}{}", call("ok", 1))).contains("has no call"));
+    assert!(message(&format!("{header}{}", call("ok", 1))).contains("has no operation"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ pub mod outcome;
 mod queues;
 pub mod remote_hosts;
 pub mod selecting;
+pub mod tls;
 
 use crate::attach::attached::Attached;
 use crate::datapath::capture::{self, Names, Pcap};
@@ -38,6 +39,7 @@ use crate::kernel::recovery::{clean, orphans};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::time::Nanos;
+use crate::wire::tls::Secrets;
 use attached::address_changes::Following;
 use queues::{Opened, Opening, open_queues};
 use raftq_common::{Error, clock};
@@ -75,11 +77,13 @@ pub struct Options<'a> {
     pub local: Option<&'a [NodeId]>,
     /// Whether packets are only observed until [`Attached::start_rules`]. It needs `inline`.
     pub observes: bool,
+    /// The secrets with which TLS between the nodes is read. It needs `inline`.
+    pub secrets: Option<Arc<dyn Secrets>>,
 }
 
 /// Attaches to the cluster of this table.
 pub fn attach(table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
-    let whole = table.protocol.is_some();
+    let whole = table.protocol.is_some() || options.pcap.is_some_and(|pcap| pcap.all);
     match options.queue {
         QueueKind::Raw => {
             let opening = Opening { open: NfQueue::open, gso: true, whole, has_second: true };
@@ -181,6 +185,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
     let (mut message_reader, watcher) = open_watch(options.wire, &table)?.unzip();
+    if let (Some(reader), Some(secrets)) = (&mut message_reader, &options.secrets) {
+        reader.reader().decrypt(Arc::clone(secrets));
+    }
     let (copies, queues_all) = match places {
         Ok(places) => {
             let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan)?);

@@ -2,6 +2,7 @@
 
 mod background;
 mod discovery;
+mod tls;
 
 pub(super) use background::OwnArgs;
 pub(super) use discovery::cluster_at;
@@ -68,6 +69,8 @@ pub(super) struct Target {
     /// Queue all packets between the nodes, and not only those that a rule can affect
     #[arg(long)]
     inline: bool,
+    #[command(flatten)]
+    tls: tls::TlsArgs,
 }
 
 /// Arguments of attaching.
@@ -131,8 +134,11 @@ enum FlavourArg {
 impl AttachArgs {
     /// Why all packets have to be queued, if they have to.
     fn inline(&self) -> Option<&'static str> {
-        let reasons =
-            [(self.target.inline, "--inline"), (self.trace.is_some(), "--trace logs every packet")];
+        let reasons = [
+            (self.target.inline, "--inline"),
+            (self.trace.is_some(), "--trace logs every packet"),
+            (self.target.tls.read_tls, "--read-tls has to see each handshake before its receiver"),
+        ];
         reasons.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
     }
 }
@@ -182,6 +188,9 @@ fn perform(
         }
     };
     let fleet = connect(args, &table)?;
+    let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
+        .map_err(|e| super::failed(&e))?;
+    let is_described = table.protocol.is_some_and(|it| it.quirks.is_described);
     let session = open(args, &inputs, &table, found.as_ref())?;
     let signalled = |found: Option<Arc<Found>>| -> Arc<dyn Host> {
         match &fleet {
@@ -199,7 +208,8 @@ fn perform(
     let host = host.map(|(host, reach)| Hosted { host, reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
         Some(fleet) => fleet.attach(table, options),
-        None => crate::attach::attach(table, options),
+        None => crate::attach::attach(table, options)
+            .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
     };
     let title = args.rules.as_deref().map_or(String::new(), |path| path.display().to_string());
     let pcap = args.pcap.as_deref().or(session.as_ref().map(Session::pcap));
@@ -223,6 +233,7 @@ fn perform(
             inline: args.inline(),
             local: None,
             observes: false,
+            secrets: reading.secrets.clone().map(|it| it as _),
         },
         lasts: args.target.lasts,
         quiet: args.quiet,
@@ -234,13 +245,20 @@ fn perform(
         on_event: None,
         beside: None,
         behind: None,
-        attach: fleet.as_ref().map(|_| &attach as &_),
+        attach: Some(&attach),
         controller: None,
     };
+    let names: Vec<String> = table.nodes.iter().map(|node| node.name.clone()).collect();
     let mut result = go(table, run);
     if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
         fleet.collect(outcome);
     }
+    if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {
+        let term = |node: usize| found.reports().get(node).copied().flatten()?.term;
+        let claim = found.leader().map(|node| (names[node].as_str(), term(node)));
+        outcome.wire.iter_mut().for_each(|wire| wire.compare(claim));
+    }
+    let result = result.and_then(|outcome| reading.finish().map(|()| outcome));
     Ok(AttachOutcome { result: result.map(|outcome| outcome.judged(found.is_none())), session })
 }
 

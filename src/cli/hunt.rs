@@ -1,6 +1,6 @@
 //! `raftq hunt` and `raftq shrink`.
 
-use crate::control::status::{self, Status};
+use crate::control::status::Status;
 use crate::hunt::campaign::Hunt;
 use crate::hunt::fault_names;
 use crate::hunt::shrink::Shrink;
@@ -111,8 +111,5 @@ pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -
 }
 
 fn end(result: Result<u8, Error>) -> ExitCode {
-    ExitCode::from(result.unwrap_or_else(|error| {
-        status::put(&format!("raftq: {}\n", error.to_string().trim_end()));
-        error.code
-    }))
+    result.map_or_else(|error| super::failed(&error), ExitCode::from)
 }

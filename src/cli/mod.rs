@@ -1,8 +1,10 @@
 //! The command line: parses arguments and calls the modules that do the work.
 
+mod adapter;
 mod attach;
 mod check;
 mod clean;
+mod decode;
 mod doctor;
 mod fleet;
 mod get;
@@ -50,6 +52,8 @@ enum Command {
     Lint(lint::LintArgs),
     /// Apply rules to recorded packets; needs no root
     Simulate(simulate::SimulateArgs),
+    /// Print recorded packets as Raft messages; needs no root
+    Decode(decode::DecodeArgs),
     /// Run an experiment: start a cluster and clients, inject faults, and judge
     Run(run::RunArgs),
     /// Run an experiment that comes with raftq; takes 15 seconds
@@ -60,9 +64,12 @@ enum Command {
     Shrink(hunt::ShrinkArgs),
     /// Download the system of an adapter, such as etcd; needs no root
     Get(get::GetArgs),
+    /// Try an adapter on a cluster
+    #[command(subcommand)]
+    Adapter(adapter::AdapterCommand),
     /// List or switch the rules of a running raftq
     Rules(rules::RulesArgs),
-    /// Write a commented rule, scenario or adapter file to start from
+    /// Write a commented rule, scenario, adapter or protocol file to start from
     New(new::NewArgs),
     /// Show a running cluster live: roles, links, messages, rules
     Watch(watch::WatchArgs),
@@ -111,11 +118,13 @@ pub fn main() -> ExitCode {
     match Cli::try_parse() {
         Ok(Cli { command: Some(Command::Lint(args)), .. }) => lint::run(&args),
         Ok(Cli { command: Some(Command::Simulate(args)), .. }) => simulate::run(&args),
+        Ok(Cli { command: Some(Command::Decode(args)), .. }) => decode::run(&args),
         Ok(Cli { command: Some(Command::Run(args)), .. }) => experiment(&args.options, args.job()),
         Ok(Cli { command: Some(Command::Demo(args)), .. }) => experiment(&args, args.demo()),
         Ok(Cli { command: Some(Command::Hunt(args)), .. }) => hunt::hunt(args),
         Ok(Cli { command: Some(Command::Shrink(args)), .. }) => hunt::shrink(args),
         Ok(Cli { command: Some(Command::Get(args)), .. }) => get::run(&args),
+        Ok(Cli { command: Some(Command::Adapter(command)), .. }) => adapter::run(&command),
         Ok(Cli { command: Some(Command::Rules(args)), .. }) => rules::run(&args),
         Ok(Cli { command: Some(Command::New(args)), .. }) => new::run(&args),
         Ok(Cli { command: Some(Command::Watch(args)), .. }) => watch::run(&args),
@@ -152,4 +161,10 @@ fn experiment(options: &run::RunOptions, job: run::Job) -> ExitCode {
 fn bad_input(why: &str) -> ExitCode {
     status::put(why);
     ExitCode::from(BAD_INPUT)
+}
+
+/// Prints an error, and returns its exit code.
+fn failed(error: &raftq_common::Error) -> ExitCode {
+    status::put(&format!("raftq: {error}\n"));
+    ExitCode::from(error.code)
 }

@@ -1,5 +1,7 @@
 //! `raftq new`: writes commented files to start from.
 
+mod protocol;
+
 use super::attach::cluster_at;
 use super::bad_input;
 use crate::control::status;
@@ -49,6 +51,8 @@ enum FileKind {
         #[arg(default_value = "adapter.yaml")]
         file: PathBuf,
     },
+    /// The description of its protocol, proposed from its messages
+    Protocol(protocol::ProtocolArgs),
 }
 
 /// Writes the file, and prints what to do with it.
@@ -63,6 +67,11 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
         }
         FileKind::Scenario { file, adapter } => (file, with_adapter(adapter)),
         FileKind::Adapter { file } => (file, ADAPTER.to_owned()),
+        FileKind::Protocol(args) if args.file.exists() => (&args.file, String::new()),
+        FileKind::Protocol(args) => match protocol::text(args) {
+            Ok(text) => (&args.file, text),
+            Err(error) => return super::failed(&error),
+        },
     };
     let name = file.display().to_string();
     let written = File::create_new(file)

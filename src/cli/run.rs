@@ -21,7 +21,7 @@ use crate::scenario::{Replacements, Scenario, TopologyWord};
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Where runs without `--out` get their directories.
@@ -39,6 +39,7 @@ pub(super) struct RunArgs {
 
 /// Options of `raftq run`, which `raftq demo` has, too.
 #[derive(Clone, Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct RunOptions {
     /// Use this adapter instead of the scenario's: a name in adapters/ or a file, with variants as
     /// in etcd:serializable
@@ -77,6 +78,10 @@ pub(super) struct RunOptions {
     #[arg(long, value_name = "SIZE", default_value = CAPTURE_MAX,
         value_parser = crate::rules::size)]
     capture_max: u64,
+    /// Write the secrets of TLS between the nodes to tls-keys.log, with which Wireshark decrypts
+    /// wire.pcapng
+    #[arg(long, conflicts_with = "fleet")]
+    write_tls_keys: bool,
     #[command(flatten)]
     budget: BudgetArg,
     /// Print the result as one JSON document on stdout
@@ -109,6 +114,8 @@ pub(super) struct Job {
     pub(super) trace: bool,
     /// Which packets are captured, and the maximum size of the file.
     pub(super) capture: (CaptureWord, u64),
+    /// Whether the secrets of TLS are written.
+    pub(super) writes_tls_keys: bool,
     /// Where the API is also served during the fault phase.
     pub(super) listen: Option<Listen>,
     /// How much work judging may take.
@@ -117,6 +124,16 @@ pub(super) struct Job {
     pub(super) quiet: bool,
     /// The hosts that the nodes run on, if not this one.
     pub(super) fleet: Option<Settings>,
+}
+
+impl Job {
+    /// A scenario of raftq's own, of which all packets are captured.
+    pub(super) fn capturing(name: &Path, text: &'static str, writes_tls_keys: bool) -> Self {
+        let command = <RunOptions as clap::Args>::augment_args(clap::Command::new("run"));
+        let matches = command.get_matches_from(["run", "--capture=all"]);
+        let options = <RunOptions as clap::FromArgMatches>::from_arg_matches(&matches);
+        Self { writes_tls_keys, ..options.expect("they are valid").job(name.into(), Some(text)) }
+    }
 }
 
 impl RunArgs {
@@ -148,6 +165,7 @@ impl RunOptions {
             repeats: None,
             trace: self.trace,
             capture: (self.capture, self.capture_max),
+            writes_tls_keys: self.write_tls_keys,
             listen: self.listen.listen(),
             budget: self.budget,
             quiet: self.quiet,
@@ -239,6 +257,7 @@ fn experiment(job: &Job, scenario: Scenario, adapter: Adapter) -> Result<Experim
         quiet: job.quiet,
         trace: job.trace,
         capture: job.capture,
+        writes_tls_keys: job.writes_tls_keys,
         listen: job.listen,
         budget: job.budget.into(),
         fleet: job.fleet.clone(),

@@ -55,6 +55,10 @@ pub(super) fn run(args: &SimulateArgs) -> ExitCode {
         }
     };
     status::put_painted(&compiled.warnings.render(color));
+    if compiled.table.protocol.is_none() && compiled.table.needs_messages() {
+        let why = "events and the current leader need a protocol, since no node can be asked";
+        return fail(&args.rules, &Error::input_with_hint(why, "add `protocol:` to `cluster`"));
+    }
     let names: Vec<_> = compiled.table.nodes.iter().map(|node| node.name.clone()).collect();
     let form = if args.json { Form::Json } else { Form::Text };
     let simulation = match Simulation::new(compiled.table, args.mtu) {

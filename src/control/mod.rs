@@ -4,6 +4,7 @@
 pub(crate) mod activations;
 pub mod after_rules;
 pub mod api;
+mod asked_roles;
 pub(crate) mod event_rules;
 mod final_faults;
 mod gaps;
@@ -254,6 +255,7 @@ struct Reported {
     violations: [u64; Invariant::ALL.len()],
     /// The latest events, for live views.
     recent: Recent,
+    roles: asked_roles::AskedRoles,
 }
 
 /// The state of the regular checks.
@@ -314,6 +316,7 @@ impl Control<'_> {
                 self.attached.order(Order::Called(event, node))?;
             }
             self.read_reports();
+            self.follow_asked_roles()?;
             self.report_alarms();
             self.answer_calls()?;
             self.obey()?;

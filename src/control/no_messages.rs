@@ -36,8 +36,8 @@ impl Control<'_> {
         let at = at.map_or(String::new(), |at| format!(", such as {}", at.socket_addr()));
         self.warn(format!(
             "no Raft message of {} was seen at the addresses in `cluster.nodes`{at}: use the ports \
-             at which the nodes reach each other, not those for clients; encrypted traffic cannot \
-             be read",
+             at which the nodes reach each other, not those for clients; TLS needs --read-tls, or \
+             `peer_tls` in the adapter",
             protocol.name,
         ));
     }

@@ -3,6 +3,7 @@
 
 use super::{Experiment, PCAP, RunState, WIRE};
 use crate::attach::attached::Attached;
+use crate::attach::tls::PeerSecrets;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
 use crate::fleet::controller::Fleet;
@@ -73,6 +74,7 @@ impl RunState<'_> {
             inline: Some("raftq run records what happens to each packet"),
             local: None,
             observes: true,
+            secrets: None,
         }
     }
 
@@ -81,6 +83,7 @@ impl RunState<'_> {
         &self,
         cluster: &Cluster,
         fleet: Option<&Fleet>,
+        secrets: Option<&Arc<PeerSecrets>>,
     ) -> Result<Attachment, Error> {
         let run = self.run;
         let mut scenario = run.scenario.clone();
@@ -103,8 +106,18 @@ impl RunState<'_> {
             trace: run.trace.then_some(&trace),
             pcap: run.capture_to(&pcap),
             wire: Some(monitor::Copy::File(&wire)),
+            secrets: secrets.cloned().map(|it| it as _),
             ..self.attach_options()
         };
+        if let Some(secrets) = secrets.cloned() {
+            // Each node is probed before the next one starts, and one end of a connection is
+            // enough.
+            cluster.on_spawn(move |pid, binary| {
+                if let Err(why) = secrets.probe(pid, Some(binary)) {
+                    log::warn!("TLS between the nodes is not read: {why}");
+                }
+            });
+        }
         let first = Arc::new(parked(table.clone()));
         let attached = match fleet {
             Some(fleet) => fleet.attach(first, &options),

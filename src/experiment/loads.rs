@@ -90,9 +90,14 @@ impl Loads {
                 .iter()
                 .filter(|it| it.workload.name() == spec.workload.name());
             let plan = plan(spec, earlier.count(), cluster, seed, epoch);
+            let workload = plan.workload;
+            if plan.earlier > 0 && workload.description().is_exclusive {
+                let name = workload.name();
+                return Err(Error::input(format!("this adapter allows only one load of `{name}`")));
+            }
             let value_size = spec.value_size as usize;
             let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
-            let (workload, timeout) = (spec.workload, spec.timeout.into());
+            let timeout = spec.timeout.into();
             running.push(Running { workload, load, value_size, timeout, writer, path });
         }
         Ok(Self { running, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })
@@ -167,7 +172,7 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
     if !spec.mix.is_empty() {
         return spec.mix.clone();
     }
-    let own = spec.workload.description().mix.iter().copied();
+    let own = spec.workload.for_extras(|it| adapter.has(it)).description().mix.iter().copied();
     own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
 }
 
@@ -177,15 +182,21 @@ pub(crate) fn missing(
     workload: &'static dyn Workload,
     mix: &[(Function, u32)],
 ) -> Vec<&'static str> {
-    let offers = adapter.promises();
+    let (offers, workload) = (adapter.promises(), workload.for_extras(|it| adapter.has(it)));
     let operations = workload.operations(mix).into_iter().filter(|one| !offers.contains_key(one));
     let extras = workload.extras(mix).into_iter().filter(|one| !adapter.has(*one));
     operations.map(Operation::word).chain(extras.map(Extra::word)).collect()
 }
 
+/// The operations and extras that a workload needs for these weights.
+pub(crate) fn needed(workload: &dyn Workload, mix: &[(Function, u32)]) -> Vec<&'static str> {
+    let operations = workload.operations(mix).into_iter().map(Operation::word);
+    operations.chain(workload.extras(mix).into_iter().map(Extra::word)).collect()
+}
+
 fn plan(spec: &Spec, earlier: usize, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
     Plan {
-        workload: spec.workload,
+        workload: spec.workload.for_extras(|it| cluster.adapter().has(it)),
         earlier,
         clients: spec.clients as usize,
         rate: spec.rate,

@@ -6,6 +6,7 @@
 
 mod attaching;
 mod data_loss;
+mod description;
 mod fast_clocks;
 mod fault_phase;
 mod interrupt;
@@ -25,6 +26,7 @@ mod starved_host;
 pub mod verdict;
 pub mod verdict_text;
 
+use crate::attach::tls::PeerSecrets;
 use crate::control::status::Status;
 use crate::datapath::capture::{CaptureWord, Pcap};
 use crate::experiment::judge::judge;
@@ -84,6 +86,9 @@ const STARTING: &str = "starting";
 pub use crate::results::directory::{PCAP, WIRE};
 pub use fault_phase::HAPPENED_MAX;
 
+/// The file with the secrets of TLS, if the user has asked for it.
+pub const TLS_KEYS: &str = "tls-keys.log";
+
 /// An experiment, and its options.
 #[derive(Debug)]
 pub struct Experiment {
@@ -102,6 +107,8 @@ pub struct Experiment {
     /// Which packets of the fault phase are written with their bytes, and the largest size of the
     /// file.
     pub capture: (CaptureWord, u64),
+    /// Whether the secrets of TLS between the nodes are written to the directory.
+    pub writes_tls_keys: bool,
     /// A loopback address at which the API is served during the fault phase.
     pub listen: Option<Listen>,
     /// How much work judging may take.
@@ -239,9 +246,11 @@ impl RunState<'_> {
         self.enter(STARTING);
         let listening = Listening::start(&signals)?;
         let fleet = run.fleet.clone().map(Fleet::connect).transpose()?;
-        let cluster = Arc::new(self.prepare_cluster(fleet.as_ref())?);
+        let reads_tls = run.adapter.has_peer_tls() && fleet.is_none();
+        let secrets = reads_tls.then(|| Arc::new(PeerSecrets::new(run.writes_tls_keys)));
+        let cluster = Arc::new(self.prepare_cluster(fleet.as_ref(), secrets.as_ref())?);
         raftq_harness::process::on_spawning_thread(sched::prefer_forks);
-        let attachment = self.attach(&cluster, fleet.as_ref())?;
+        let attachment = self.attach(&cluster, fleet.as_ref(), secrets.as_ref())?;
         self.say(&format!("starting {} nodes of {}", cluster.size(), run.adapter.name()));
         cluster.start_nodes()?;
         let program = cluster.program()?;
@@ -261,6 +270,7 @@ impl RunState<'_> {
         let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
+        description::check(&cluster, &attachment.attached)?;
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
@@ -296,6 +306,16 @@ impl RunState<'_> {
         findings.lost = lost();
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = observing.finish();
+        if run.adapter.protocol().is_some_and(|it| it.quirks.is_described) {
+            let claim = findings.reported.as_deref().and_then(verdict::claims::last_leader);
+            outcome
+                .wire
+                .iter_mut()
+                .for_each(|wire| wire.compare(claim.map(|it| (cluster.name(it.0), it.1))));
+        }
+        if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
+            secrets.write(&run.directory.join(TLS_KEYS))?;
+        }
         drop((host, hurry, sessions, spread, cluster));
         if let Some(fleet) = fleet {
             fleet.collect(&mut outcome);
@@ -380,13 +400,18 @@ impl RunState<'_> {
     }
 
     /// Creates the network of the nodes.
-    fn prepare_cluster(&self, fleet: Option<&Fleet>) -> Result<Cluster, Error> {
+    fn prepare_cluster(
+        &self,
+        fleet: Option<&Fleet>,
+        secrets: Option<&Arc<PeerSecrets>>,
+    ) -> Result<Cluster, Error> {
         let (run, scenario) = (self.run, &self.run.scenario);
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol())?.table;
         let loads_apart = table.clients().is_some();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
+            .with_key_log(secrets.map(|it| it.own_key_log()).transpose()?)
             .with_disk(scenario.disk, &faults)
             .with_upgrade(scenario.upgrade_to.as_deref())?;
         let options = cluster::Options {

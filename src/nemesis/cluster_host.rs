@@ -2,7 +2,7 @@
 //! what its system offers for them, and records deaths that no rule ordered.
 
 use super::calls::Calls;
-use super::host::{Done, Host};
+use super::host::{Done, Host, RoleReport};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
 use crate::kernel::process::capabilities::Capability;
@@ -70,6 +70,12 @@ impl Host for ClusterHost {
 
     fn leader(&self) -> Option<usize> {
         self.cluster.roles().leader().map(|(leader, _)| leader)
+    }
+
+    fn reports(&self) -> Vec<Option<RoleReport>> {
+        (0..self.cluster.size())
+            .map(|node| self.cluster.roles().fresh(node).map(Into::into))
+            .collect()
     }
 
     fn act(&self, action: ProcessAction, node: usize) -> Done {
@@ -204,7 +210,7 @@ mod tests {
     use crate::rules::table::OpenSet;
     use crate::scenario::{Replacements, Scenario};
     use raftq_harness::system::Operation;
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeSet;
 
     fn table(action: ProcessAction, lasts: Option<Nanos>, optional: bool) -> Table {
         let window = Window { at: Nanos::from_secs(5), lasts, ..Window::ALWAYS };
@@ -232,29 +238,9 @@ mod tests {
         assert!(Schedule::new(&offered).is_busy());
     }
 
-    /// What each scenario needs, by its name, from the table in the adapters' manual.
-    fn documented() -> BTreeMap<String, BTreeSet<String>> {
-        let text = include_str!("../../adapters/README.md");
-        let rows = text.split("| scenario |").nth(1).expect("the table").lines().skip(2);
-        let words = |cell: &str| -> Vec<String> {
-            cell.split('`').skip(1).step_by(2).map(str::to_owned).collect()
-        };
-        let mut needs = BTreeMap::new();
-        for row in rows.take_while(|row| row.starts_with('|')) {
-            let cells: Vec<&str> = row.split('|').skip(1).collect();
-            let own = words(cells[1]).into_iter().chain(words(cells[2]));
-            let own: BTreeSet<String> =
-                own.filter(|word| word != "small-log" && word != "compact").collect();
-            for name in words(cells[0]) {
-                needs.insert(name, own.clone());
-            }
-        }
-        needs
-    }
-
     #[test]
     fn the_manual_says_what_each_shipped_scenario_needs() {
-        let documented = documented();
+        let documented = crate::scenario::needs::of_shipped_scenarios();
         let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
         let mut seen = 0;
         for path in std::fs::read_dir(directory).expect("scenarios").flatten().map(|one| one.path())

@@ -6,7 +6,7 @@
 //! resumes them when it detaches, in whatever way (`kernel/recovery/paused.rs`).
 
 use super::discovered::Found;
-use super::host::{Done, Host};
+use super::host::{Done, Host, RoleReport};
 use crate::attach::attached::Attached;
 use crate::kernel::net::container::Proxy;
 use crate::kernel::net::netns::NetNs;
@@ -76,6 +76,18 @@ impl Signalled {
     pub fn close(&self) {
         self.site.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.helpers.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
+    /// The processes that listen at a node's peer address; none if that is not known.
+    #[must_use]
+    pub fn pids(&self, node: usize) -> Vec<u32> {
+        let processes = self.site().and_then(|site| site.processes(node)).unwrap_or_default();
+        processes.iter().map(Pidfd::pid).collect()
+    }
+
+    /// The network namespace of a node.
+    pub fn namespace(&self, node: usize) -> Result<NetNs, String> {
+        Ok(self.site()?.home(NodeId::at(node))?.0)
     }
 
     fn site(&self) -> Result<Arc<Site>, String> {
@@ -215,6 +227,10 @@ fn resume(site: &Site, node: usize) -> Done {
 impl Host for Signalled {
     fn leader(&self) -> Option<usize> {
         self.found.as_ref().and_then(|found| found.leader())
+    }
+
+    fn reports(&self) -> Vec<Option<RoleReport>> {
+        self.found.as_ref().map(|found| found.reports()).unwrap_or_default()
     }
 
     fn knows_leader(&self) -> bool {

@@ -10,15 +10,35 @@ use crate::kernel::recovery::record;
 use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::ProcessAction;
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use raftq_harness::system::NodeStatus;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
 use std::thread::JoinHandle;
 
+/// What a node reports of its role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RoleReport {
+    /// Whether it considers itself the leader.
+    pub leads: bool,
+    /// Its term, if the adapter reads one.
+    pub term: Option<u64>,
+}
+
+impl From<NodeStatus> for RoleReport {
+    fn from(status: NodeStatus) -> Self {
+        Self { leads: status.leads, term: status.term }
+    }
+}
+
 /// A cluster that raftq can ask and act on. Nodes are indexed as in the table.
 pub trait Host: Send + Sync {
     /// The leader, as last reported. Must not wait.
     fn leader(&self) -> Option<usize>;
+    /// What each node has reported in the last second. Must not wait.
+    fn reports(&self) -> Vec<Option<RoleReport>> {
+        Vec::new()
+    }
     /// Does this to a node, and returns when it is done.
     fn act(&self, _action: ProcessAction, _node: usize) -> Done {
         Err("raftq did not start it".into())

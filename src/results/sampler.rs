@@ -55,6 +55,8 @@ pub struct Reported {
     pub role: ReportedRole,
     /// Its term, if it reports one.
     pub term: Option<u64>,
+    /// In how many responses in a row.
+    pub times: u32,
 }
 
 /// What is sampled.
@@ -90,6 +92,7 @@ impl Sampler {
             index,
             recorder,
             reported: vec![None; nodes],
+            asked_at: vec![Duration::ZERO; nodes],
             changes: Vec::new(),
         };
         let stop = Arc::new(AtomicBool::new(false));
@@ -120,6 +123,8 @@ struct SamplerThread {
     recorder: Arc<Recorder>,
     /// The last recorded role and term of each node.
     reported: Vec<Option<(ReportedRole, Option<u64>)>>,
+    /// When each node was last asked.
+    asked_at: Vec<Duration>,
     changes: Vec<Reported>,
 }
 
@@ -152,9 +157,14 @@ impl SamplerThread {
                 && self.changes.len() < ROLES_MAX
             {
                 let (role, term) = said;
-                self.changes.push(Reported { at: view.at.into(), node: i, role, term });
+                self.changes.push(Reported { at: view.at.into(), node: i, role, term, times: 0 });
                 self.reported[i] = Some(said);
                 self.report(i, Nanos::from(view.at), said);
+            }
+            let is_new = std::mem::replace(&mut self.asked_at[i], view.at) != view.at;
+            if let Some(last) = self.changes.iter_mut().rfind(|it| it.node == i).filter(|_| is_new)
+            {
+                last.times = last.times.saturating_add(1);
             }
         }
     }

@@ -141,6 +141,9 @@ pub struct CoverageOutcome {
     /// Why a direction last became unreadable. Not part of records or JSON documents.
     #[serde(skip)]
     pub why: Option<&'static str>,
+    /// Messages that do not fit the description of the protocol.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub misread: u64,
 }
 
 impl WireOutcome {
@@ -184,7 +187,7 @@ impl WireOutcome {
         let is_unread = |node| watched.members.iter().all(|(_, read)| usize::from(read.0) != node);
         let unread_nodes =
             nodes.iter().enumerate().filter(|(node, name)| *name != CLIENTS && is_unread(*node));
-        Self {
+        let mut outcome = Self {
             protocol: protocol.into(),
             groups: groups.collect(),
             elections: elections.collect(),
@@ -194,6 +197,33 @@ impl WireOutcome {
             coverage: coverage(watched),
             unread_nodes: unread_nodes.map(|(_, name)| name.clone()).collect(),
             unwritten,
+        };
+        if let Some(read) = watched.coverage.filter(|read| read.misread > 0) {
+            let why = read.last_misread.map_or(String::new(), |why| format!(" (last: {why})"));
+            outcome.distrust(&format!("{} messages do not fit it{why}", read.misread));
+        }
+        outcome
+    }
+
+    /// Compares the leader and the term that a node reports with what a description has read.
+    pub fn compare(&mut self, claim: Option<(&str, Option<u64>)>) {
+        let Some((node, term)) = claim.filter(|_| self.coverage.messages > 0) else { return };
+        let elected = self.elections.iter().map(|it| (it.leader.as_deref(), it.term));
+        let mut led = elected.chain(self.groups.iter().map(|it| (it.leader.as_deref(), it.term)));
+        if !led.any(|(leader, own)| leader == Some(node) && term.is_none_or(|term| term == own)) {
+            let term = term.map_or(String::new(), |term| format!(" in term {term}"));
+            self.distrust(&format!(
+                "{node} reports that it leads{term}, which no message has shown"
+            ));
+        }
+    }
+
+    /// A wrong description proves nothing: all invariants are undecided, and alarms are warnings.
+    fn distrust(&mut self, why: &str) {
+        self.warnings.append(&mut self.alarms);
+        for one in &mut self.invariants {
+            one.verdict = CheckVerdict::Undecided;
+            one.why = Some(format!("the description of the protocol is wrong: {why}").into());
         }
     }
 
@@ -400,7 +430,7 @@ fn invariant((invariant, state): &(Invariant, InvariantState)) -> InvariantOutco
 }
 
 fn coverage(watched: &Watched) -> CoverageOutcome {
-    let Coverage { flows, whole_flows, other_flows, lost, unread, last_lost, .. } =
+    let Coverage { flows, whole_flows, other_flows, lost, unread, last_lost, misread, .. } =
         watched.coverage.unwrap_or_default();
     let share = watched.coverage.map_or(0.0, |coverage| coverage.share());
     CoverageOutcome {
@@ -413,6 +443,7 @@ fn coverage(watched: &Watched) -> CoverageOutcome {
         percent_of_time: (share * 1000.0).round() / 10.0,
         unread_bytes: unread,
         why: last_lost,
+        misread,
     }
 }
 

@@ -38,6 +38,7 @@ pub(super) struct ClusterFields {
     pub(super) adapter: At<String>,
     pub(super) variant: Option<String>,
     pub(super) upgrade_to: Option<String>,
+    pub(super) group: Option<String>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,
@@ -167,7 +168,7 @@ pub fn schema() -> String {
         "type": "object", "additionalProperties": false, "required": ["adapter"],
         "properties": {
             "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
-            "upgrade_to": { "type": "string" },
+            "upgrade_to": { "type": "string" }, "group": { "type": "string" },
             "topology": { "enum": all_words::<TopologyWord>() },
             "disk": { "enum": DISKS.map(|(word, _)| word) },
             "args": { "type": "array", "items": { "type": "string" } },

@@ -9,6 +9,7 @@
 //! `tree.rs` gives them to programs that change scenarios.
 
 mod file;
+pub(crate) mod needs;
 mod parse;
 mod tree;
 
@@ -49,6 +50,8 @@ pub struct Scenario {
     pub adapter: String,
     /// The variant that upgraded nodes are started with.
     pub upgrade_to: Option<String>,
+    /// The Raft group whose roles and events the rules mean.
+    pub group: Option<String>,
     /// How many nodes.
     pub nodes: u32,
     /// Where they run.
@@ -303,6 +306,7 @@ impl Scenario {
             args,
             disk: cluster.disk,
             upgrade_to: cluster.upgrade_to,
+            group: cluster.group,
             progress_within: file.progress_within,
             seed: replace.seed.unwrap_or(file.seed),
             loads: file.loads,
@@ -346,7 +350,9 @@ impl Scenario {
     }
 
     fn inputs(&self, rules: Source, cluster: &str) -> Inputs {
-        let cluster = Some(Source::new("the cluster of this run", cluster));
+        let group = self.group.as_deref().map(serde_json::Value::from);
+        let group = group.map_or(String::new(), |group| format!("  group: {group}\n"));
+        let cluster = Some(Source::new("the cluster of this run", cluster.to_owned() + &group));
         Inputs {
             rules,
             cluster,
@@ -360,7 +366,7 @@ impl Scenario {
     fn imagined_cluster(&self, protocol: Option<Protocol>) -> String {
         let mut yaml = String::from("cluster:\n");
         if let Some(protocol) = protocol {
-            let _ = writeln!(yaml, "  protocol: {protocol}");
+            let _ = writeln!(yaml, "  protocol: {}", protocol.yaml());
         }
         yaml.push_str("  nodes:\n");
         for i in 1..=self.nodes {

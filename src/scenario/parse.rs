@@ -35,7 +35,7 @@ const KEYS: &[&str] = &[
     "elections",
 ];
 const CLUSTER_KEYS: &[&str] =
-    &["adapter", "variant", "upgrade_to", "nodes", "topology", "disk", "args"];
+    &["adapter", "variant", "upgrade_to", "group", "nodes", "topology", "disk", "args"];
 const LOAD_KEYS: &[&str] = &[
     "workload",
     "clients",
@@ -231,6 +231,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         disk: reader.field(&object, "disk", |r, node| r.one_of(node, DISKS)).map(|disk| disk.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
+        group: reader.field(&object, "group", Reader::text).map(|group| group.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };
     Some(fields)

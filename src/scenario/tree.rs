@@ -39,6 +39,7 @@ impl Scenario {
         tree["cluster"] = json!({
             "adapter": self.adapter,
             "upgrade_to": self.upgrade_to,
+            "group": self.group,
             "nodes": self.nodes,
             "disk": tree["cluster"]["disk"],
             "topology": topology.map(|word| word.get_name().to_owned()),

@@ -23,5 +23,7 @@ mod wall_clock;
 mod watch;
 mod window;
 mod wire_cuts;
+mod wire_described;
 mod wire_gaps;
 mod wire_golden;
+mod wire_tls;

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 use raftq::wire::{Entry, Message};
 use raftq_testkit::captures::recut::{Dice, recut};
-use raftq_testkit::captures::{Decoded, capture, names, read};
+use raftq_testkit::captures::{Decoded, all_names, capture, read};
 use std::collections::BTreeMap;
 
 type Direction = Vec<(Message, Vec<Entry>)>;
@@ -43,14 +43,14 @@ proptest! {
 
     #[test]
     fn other_segments_give_the_same_messages(which: prop::sample::Index, seed: u64) {
-        let names = names();
+        let names = all_names();
         check(&names[which.index(names.len())], seed)?;
     }
 }
 
 #[test]
 fn every_capture_is_cut_otherwise_at_least_once() {
-    for name in names() {
+    for name in all_names() {
         check(&name, 7).unwrap_or_else(|e| panic!("{name}: {e}"));
         let capture = capture(&name);
         let segments = recut(&capture, &mut Dice(7));

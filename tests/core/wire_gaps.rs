@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use raftq::packet::Endpoint;
 use raftq::wire::{Group, Kind, Message};
 use raftq_testkit::captures::recut::Dice;
-use raftq_testkit::captures::{Capture, Captured, Decoded, capture, names, read};
+use raftq_testkit::captures::{Capture, Captured, Decoded, all_names, capture, read};
 use std::collections::HashMap;
 
 /// Whether a message that was read with less information matches this one.
@@ -74,7 +74,7 @@ proptest! {
 
     #[test]
     fn reported_messages_are_correct(which: prop::sample::Index, seed: u64, one_in in 2..100_u64) {
-        let names = names();
+        let names = all_names();
         let capture = capture(&names[which.index(names.len())]);
         check(&capture, &thinned(&capture, &mut Dice(seed), one_in))?;
     }
@@ -82,7 +82,7 @@ proptest! {
 
 #[test]
 fn little_is_lost_where_little_is_missing() {
-    for name in names() {
+    for name in all_names() {
         let capture = capture(&name);
         let kept = thinned(&capture, &mut Dice(3), 40);
         let share = kept.len() as f64 / capture.segments.len() as f64;

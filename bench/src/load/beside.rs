@@ -55,6 +55,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
             inline: Some("the benchmark measures queued packets"),
             local: None,
             observes: false,
+            secrets: None,
         },
         lasts: Some(raftq::time::Nanos::from_secs(60)),
         quiet: false,

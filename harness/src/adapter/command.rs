@@ -14,12 +14,11 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use rustix::process::{PidfdFlags, pidfd_open};
-use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 /// The limit of a program's output. A program that prints more cannot be answering a request.
@@ -27,20 +26,19 @@ const OUTPUT_MAX_BYTES: usize = 16 << 20;
 
 /// Runs a program until it ends, in `directory` or else in raftq's working directory.
 pub(super) fn run(
-    program: &Path,
-    args: impl Iterator<Item = OsString>,
+    mut command: Command,
     stdin: Option<&str>,
     directory: Option<&Path>,
     limit: Duration,
 ) -> Result<RawResponse, Failure> {
     let deadline = Deadline::after(limit);
+    let program = command.get_program().to_owned();
     let not_started = |e: io::Error| Failure::NotDone(format!("{}: {e}", program.display()));
     let input = match stdin {
         Some(text) => Stdio::from(in_memory(text).map_err(not_started)?),
         None => Stdio::null(),
     };
-    let mut command = std::process::Command::new(program);
-    command.args(args).stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
     if let Some(directory) = directory {
         command.current_dir(directory).env(PWD, directory);
     }

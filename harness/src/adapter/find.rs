@@ -28,11 +28,17 @@ const PROGRAMS_MAX: usize = 64;
 /// The adapters that come with raftq, by name. Used if their directory is not found. These files
 /// are links to the project's, since a package contains only its own directory.
 const SHIPPED: &[(&str, &str)] = &[
+    ("consul", include_str!("../../adapters/consul.yaml")),
     ("embedded", include_str!("../../adapters/embedded.yaml")),
     ("etcd", include_str!("../../adapters/etcd.yaml")),
     ("hashicorp", include_str!("../../adapters/hashicorp.yaml")),
     ("nats", include_str!("../../adapters/nats.yaml")),
+    ("openraft", include_str!("../../adapters/openraft.yaml")),
+    ("ovsdb", include_str!("../../adapters/ovsdb.yaml")),
     ("pysyncobj", include_str!("../../adapters/pysyncobj.yaml")),
+    ("rabbitmq", include_str!("../../adapters/rabbitmq.yaml")),
+    ("seaweedfs", include_str!("../../adapters/seaweedfs.yaml")),
+    ("vault", include_str!("../../adapters/vault.yaml")),
 ];
 
 /// The names of the adapters that come with raftq.

@@ -1,15 +1,16 @@
 //! Makes one HTTP call over a kept connection, and reports whether a failed call was certainly not
 //! sent.
 //!
-//! Each request is made once: no retry, no redirect, no proxy. A response with any status counts as
-//! a response.
+//! Each request is made once: no retry, no proxy, and a redirect only to a node, if the adapter
+//! asks for that. A response with any status counts as a response.
 
 use super::response::RawResponse;
+use crate::clock::Deadline;
 use crate::system::Failure;
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::time::Duration;
 use ureq::config::Config;
-use ureq::http::header::CONTENT_TYPE;
+use ureq::http::header::{CONTENT_TYPE, LOCATION};
 use ureq::http::request::Builder;
 use ureq::http::{HeaderMap, HeaderValue, Response, Uri};
 use ureq::tls::TlsConfig;
@@ -24,8 +25,11 @@ const ANSWER_MAX_BYTES: u64 = 16 << 20;
 /// A watch ends after this many bytes.
 const STREAM_MAX_BYTES: u64 = 256 << 20;
 
+/// The most redirects that one request follows.
+const REDIRECTS_MAX: usize = 3;
+
 /// An HTTP call to make.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct HttpRequest<'c> {
     pub(super) method: &'c str,
     pub(super) url: String,
@@ -37,6 +41,8 @@ pub(super) struct HttpRequest<'c> {
 #[derive(Debug)]
 pub(super) struct Connection {
     agent: ureq::Agent,
+    /// The hosts and ports to which a redirect is followed.
+    redirects_to: Vec<String>,
 }
 
 /// Resolves only host names. ureq's own resolver starts a thread for each request, also to an
@@ -74,7 +80,13 @@ impl Connection {
             .output_buffer_size(32 << 10)
             .tls_config(tls.clone())
             .build();
-        Self { agent: ureq::Agent::with_parts(config, DefaultConnector::new(), AddressFirst) }
+        let agent = ureq::Agent::with_parts(config, DefaultConnector::new(), AddressFirst);
+        Self { agent, redirects_to: Vec::new() }
+    }
+
+    /// Follows redirects to these `HOST:PORT`s. No other place gets a request, with its secrets.
+    pub(super) fn following(self, redirects_to: Vec<String>) -> Self {
+        Self { redirects_to, ..self }
     }
 
     pub(super) fn call(
@@ -104,7 +116,34 @@ impl Connection {
             .map(move |text| RawResponse::Http { status, text }))
     }
 
-    fn open(&self, asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
+    fn open(&self, mut asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
+        let deadline = Deadline::after(limit);
+        for _ in (0..REDIRECTS_MAX).take_while(|_| !self.redirects_to.is_empty()) {
+            let response = self.open_once(asked.clone(), deadline.left())?;
+            match self.redirect(&asked.url, &response) {
+                Some(url) if !deadline.passed() => asked.url = url,
+                _ => return Ok(response),
+            }
+        }
+        self.open_once(asked, deadline.left())
+    }
+
+    /// Where a response sends its request, if that is a node. 303 is none: its request was made.
+    fn redirect(&self, from: &str, response: &Response<Body>) -> Option<String> {
+        let location = response.headers().get(LOCATION)?.to_str().ok()?;
+        let (from, to): (Uri, Uri) = (from.parse().ok()?, location.parse().ok()?);
+        let (scheme, host) = (from.scheme()?, to.authority().or(from.authority())?);
+        let is_followed = matches!(response.status().as_u16(), 301 | 302 | 307 | 308)
+            && to.scheme().is_none_or(|own| own == scheme)
+            && self.redirects_to.iter().any(|node| node == host.as_str());
+        is_followed.then(|| Some(format!("{scheme}://{host}{}", to.path_and_query()?)))?
+    }
+
+    fn open_once(
+        &self,
+        asked: HttpRequest<'_>,
+        limit: Duration,
+    ) -> Result<Response<Body>, Failure> {
         let HttpRequest { method, url, mut headers, body } = asked;
         if body.is_some() && !headers.contains_key(CONTENT_TYPE) {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -3,8 +3,8 @@
 //!
 //! An adapter defines how to start a node, how to find the leader, how to make each request, and
 //! what each response means. `adapters/README.md` describes the format. If the adapter does not
-//! define what a response means, the result is unknown: this module never guesses, repeats a
-//! request or follows a redirect.
+//! define what a response means, the result is unknown: this module never guesses or
+//! repeats a request.
 //!
 //! ```text
 //! file      the contents of an adapter file
@@ -14,13 +14,16 @@
 //! find      finds adapters and binaries
 //! trust     whether another user controls a file that was found
 //! workdir   the working directory of nodes, commands and drivers
-//! get       downloads binaries
+//! get       downloads binaries; package: where from
+//! launch    the command line of a node
+//! steps     requests after the start of a node, and the values that they keep
 //! secret    passwords and tokens, from the environment or a file, which are never shown
 //! log       the output of programs that may print secrets
 //! tls       certificates for https
 //! template  fills in names, keys and values, and evaluates expressions about responses
 //! url       parses the URLs of nodes
 //! http      one request over a kept connection, and whether it was sent
+//! line      one line over a new connection
 //! command   one run of a program
 //! driver    a process that makes requests and communicates in JSON lines
 //! response  what a request returned, and what that means
@@ -39,12 +42,16 @@ mod file;
 mod find;
 mod get;
 mod http;
+mod launch;
+mod line;
 mod log;
 mod members;
+mod package;
 mod program;
 mod response;
 mod secret;
 mod session;
+mod steps;
 mod template;
 mod tls;
 mod tree;
@@ -64,7 +71,6 @@ use raftq_core::rules::host_faults::{HostFault, Needs};
 use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -78,11 +84,12 @@ pub use admin::{Admin, Joining, Subject};
 pub use check::schema;
 pub(crate) use find::raftq;
 pub use find::{in_full, of_scenario, shipped};
+pub use launch::NodeLaunch;
 pub(crate) use log::CleanLog;
 pub use members::{Member, gives_up_tls, is_same_place, place_at};
 pub use program::Program;
 pub use secret::Secrets;
-pub(crate) use session::NOT_PREPARED;
+pub(crate) use steps::NOT_DONE;
 pub use unmatched::Unmatched;
 
 /// The location of one node of a cluster.
@@ -104,19 +111,6 @@ pub struct NodePlace {
     pub url: Option<String>,
 }
 
-/// The program to start for one node, with arguments, environment and files.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeLaunch {
-    /// The path of the program.
-    pub program: PathBuf,
-    /// Its arguments.
-    pub args: Vec<OsString>,
-    /// Environment variables, in addition to those of raftq.
-    pub env: Vec<(String, String)>,
-    /// Files to write before the start, each with its contents.
-    pub files: Vec<(PathBuf, String)>,
-}
-
 /// The adapter of one Raft implementation, loaded and checked. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Adapter {
@@ -124,6 +118,7 @@ pub struct Adapter {
     extra: Vec<String>,
     disk: Option<DiskPlan>,
     logs: Option<PathBuf>,
+    key_log: Option<String>,
     /// Where its programs run; by default in raftq's own working directory.
     workdir: Option<Arc<WorkDir>>,
     /// The same with one more variant, which upgraded nodes are started with.
@@ -162,6 +157,7 @@ struct Inner {
     secrets: Arc<Secrets>,
     drivers: Mutex<session::Drivers>,
     unmatched: unmatched::Counted,
+    progress: steps::Progress,
 }
 
 /// Queries the state of one node, over its own connection.
@@ -206,13 +202,22 @@ impl Adapter {
             secrets: Arc::new(secrets),
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
+            progress: steps::Progress::default(),
         };
         Ok(Self::plain(inner))
     }
 
     fn plain(inner: Inner) -> Self {
         let inner = Arc::new(inner);
-        Self { inner, extra: Vec::new(), disk: None, logs: None, workdir: None, upgrade: None }
+        Self {
+            inner,
+            extra: Vec::new(),
+            disk: None,
+            logs: None,
+            key_log: None,
+            workdir: None,
+            upgrade: None,
+        }
     }
 
     /// Copies the adapter for another run. Files are not read again, and the count of unmatched
@@ -228,6 +233,7 @@ impl Adapter {
             secrets: Arc::clone(secrets),
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
+            progress: steps::Progress::default(),
         };
         Self::plain(inner)
     }
@@ -360,6 +366,18 @@ impl Adapter {
         self.inner.file.protocol
     }
 
+    /// Whether its nodes use TLS between them.
+    #[must_use]
+    pub fn has_peer_tls(&self) -> bool {
+        self.inner.file.peer_tls
+    }
+
+    /// Sets `SSLKEYLOGFILE` for every node.
+    #[must_use]
+    pub fn with_key_log(self, path: Option<String>) -> Self {
+        Self { key_log: path, ..self }
+    }
+
     /// The names of the adapter's variants.
     pub fn variants(&self) -> impl Iterator<Item = &str> {
         self.inner.file.variants.keys().map(String::as_str)
@@ -396,42 +414,6 @@ impl Adapter {
         self.inner.secrets.erase_in(directory)
     }
 
-    /// Returns what to start for node `i`.
-    pub fn launch(&self, nodes: &[NodePlace], i: usize, joining: &Joining) -> Result<NodeLaunch> {
-        if let Some(inner) = self.upgrade.clone().filter(|_| joining.upgraded) {
-            return Self { inner, upgrade: None, ..self.clone() }.launch(nodes, i, joining);
-        }
-        let node = &self.inner.file.node;
-        let members: Vec<_> = joining.members.iter().map(|&i| about(nodes, i)).collect();
-        let context = minijinja::context! { node => about(nodes, i), nodes => all(nodes), members };
-        let join_args = node.join_args.iter().filter(|_| joining.joined);
-        let fill = |text: &str| self.inner.fill(text, &context);
-        let program = fill(&node.program.0).context(|| "node.program".into())?;
-        let program = find::program(&program)
-            .map_err(|missing| Error::new(format!("{missing}; {}", self.advice())))?;
-        let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
-        let args = args.chain(self.extra.iter().cloned().map(Ok));
-        let data = &nodes[i].data;
-        let files = node.files.iter().map(|(name, text)| Ok((data.join(name), fill(&text.0)?)));
-        let env = node.env.iter().map(|(name, value)| {
-            let text = fill(&value.0)?;
-            let path = std::path::absolute(&text).ok().filter(|_| name == PWD);
-            Ok((name.clone(), path.map_or(text, |path| path.display().to_string())))
-        });
-        let directory = self.directory().map(|path| Ok((PWD.into(), path.display().to_string())));
-        Ok(NodeLaunch {
-            // With another `PWD`, a relative path would name another file.
-            program: if node.env.contains_key(PWD) {
-                std::path::absolute(&program).unwrap_or(program)
-            } else {
-                program
-            },
-            args: args.map(|arg| arg.map(OsString::from)).collect::<Result<_>>()?,
-            env: env.chain(directory).collect::<Result<_>>()?,
-            files: files.collect::<Result<_>>()?,
-        })
-    }
-
     /// Creates a client's connection to node `i`. The first request opens it, on the thread of that
     /// request.
     pub fn session(&self, nodes: &[NodePlace], i: usize) -> Result<Box<dyn Session>> {
@@ -440,7 +422,7 @@ impl Adapter {
 
     /// Creates a connection to node `i` for queries of its state.
     pub fn watch(&self, nodes: &[NodePlace], i: usize) -> Result<Box<dyn Watch>> {
-        Ok(Box::new(session::StatusWatch::new(self, nodes, i)?))
+        Ok(Box::new(steps::StatusWatch::new(self, nodes, i)?))
     }
 }
 
@@ -460,7 +442,11 @@ impl Inner {
     ) -> Result<HeaderMap> {
         let mut headers = HeaderMap::new();
         for (name, template) in self.file.headers.iter().chain(own) {
-            let text = self.fill(&template.0, fields)?;
+            let text = match self.fill(&template.0, fields) {
+                // The step that gets a token cannot send it.
+                Err(_) if template.0.contains("kept.") && !own.contains_key(name) => continue,
+                text => text?,
+            };
             let unfit = || format!("invalid value for the header `{name}`");
             let mut value = HeaderValue::from_str(&text).context(unfit)?;
             value.set_sensitive(true);

@@ -35,8 +35,12 @@ impl Adapter {
     /// Asks the binary at this path for its version.
     pub(super) fn program_at(&self, path: &Path) -> Program {
         let (args, directory) = (&self.inner.file.node.version_args, self.directory());
-        let run =
-            || command::run(path, args.iter().map(Into::into), None, directory.as_deref(), LIMIT);
+        // Its environment may be where it finds its libraries.
+        let env = self.inner.file.node.env.iter().filter(|(name, _)| *name == "LD_LIBRARY_PATH");
+        let fill = |text: &str| self.inner.fill(text, &minijinja::context! {}).ok();
+        let mut command = std::process::Command::new(path);
+        command.args(args).envs(env.filter_map(|(name, it)| Some((name, fill(&it.0)?))));
+        let run = || command::run(command, None, directory.as_deref(), LIMIT);
         let raw = (!args.is_empty()).then(run).and_then(std::result::Result::ok);
         Program { path: path.display().to_string(), version: raw.as_ref().and_then(version) }
     }

@@ -15,6 +15,8 @@ const EXCERPT: usize = 120;
 pub(super) enum RawResponse {
     /// From an HTTP request.
     Http { status: u16, text: String },
+    /// To `send`.
+    Line(String),
     /// From a program. `exit` is `None` if a signal ended it.
     Command { exit: Option<i32>, stdout: String, stderr: String },
     /// From a driver.
@@ -64,6 +66,7 @@ impl RawResponse {
             Self::Http { status, text } => {
                 context! { status, text, body => json(text), ..asked }
             }
+            Self::Line(text) => context! { text, body => json(text), ..asked },
             Self::Command { exit, stdout, stderr } => {
                 context! { exit, stdout, stderr, text => stdout, body => json(stdout), ..asked }
             }
@@ -75,6 +78,7 @@ impl RawResponse {
     pub(super) fn is_status(&self) -> bool {
         match self {
             Self::Http { status, .. } => (200..300).contains(status),
+            Self::Line(_) => true,
             Self::Command { exit, .. } => *exit == Some(0),
             Self::Driver(line) => !line.contains_key("is"),
         }
@@ -108,6 +112,18 @@ impl RawResponse {
                 if list.is_none() && listing.0.contains("body") && !self.is_json() {
                     list = Value::UNDEFINED;
                 }
+                if let (Some(form), ValueKind::Seq | ValueKind::Iterable) =
+                    (&meaning.item, list.kind())
+                {
+                    let reshaped = |item: Value| {
+                        let context = context! { item, ..context.clone() };
+                        let value = form.value.as_ref().map(|it| evaluate(it, &context));
+                        let (key, value) = (evaluate(&form.key, &context)?, value.transpose()?);
+                        Ok(context! { key, value })
+                    };
+                    let items = list.try_iter().into_iter().flatten();
+                    list = items.map(reshaped).collect::<Result<_, Unusable>>()?;
+                }
                 Response::Listing(listing_of(&list, fields)?)
             } else if let Some(data) = &meaning.data {
                 Response::Data(Templates::data(&data.0, &context).map_err(Unusable::of_expression)?)
@@ -120,7 +136,9 @@ impl RawResponse {
     }
 
     fn is_json(&self) -> bool {
-        let (Self::Http { text, .. } | Self::Command { stdout: text, .. }) = self else {
+        let (Self::Http { text, .. } | Self::Line(text) | Self::Command { stdout: text, .. }) =
+            self
+        else {
             return true;
         };
         serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
@@ -181,7 +199,7 @@ impl RawResponse {
 
     fn shown(&self) -> String {
         match self {
-            Self::Http { .. } | Self::Command { .. } => {
+            Self::Http { .. } | Self::Line(_) | Self::Command { .. } => {
                 format!("{}: {}", self.kind(), self.excerpt())
             }
             Self::Driver(_) => self.excerpt(),
@@ -192,6 +210,7 @@ impl RawResponse {
     pub(super) fn kind(&self) -> String {
         match self {
             Self::Http { status, .. } => format!("HTTP {status}"),
+            Self::Line(_) => "a response".into(),
             Self::Command { exit: Some(exit), .. } => format!("exit {exit}"),
             Self::Command { exit: None, .. } => "ended by a signal".into(),
             Self::Driver(_) => "a driver's response".into(),
@@ -201,7 +220,7 @@ impl RawResponse {
     /// The beginning of the response, on one line.
     pub(super) fn excerpt(&self) -> String {
         match self {
-            Self::Http { text, .. } => excerpt(text),
+            Self::Http { text, .. } | Self::Line(text) => excerpt(text),
             Self::Command { stdout, stderr, .. } if stderr.trim().is_empty() => excerpt(stdout),
             Self::Command { stderr, .. } => excerpt(stderr),
             Self::Driver(line) => match line.get("why").and_then(|why| why.as_str()) {
@@ -245,7 +264,10 @@ pub(super) fn text_of(value: &Value) -> Option<String> {
 pub(super) fn mismatch(request: &Request, answer: &Response) -> Option<String> {
     let needed = match request {
         Request::Read { .. }
-        | Request::Extra(Extra::LocalRead | Extra::ReadAt | Extra::Digest, _) => "value",
+        | Request::Extra(
+            Extra::LocalRead | Extra::ReadAt | Extra::Digest | Extra::Dequeue | Extra::NextId,
+            _,
+        ) => "value",
         Request::List { .. } | Request::Extra(Extra::LocalList, _) => "listing",
         Request::Extra(Extra::Txn | Extra::Change, _) if *answer == Response::Refused => {
             return None;
@@ -283,10 +305,10 @@ fn listing_of(list: &Value, fields: &Value) -> Result<Vec<(String, String)>, Unu
         prefix.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with("set/"));
     let pair = |item: Value| {
         if item.kind() != ValueKind::Map {
-            return Err(wrong(&format!("an item is a {}", item.kind())));
+            return Err(wrong(&format!("an item is a {}; `item` reshapes it", item.kind())));
         }
         let field = |name| text_of(&item.get_attr(name).ok()?);
-        let key = field("key").ok_or_else(|| wrong("an item has no `key`"))?;
+        let key = field("key").ok_or_else(|| wrong("an item has no `key`; `item` reshapes it"))?;
         let value = field("value").or_else(|| (!needs_values).then(String::new));
         Ok((key, value.ok_or_else(|| wrong("an item has no `value`, which `set` judges"))?))
     };

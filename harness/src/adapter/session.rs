@@ -1,10 +1,12 @@
-//! Client calls and queries of a node's state, by HTTP, a command or a driver.
+//! Client calls and queries of a node's state, by HTTP, a line, a command or a driver.
 
 use super::driver::{self, Driver, Start};
-use super::file::{DriverFields, Expression, RequestSpec, ResponseRule, Template};
+use super::file::{
+    ClientRequest, DriverFields, Expression, PlainRequest, RequestSpec, ResponseRule, Template,
+};
 use super::http::{Connection, HttpRequest};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch, text_of};
-use super::{Adapter, Inner, NodePlace, Watch, about, all, bracketed, command, find, url};
+use super::{Adapter, Inner, NodePlace, about, all, bracketed, command, find, line, url};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context;
@@ -16,24 +18,23 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-/// Begins the reason why a node has no status while `prepare` does not succeed.
-pub(crate) const NOT_PREPARED: &str = "`prepare` has not succeeded";
-
 /// The arguments of a request, by name.
 type Arguments<'a> = [(&'a str, serde_json::Value)];
 
 /// A session with one node.
 #[derive(Debug)]
 pub(super) struct NodeSession {
-    adapter: Arc<Inner>,
+    pub(super) adapter: Arc<Inner>,
     base: String,
+    /// The node's port `client`, with its address.
+    socket: String,
     node: Value,
     nodes: Value,
     /// The node that an `admin` call is about.
     target: Value,
     name: String,
     connection: Connection,
-    driver: Option<Arc<Driver>>,
+    pub(super) driver: Option<Arc<Driver>>,
     /// The first line (`hello`) of a driver that only this session uses.
     key: String,
     logs: Option<PathBuf>,
@@ -59,21 +60,26 @@ impl NodeSession {
     pub(super) fn new(adapter: &Adapter, nodes: &[NodePlace], i: usize) -> Result<Self> {
         let nodes: Vec<_> = nodes.iter().map(|node| adapter.inner.with_all_ports(node)).collect();
         let place = &nodes[i];
+        let at = |node: &NodePlace, port: u16| format!("{}:{port}", bracketed(node.address));
+        let ports = nodes.iter().flat_map(|node| node.ports.values().map(|port| at(node, *port)));
+        let redirects_to = ports.filter(|_| adapter.inner.file.follow_redirects).collect();
+        let socket = at(place, place.ports["client"]);
         let (node, nodes) = (about(&nodes, i), Value::from(all(&nodes)));
         let inner = Arc::clone(&adapter.inner);
         let fields = context! { node, nodes };
         let base = inner.file.base.as_ref().map(|base| inner.templates.fill(&base.0, &fields));
         let mut base = base.transpose()?.unwrap_or_default();
-        if let (Some(url), Some(port)) = (&place.url, place.ports.get("client")) {
-            base = url::moved(&base, &format!("{}:{port}", bracketed(place.address)), url);
+        if let Some(url) = &place.url {
+            base = url::moved(&base, &socket, url);
         }
         Ok(Self {
             base,
+            socket,
             node,
             nodes,
             target: Value::UNDEFINED,
             name: place.name.clone(),
-            connection: Connection::new(&inner.tls),
+            connection: Connection::new(&inner.tls).following(redirects_to),
             adapter: inner,
             driver: None,
             key: String::new(),
@@ -89,19 +95,19 @@ impl NodeSession {
         self
     }
 
-    /// Makes a request and interprets its response.
+    /// Makes a request and interprets its response. Also returns the fields of that response.
     pub(super) fn asked(
         &mut self,
         ask: &RequestSpec,
         answers: &[ResponseRule],
         arguments: &Arguments<'_>,
         limit: Duration,
-    ) -> Result<Response, Failure> {
-        let interpretation = self.ask(ask, arguments, limit).and_then(|raw| {
-            let interpretation =
-                raw.interpret(answers, &self.fields(arguments), &self.adapter.templates);
+    ) -> Result<(Response, Value), Failure> {
+        let fields = self.fields(arguments);
+        let interpretation = self.ask(ask, arguments, &fields, limit).and_then(|raw| {
+            let interpretation = raw.interpret(answers, &fields, &self.adapter.templates);
             interpretation
-                .map(|interpretation| interpretation.answer)
+                .map(|interpretation| (interpretation.answer, raw.context(&fields)))
                 .map_err(|unusable| raw.failure(unusable))
         });
         interpretation.map_err(|failure| self.hidden(failure))
@@ -109,23 +115,41 @@ impl NodeSession {
 
     /// Makes a client's request. Answers that the adapter does not fit are counted.
     fn request(&mut self, request: &Request, limit: Duration) -> Result<Interpretation, Failure> {
-        let adapter = Arc::clone(&self.adapter);
+        let (adapter, deadline) = (Arc::clone(&self.adapter), Deadline::after(limit));
         let file = &adapter.file;
         let call = match request {
-            Request::Extra(extra, _) => {
-                file.extras.get(extra).map(|call| (extra.word(), &call.ask, &call.answers))
-            }
+            Request::Extra(extra, _) => file.extras.get(extra).map(|call| (extra.word(), call)),
             _ => request.operation().and_then(|operation| {
-                file.operations
-                    .get(&operation)
-                    .map(|call| (operation.word(), &call.ask, &call.answers))
+                file.operations.get(&operation).map(|own| (operation.word(), &own.call))
             }),
         };
-        let Some((word, ask, answers)) = call else {
+        let Some((word, ClientRequest { first, request: PlainRequest { ask, answers } })) = call
+        else {
             return Err(Failure::NotDone("the adapter does not offer this operation".into()));
         };
         let arguments = arguments(request);
-        let fields = self.fields(&arguments);
+        let mut fields = self.fields(&arguments);
+        if let Some(first) = first {
+            // Whatever became of it, the operation itself was not sent.
+            let not_done = |(Failure::NotDone(why) | Failure::Unknown(why))| Failure::NotDone(why);
+            let raw = self.ask(&first.ask, &arguments, &fields, limit).map_err(not_done)?;
+            match raw.interpret(&first.answers, &fields, &adapter.templates) {
+                Ok(Interpretation { answer: Response::Done, .. }) if deadline.passed() => {
+                    return Err(Failure::NotDone("timeout".into()));
+                }
+                Ok(Interpretation { answer: Response::Done, .. }) => {}
+                Ok(interpretation) => return Ok(interpretation),
+                Err(unusable) => {
+                    if let Unusable::Unfit(cause) = &unusable {
+                        let word = format!("{word}.first");
+                        adapter.unmatched.add(&word, &raw, cause.as_deref(), &adapter.secrets);
+                    }
+                    return Err(not_done(raw.failure(unusable)));
+                }
+            }
+            fields = context! { first => raw.context(&context! {}), ..fields };
+        }
+        let limit = if first.is_some() { deadline.left() } else { limit };
         let interpret = |raw: RawResponse| {
             let interpretation = raw.interpret(answers, &fields, &adapter.templates);
             let count = |cause: Option<&str>| {
@@ -147,7 +171,7 @@ impl NodeSession {
                 let lines = self.connection.stream(self.http(ask, &fields)?, limit)?;
                 events(lines.map(interpret), asked["until"].as_u64())?
             }
-            _ => interpret(self.ask(ask, &arguments, limit)?)?,
+            _ => interpret(self.ask(ask, &arguments, &fields, limit)?)?,
         };
         let shows = |text: &str| adapter.secrets.is_in(text);
         let shows_secret = match &interpretation.answer {
@@ -167,7 +191,7 @@ impl NodeSession {
     }
 
     /// Removes secrets from an error.
-    fn hidden(&self, failure: Failure) -> Failure {
+    pub(super) fn hidden(&self, failure: Failure) -> Failure {
         match failure {
             Failure::NotDone(why) => Failure::NotDone(self.adapter.secrets.hide(&why)),
             Failure::Unknown(why) => Failure::Unknown(self.adapter.secrets.hide(&why)),
@@ -179,23 +203,27 @@ impl NodeSession {
         &mut self,
         ask: &RequestSpec,
         arguments: &Arguments<'_>,
+        fields: &Value,
         limit: Duration,
     ) -> Result<RawResponse, Failure> {
         if let Some(op) = &ask.driver {
             return self.ask_driver(op, arguments, limit);
         }
-        let fields = self.fields(arguments);
-        let fill = |text| self.fill(text, &fields);
+        let fill = |text| self.fill(text, fields);
+        if let Some(text) = &ask.send {
+            let socket = ask.socket.as_ref().map(fill).transpose()?;
+            return line::exchange(socket.as_ref().unwrap_or(&self.socket), &fill(text)?, limit);
+        }
         if let Some(words) = &ask.command {
             let words: Vec<String> = words.iter().map(fill).collect::<Result<_, _>>()?;
             let stdin = ask.stdin.as_ref().map(fill).transpose()?;
             let (program, args) = words.split_first().expect("checked when it was read");
             let program = find::program(program).map_err(|e| not_sent(&e))?;
-            let args = args.iter().map(Into::into);
-            let directory = self.directory.as_deref();
-            return command::run(&program, args, stdin.as_deref(), directory, limit);
+            let mut command = std::process::Command::new(program);
+            command.args(args);
+            return command::run(command, stdin.as_deref(), self.directory.as_deref(), limit);
         }
-        self.connection.call(self.http(ask, &fields)?, limit)
+        self.connection.call(self.http(ask, fields)?, limit)
     }
 
     fn fill(&self, text: &Template, fields: &Value) -> Result<String, Failure> {
@@ -286,20 +314,22 @@ impl NodeSession {
     }
 
     /// The fields that templates can use.
-    fn fields(&self, arguments: &Arguments<'_>) -> Value {
+    pub(super) fn fields(&self, arguments: &Arguments<'_>) -> Value {
         let asked: Value =
             arguments.iter().map(|(name, value)| (*name, Value::from_serialize(value))).collect();
-        context! { node => self.node, nodes => self.nodes, target => self.target, ..asked }
+        let kept = self.adapter.progress.kept();
+        context! { node => self.node, nodes => self.nodes, target => self.target, kept, ..asked }
     }
 
-    fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
+    pub(super) fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
         let adapter = Arc::clone(&self.adapter);
         let status = &adapter.file.status;
-        let raw = self.ask(&status.ask, &[], limit)?;
+        let fields = self.fields(&[]);
+        let raw = self.ask(&status.ask, &[], &fields, limit)?;
         if !raw.is_status() {
             return Err(raw.unknown());
         }
-        let context = raw.context(&self.fields(&[]));
+        let context = raw.context(&fields);
         let ask = |text: &Expression| adapter.templates.evaluate(&text.0, &context);
         let text = |expression: &Option<Expression>| {
             let value = expression.as_ref().map(ask).transpose()?;
@@ -375,49 +405,4 @@ fn arguments(request: &Request) -> Vec<(&str, serde_json::Value)> {
         Request::List { prefix } => vec![("prefix", prefix)],
     };
     texts.into_iter().map(|(name, text)| (name, json!(text))).collect()
-}
-
-/// Queries the state of a node. Before the first query it makes the `prepare` call until that
-/// succeeds. A cluster that raftq did not start is not prepared.
-#[derive(Debug)]
-pub(super) struct StatusWatch {
-    session: NodeSession,
-    prepared: bool,
-}
-
-impl StatusWatch {
-    pub(super) fn new(adapter: &Adapter, nodes: &[NodePlace], i: usize) -> Result<Self> {
-        let is_ours = !nodes[i].data.as_os_str().is_empty();
-        let prepared = adapter.inner.file.prepare.is_none() || !is_ours;
-        Ok(Self { session: NodeSession::new(adapter, nodes, i)?, prepared })
-    }
-
-    fn prepare(&mut self, limit: Duration) -> Result<(), Failure> {
-        let adapter = Arc::clone(&self.session.adapter);
-        let prepare = adapter.file.prepare.as_ref().expect("there is something to do");
-        match self.session.asked(&prepare.ask, &prepare.answers, &[], limit) {
-            Ok(Response::Done) => {
-                self.prepared = true;
-                // The driver is not needed any more, unless `status` uses it too.
-                self.session.driver = None;
-                Ok(())
-            }
-            Ok(other) => {
-                Err(Failure::Unknown(format!("{NOT_PREPARED}: it is not `done`, but {other:?}")))
-            }
-            Err(Failure::NotDone(why) | Failure::Unknown(why)) => Err(Failure::Unknown(format!(
-                "{NOT_PREPARED} (an attempt may take {limit:?}): {why}"
-            ))),
-        }
-    }
-}
-
-impl Watch for StatusWatch {
-    fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
-        let deadline = Deadline::after(limit);
-        if !self.prepared {
-            self.prepare(limit)?;
-        }
-        self.session.status(deadline.left()).map_err(|failure| self.session.hidden(failure))
-    }
 }

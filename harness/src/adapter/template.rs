@@ -11,8 +11,9 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-/// The template library (with its `tojson`) and our additions: the filters `b64encode`, `b64decode`
-/// and `percent`, the functions `entries`, `beside` and `tool`, and the global `raftq`.
+/// The template library (with its `tojson`) and our additions: the filters `b64encode`,
+/// `b64decode`, `percent` and `from_hex`, the functions `entries`, `beside` and `tool`, and the
+/// global `raftq`.
 #[derive(Clone)]
 pub(super) struct Templates {
     /// For texts: an undefined name is an error.
@@ -36,6 +37,11 @@ fn library(undefined: UndefinedBehavior) -> Environment<'static> {
     library.add_filter("percent", |text: &str| {
         utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
     });
+    library.add_filter("from_hex", |digits: &str| {
+        u64::from_str_radix(digits, 16).map_err(|e| {
+            minijinja::Error::new(minijinja::ErrorKind::InvalidOperation, e.to_string())
+        })
+    });
     library.add_function("entries", entries);
     library.add_function("tool", |name: &str| super::find::tool(name));
     library.add_function("beside", |name: &str| super::find::beside(name));
@@ -55,15 +61,15 @@ impl Templates {
         self.strict.add_global("folder", directory.display().to_string());
     }
 
-    /// The names of the secrets that a template uses, or an error if the template is invalid.
-    pub(super) fn secrets_of(&self, text: &str) -> Result<Vec<String>> {
+    /// The fields of `map` that a template uses, or an error if the template is invalid.
+    pub(super) fn fields_of(&self, map: &str, text: &str) -> Result<Vec<String>> {
         let template = self.strict.template_from_str(text).map_err(|e| explain(text, &e))?;
-        if !text.contains("secret") {
+        if !text.contains(map) {
             return Ok(Vec::new());
         }
         let names = template.undeclared_variables(true);
-        let secrets = names.iter().filter_map(|name| name.strip_prefix("secret."));
-        Ok(secrets.map(|name| name.split('.').next().unwrap_or(name).to_owned()).collect())
+        let fields = names.iter().filter_map(|name| name.strip_prefix(map)?.strip_prefix('.'));
+        Ok(fields.map(|name| name.split('.').next().unwrap_or(name).to_owned()).collect())
     }
 
     /// Checks that a text is a valid expression.

@@ -37,7 +37,7 @@ impl Tree {
         let root = document::read(text, FileId::Adapter, &mut sink);
         let place = |span: Span| source.line_column(span.start as usize);
         if let Some(root) = root.filter(|_| sink.errors() == 0) {
-            return Ok(Self::of(&root, &place));
+            return Ok(Self::of(&root, &place, false));
         }
         let report = sink.into_report(Vec::new());
         let lines = report.errors().map(|error| {
@@ -48,16 +48,21 @@ impl Tree {
         Err(Error::new(lines.collect::<Vec<_>>().join("\n")))
     }
 
-    fn of(node: &Node, place: &dyn Fn(Span) -> Place) -> Self {
+    /// With `is_plain` all scalars are text, as a description of a protocol needs them.
+    fn of(node: &Node, place: &dyn Fn(Span) -> Place, is_plain: bool) -> Self {
         let form = match &node.value {
             document::Value::List(all) => {
-                Form::List(all.iter().map(|it| Self::of(it, place)).collect())
+                Form::List(all.iter().map(|it| Self::of(it, place, is_plain)).collect())
             }
             document::Value::Map(all) => {
                 let entry = |(key, value): &(document::Key, Node)| {
-                    (key.text.clone(), place(key.span), Self::of(value, place))
+                    let is_plain = is_plain || key.text == "protocol";
+                    (key.text.clone(), place(key.span), Self::of(value, place, is_plain))
                 };
                 Form::Map(all.iter().map(entry).collect())
+            }
+            document::Value::Scalar { text, .. } if is_plain && !node.is_null() => {
+                Form::Text(text.clone())
             }
             document::Value::Scalar { .. } => match node.typed().unwrap_or_default() {
                 Value::String(text) => Form::Text(text),
@@ -77,7 +82,15 @@ impl Tree {
 
     /// The value of a key.
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
-        self.entries().iter().find(|(own, ..)| own == key).map(|(.., value)| value)
+        self.child(key).map(|(_, value)| value)
+    }
+
+    /// The value of a key, or an item by its number from 1, with its position.
+    fn child(&self, key: &str) -> Option<(Place, &Self)> {
+        if let Form::List(items) = &self.form {
+            return items.get(key.parse::<usize>().ok()?.checked_sub(1)?).map(|it| (it.at, it));
+        }
+        self.entries().iter().find(|(own, ..)| own == key).map(|(_, at, value)| (*at, value))
     }
 
     /// The position of the key after this one.
@@ -92,10 +105,8 @@ impl Tree {
         let mut at = self.at;
         let mut here = self;
         for step in path {
-            let Some((_, key, next)) = here.entries().iter().find(|(own, ..)| own == step) else {
-                break;
-            };
-            (at, here) = (*key, next);
+            let Some(next) = here.child(step) else { break };
+            (at, here) = next;
         }
         at
     }

@@ -51,18 +51,18 @@ impl fmt::Display for Unmatched {
 pub(super) struct Counted(Mutex<Kinds>);
 
 /// By operation, kind of response, and whether there is a cause.
-type Kinds = BTreeMap<(&'static str, String, bool), Unmatched>;
+type Kinds = BTreeMap<(String, String, bool), Unmatched>;
 
 impl Counted {
     pub(super) fn add(
         &self,
-        operation: &'static str,
+        operation: &str,
         raw: &RawResponse,
         cause: Option<&str>,
         secrets: &Secrets,
     ) {
         let mut counted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let kind = (operation, raw.kind(), cause.is_some());
+        let kind = (operation.to_owned(), raw.kind(), cause.is_some());
         if let Some(known) = counted.get_mut(&kind) {
             known.times += 1;
         } else if counted.len() < KINDS_MAX {

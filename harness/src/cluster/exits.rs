@@ -6,6 +6,7 @@ use crate::error::Context;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use std::fmt;
 use std::os::fd::OwnedFd;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -66,6 +67,7 @@ pub enum ChangedTo {
 
 type OnDeath = Box<dyn Fn(&Death) + Send>;
 type OnStart = Box<dyn Fn(&Start) + Send>;
+type OnSpawn = Box<dyn Fn(u32, &Path) + Send>;
 type OnChange = Box<dyn Fn(&Change) + Send>;
 
 /// All deaths so far, and the callbacks for deaths, starts and changes.
@@ -79,6 +81,7 @@ struct Inner {
     all: Vec<Death>,
     on_death: Option<OnDeath>,
     on_start: Option<OnStart>,
+    on_spawn: Option<OnSpawn>,
     on_change: Option<OnChange>,
 }
 
@@ -110,6 +113,17 @@ impl Deaths {
         if let Some(notify) = &self.inner().on_start {
             notify(start);
         }
+    }
+
+    /// Reports the process of a node that runs this binary, or is about to.
+    pub(super) fn spawned(&self, pid: u32, binary: &Path) {
+        if let Some(notify) = &self.inner().on_spawn {
+            notify(pid, binary);
+        }
+    }
+
+    pub(super) fn set_on_spawn(&self, notify: OnSpawn) {
+        self.inner().on_spawn = Some(notify);
     }
 
     pub(super) fn set_on_start(&self, notify: OnStart) {

@@ -1,7 +1,7 @@
 //! The machine that a node runs on: its processes and its data.
 
 use crate::Result;
-use crate::adapter::{Adapter, Joining, NodePlace, Program};
+use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
 use crate::helper::Helper;
 use crate::netns::Namespace;
@@ -48,6 +48,10 @@ pub trait Machine: Debug + Send {
     /// The exit status, if the node has ended by itself since its last start. That is also known
     /// after a `kill` or `stop` that came too late.
     fn ended(&mut self) -> Option<String>;
+    /// Its processes, if it runs on this host.
+    fn pids(&self) -> Vec<u32> {
+        Vec::new()
+    }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
         None
@@ -146,10 +150,17 @@ impl Machine for LocalNode {
         let NodePlace { name, netns, .. } = self.places[self.node].clone();
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
         self.write(launch.files).context(|| name.clone())?;
+        let (mut program, mut args) = (launch.program, launch.args);
+        if !launch.launcher.is_empty() {
+            let own =
+                ["host", "node"].into_iter().chain(launch.launcher.iter().map(String::as_str));
+            let wrapped = std::mem::replace(&mut program, raftq().into());
+            args.splice(..0, own.chain(["--"]).map(Into::into).chain([wrapped.into()]));
+        }
         let launch = Launch {
             name,
-            program: launch.program,
-            args: launch.args,
+            program,
+            args,
             env: launch.env,
             netns,
             stdout: output.clone(),
@@ -222,12 +233,16 @@ impl Machine for LocalNode {
     }
 
     fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(&Request::Adopt(self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()))?;
+        self.ask(&Request::Adopt(self.pids()))?;
         self.ask(&Request::Inject(fault.clone()))
     }
 
     fn end(&mut self, rule: &str) -> Result<Option<String>> {
         self.ask(&Request::End(rule.to_owned()))
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

@@ -24,6 +24,7 @@ mod node;
 mod place;
 mod roles;
 mod start_errors;
+mod trial;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
@@ -50,6 +51,7 @@ pub use machine::{LocalNode, Machine};
 pub use node::NodeState;
 pub use place::Topology;
 pub use roles::{Roles, View};
+pub use trial::Tried;
 
 /// The interval between checks of a condition.
 const STEP: Duration = Duration::from_millis(20);
@@ -120,6 +122,7 @@ impl Cluster {
         adapter: &Adapter,
         options: &Options,
     ) -> Result<Self> {
+        adapter.begin_cluster();
         let host = Watch::start()?;
         let data = Scratch::new("rqdata")?;
         let places = net.places(adapter.ports(), options.nodes, data.path());
@@ -133,8 +136,14 @@ impl Cluster {
         let machines = machines.collect::<Result<Vec<_>>>()?;
         let node = |((i, place), machine): ((usize, &NodePlace), Box<dyn Machine>)| {
             let log = logs.join(format!("{}.log", place.name));
-            let (deaths, secrets) = (Arc::clone(&deaths), Arc::clone(adapter.secrets()));
-            Mutex::new(Node::new(i, &place.name, log, machine, deaths, secrets))
+            Mutex::new(Node::new(
+                i,
+                &place.name,
+                log,
+                machine,
+                Arc::clone(&deaths),
+                adapter.clone(),
+            ))
         };
         let all = places.iter().enumerate().zip(machines);
         let nodes = Arc::new(all.map(node).collect::<Vec<_>>());
@@ -233,7 +242,7 @@ impl Cluster {
     pub fn cluster_yaml(&self) -> String {
         let mut yaml = String::from("cluster:\n");
         if let Some(protocol) = self.adapter.protocol() {
-            let _ = writeln!(yaml, "  protocol: {protocol}");
+            let _ = writeln!(yaml, "  protocol: {}", protocol.yaml());
         }
         yaml.push_str("  nodes:\n");
         for place in &self.places {
@@ -349,6 +358,12 @@ impl Cluster {
     /// it, so it must not call the cluster.
     pub fn on_start(&self, notify: impl Fn(&Start) + Send + 'static) {
         self.deaths.set_on_start(Box::new(notify));
+    }
+
+    /// Sets the callback for each new process of a node, with the binary that it runs or is about
+    /// to run. No other node starts before it returns. It must not call the cluster.
+    pub fn on_spawn(&self, notify: impl Fn(u32, &std::path::Path) + Send + 'static) {
+        self.deaths.set_on_spawn(Box::new(notify));
     }
 
     /// Sets the callback for all changes of the nodes' processes. It runs on the thread that makes

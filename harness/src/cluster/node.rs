@@ -3,7 +3,7 @@
 use super::exits::{Change, ChangedTo, Death, Deaths, Start};
 use super::expected_exits::Excuses;
 use super::machine::Machine;
-use crate::adapter::{CleanLog, Joining, Program, Secrets};
+use crate::adapter::{Adapter, CleanLog, Joining, Program};
 use crate::clock::now;
 use crate::error::Context;
 use crate::process::end_of;
@@ -48,8 +48,7 @@ pub(super) struct Node {
     /// The last rule that has changed its clocks.
     clock_rule: Option<String>,
     deaths: Arc<Deaths>,
-    /// The secrets to remove when its log is shown.
-    secrets: Arc<Secrets>,
+    adapter: Adapter,
     /// Copies its output to the log, if there are secrets to remove.
     output: Option<CleanLog>,
     /// Whether the node is a member of the cluster, according to the calls made so far.
@@ -69,7 +68,7 @@ impl Node {
         log: PathBuf,
         machine: Box<dyn Machine>,
         deaths: Arc<Deaths>,
-        secrets: Arc<Secrets>,
+        adapter: Adapter,
     ) -> Self {
         Self {
             index,
@@ -83,7 +82,7 @@ impl Node {
             excuses: Excuses::default(),
             clock_rule: None,
             deaths,
-            secrets,
+            adapter,
             output: None,
             member: true,
             joined: false,
@@ -115,11 +114,15 @@ impl Node {
         };
         self.changed(ChangedTo::Started, self.started, how);
         if self.output.is_none() {
-            let output = CleanLog::new(&self.log, &self.secrets);
+            let output = CleanLog::new(&self.log, self.adapter.secrets());
             self.output = output.context(|| format!("{}: its log", self.name))?;
         }
         let output = self.output.as_ref().map_or_else(|| self.log.clone(), CleanLog::path);
         self.machine.start(joining, output)?;
+        self.adapter.node_started(self.index, self.starts == 1 || wiped, joining.joined);
+        for pid in self.machine.pids() {
+            self.deaths.spawned(pid, &program);
+        }
         self.state = NodeState::Running;
         self.machine.pidfd().map_or(Ok(()), |pidfd| self.deaths.watch(self.index, pidfd))
     }
@@ -232,7 +235,7 @@ impl Node {
         step: &str,
         done: Result<Option<String>>,
     ) -> Result<Option<String>> {
-        let hide = |text: &str| self.secrets.hide(text);
+        let hide = |text: &str| self.adapter.secrets().hide(text);
         let done = done
             .map(|remark| remark.as_deref().map(hide))
             .map_err(|e| Error::new(hide(&e.to_string())));
@@ -309,7 +312,8 @@ impl Node {
         let text = String::from_utf8_lossy(&text);
         let lines: Vec<&str> = text.lines().collect();
         let last = &lines[lines.len().saturating_sub(12)..];
-        on_terminal(&self.secrets.hide(&format!("    {}", last.join("\n    "))), false).into_owned()
+        on_terminal(&self.adapter.secrets().hide(&format!("    {}", last.join("\n    "))), false)
+            .into_owned()
     }
 
     fn cannot(&self, what: &str, state: &NodeState) -> Error {

@@ -21,7 +21,7 @@ const EVERY: Duration = Duration::from_millis(50);
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// A status older than this is ignored, because the node may have ended, or be isolated or paused.
-const FRESH: Duration = Duration::from_secs(1);
+pub(super) const FRESH: Duration = Duration::from_secs(1);
 
 /// The last result of querying one node.
 #[derive(Debug, Clone, Default)]

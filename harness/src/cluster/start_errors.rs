@@ -2,7 +2,7 @@
 
 use super::{Cluster, NodeState};
 use crate::Error;
-use crate::adapter::NOT_PREPARED;
+use crate::adapter::NOT_DONE;
 
 /// The exit status of a program that completed successfully, which a node should never do.
 const SUCCESS: &str = "exit status: 0";
@@ -33,17 +33,15 @@ impl Cluster {
     }
 
     /// What has not happened, if the nodes do not follow one leader. A node is asked for its leader
-    /// only after `prepare` has succeeded through it.
+    /// only after its steps and `prepare` have succeeded.
     pub(super) fn what_is_missing(&self) -> String {
-        let is_unprepared = |i: &usize| {
-            self.state(*i) == NodeState::Running
-                && self.roles.view(*i).why.starts_with(NOT_PREPARED)
-        };
-        let names: Vec<&str> =
-            (0..self.size()).filter(is_unprepared).map(|i| self.name(i)).collect();
-        if names.is_empty() {
-            return "no leader was found".to_owned();
-        }
-        format!("`prepare` of the adapter did not succeed through {}", names.join(", "))
+        let running = (0..self.size()).filter(|i| self.state(*i) == NodeState::Running);
+        let waiting = running.filter_map(|i| {
+            Some((self.roles.view(i).why.split_once(NOT_DONE)?.0.to_owned(), self.name(i)))
+        });
+        let waiting: Vec<_> = waiting.collect();
+        let Some((what, _)) = waiting.first() else { return "no leader was found".to_owned() };
+        let names: Vec<_> = waiting.iter().filter(|it| it.0 == *what).map(|it| it.1).collect();
+        format!("{what} of the adapter did not succeed through {}", names.join(", "))
     }
 }

@@ -13,6 +13,7 @@ pub mod append;
 pub mod counter;
 pub mod files;
 mod generator;
+pub mod ids;
 mod keys;
 pub mod lock;
 pub mod queue;
@@ -48,6 +49,7 @@ pub const ALL: &[&dyn Workload] = &[
     &append::Append,
     &counter::Counter,
     &files::Files,
+    &ids::Ids,
 ];
 
 /// The workload with this name.

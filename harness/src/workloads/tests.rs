@@ -218,3 +218,77 @@ fn no_loss_makes_an_outcome_wrong() {
         }
     }
 }
+
+#[test]
+fn a_drain_that_fails_after_it_has_taken_elements_is_unknown() {
+    let queue: &dyn Workload = &queue::Queue;
+    let native = queue.for_extras(|_| true);
+    let drain = |answers: &[Answered]| {
+        let (outcome, _) = called(native, Function::Read, json!("drain"), answers);
+        (outcome.kind, outcome.value)
+    };
+    assert_eq!(drain(&[value("a"), value("b"), ABSENT]), (Kind::Ok, json!(["a", "b"])));
+    assert_eq!(drain(&[not_done()]).0, Kind::Fail);
+    assert_eq!(drain(&[unknown()]).0, Kind::Info);
+    assert_eq!(drain(&[value("a"), not_done()]).0, Kind::Info);
+    assert!(queue.for_extras(|_| false).extras(&[]).is_empty());
+}
+
+/// The verdicts on operations that are written as begin, end, function, argument and result. An
+/// operation without a result is unknown. Those that begin at 100 or later are final.
+fn verdicts(workload: &str, calls: &[(u64, u64, &str, Value, Option<Value>)]) -> Vec<&'static str> {
+    let mut lines = Vec::new();
+    for (process, (begin, end, f, asked, result)) in calls.iter().enumerate() {
+        let line = |t: u64, kind: &str, value: &Value| {
+            let is_final = *begin >= 100;
+            let line = json!({
+                "t": t, "process": process, "type": kind, "f": f, "key": "k",
+                "value": value, "final": is_final
+            });
+            (t, line.to_string())
+        };
+        let kind = if result.is_some() { "ok" } else { "info" };
+        lines.extend([
+            line(*begin, "invoke", asked),
+            line(*end, kind, result.as_ref().unwrap_or(asked)),
+        ]);
+    }
+    lines.sort();
+    let header = json!({ "raftq_history": 1, "workload": workload, "promises": {}, "seed": 0 });
+    let text = lines.iter().fold(header.to_string(), |text, line| text + "\n" + &line.1);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, text + "\n").expect("a history");
+    let judgement = judge(file.path(), Budget::default()).unwrap_or_else(|e| panic!("{e}"));
+    let word = |check: &crate::check::Check| match check.verdict {
+        Verdict::Holds => "holds",
+        Verdict::Violated { .. } => "violated",
+        Verdict::Undecided { .. } => "undecided",
+    };
+    judgement.checks.iter().map(word).collect()
+}
+
+#[test]
+fn ids_are_unique_and_numbers_rise_in_real_time() {
+    let ids = |calls: &[(u64, u64, Value)]| {
+        let call = |(begin, end, id): &(u64, u64, Value)| {
+            (*begin, *end, "generate", Value::Null, Some(id.clone()))
+        };
+        verdicts("ids", &calls.iter().map(call).collect::<Vec<_>>())[0]
+    };
+    assert_eq!(ids(&[(1, 2, json!(5)), (3, 4, json!(9))]), "holds");
+    assert_eq!(ids(&[(1, 4, json!(9)), (2, 5, json!(5))]), "holds", "they overlap");
+    assert_eq!(ids(&[(1, 2, json!("b")), (3, 4, json!("a"))]), "holds", "text has no order");
+    assert_eq!(ids(&[(1, 2, json!(9)), (1, 3, json!(1)), (4, 5, json!(5))]), "violated");
+    assert_eq!(ids(&[(1, 4, json!("a")), (2, 5, json!("a"))]), "violated");
+    assert_eq!(ids(&[(1, 2, json!(5))]), "undecided");
+}
+
+#[test]
+fn an_element_that_a_drain_without_a_result_may_have_taken_is_not_lost() {
+    let enqueue = (1, 2, "enqueue", json!("a"), Some(json!("a")));
+    let drain = |begin, result| (begin, begin + 1, "read", json!("drain"), result);
+    let queue = |calls: &[_]| verdicts("queue", &[std::slice::from_ref(&enqueue), calls].concat());
+    assert_eq!(queue(&[drain(100, Some(json!(["a"])))]), ["holds"; 2]);
+    assert_eq!(queue(&[drain(100, Some(json!([])))]), ["violated"; 2]);
+    assert_eq!(queue(&[drain(100, None), drain(110, Some(json!([])))]), ["undecided"; 2]);
+}

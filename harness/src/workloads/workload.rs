@@ -27,6 +27,12 @@ pub trait Workload: std::fmt::Debug + Sync {
         Vec::new()
     }
 
+    /// The same workload with requests that are made for it. It replaces this one for an adapter
+    /// that has its `extras`.
+    fn native(&self) -> Option<&'static dyn Workload> {
+        None
+    }
+
     /// Creates the generator of one client.
     fn generator(&self) -> Box<dyn Generator>;
 
@@ -52,6 +58,11 @@ impl dyn Workload {
     #[must_use]
     pub fn name(&self) -> Keyword {
         Keyword::new(self.description().name)
+    }
+
+    /// Its native form, if `has` all extras of that; or else itself.
+    pub fn for_extras(&'static self, has: impl Fn(Extra) -> bool) -> &'static Self {
+        self.native().filter(|it| it.extras(&[]).into_iter().all(has)).unwrap_or(self)
     }
 
     /// Makes one operation. Returns after about `limit` at the latest.

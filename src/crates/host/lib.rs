@@ -9,6 +9,7 @@
 //! ```text
 //! helper.rs     the active faults of the node
 //! enter.rs      starts a program in the node's namespaces
+//! node.rs       starts a node with a private /tmp, commands before it, and sidecars
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! clock/        wrong clocks
 //! pressure.rs   limits of CPU time, memory and files (cgroup/)
@@ -22,6 +23,7 @@ mod command;
 mod disk;
 mod enter;
 mod helper;
+mod node;
 mod pressure;
 mod undo;
 
@@ -44,6 +46,10 @@ pub enum Args {
     },
     /// Start a program
     Enter(enter::Enter),
+    /// Start a node with all that belongs to it
+    Node(node::Node),
+    /// Run a further program of a node
+    Sidecar(node::Sidecar),
     /// Undo the changes of all killed helpers
     Clean,
     /// Undo the change whose record is the standard input
@@ -56,6 +62,8 @@ pub fn main(args: &Args) -> ExitCode {
     let done = match args {
         Args::Serve { net } => serve(net),
         Args::Enter(enter) => enter.exec(),
+        Args::Node(node) => node.exec(),
+        Args::Sidecar(sidecar) => sidecar.watch(),
         Args::Clean => clean(),
         Args::Undo => undo(),
     };

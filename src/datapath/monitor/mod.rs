@@ -421,7 +421,7 @@ impl Watch {
         }
         loop {
             match self.notes.try_recv() {
-                Ok(note) => self.take(note),
+                Ok(note) => self.take(&note),
                 // A loop that is stuck keeps its end of the ring open.
                 Err(TryRecvError::Empty) if self.finished.load(Ordering::Acquire) => break,
                 Err(TryRecvError::Empty) => {
@@ -439,11 +439,11 @@ impl Watch {
         self.results()
     }
 
-    fn take(&mut self, note: Note) {
+    fn take(&mut self, note: &Note) {
         // Restarts are reported before the new process starts, so they are here before its first
         // message.
         self.receive_births();
-        match note {
+        match *note {
             Note::Message { at, origin, link, message, entries } => {
                 let (from, to) = match link.map(|link| link.ends(self.nodes)) {
                     Some((from, to)) => (Some(from), Some(to)),

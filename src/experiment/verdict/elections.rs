@@ -87,7 +87,7 @@ fn on_wire(wire: &WireOutcome, start: Nanos) -> Vec<Group> {
 
 fn as_reported(reported: &[Reported]) -> Group {
     let (mut changes, mut leader) = (Vec::<Change>::new(), None);
-    for &Reported { at, node, role, term } in reported {
+    for &Reported { at, node, role, term, .. } in reported {
         let leads = role == ReportedRole::Leader;
         match changes.iter_mut().rfind(|change| term.is_some() && change.term == term) {
             Some(known) => known.has_leader |= leads,
@@ -158,7 +158,8 @@ mod tests {
         roles: &[(usize, ReportedRole, Option<u64>)],
         is_stalled: bool,
     ) -> CheckVerdict {
-        let one = |(ns, &(node, role, term))| Reported { at: Nanos(ns), node, role, term };
+        let one =
+            |(ns, &(node, role, term))| Reported { times: 1, at: Nanos(ns), node, role, term };
         let group = as_reported(&(0..).step_by(10).zip(roles).map(one).collect::<Vec<_>>());
         let limits = ElectionLimits { at_most, term_growth, from: CountedFrom::Healing };
         judge(limits, &group, 10, &|_| is_stalled).0

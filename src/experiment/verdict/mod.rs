@@ -7,6 +7,7 @@
 //! elections.rs  limits on elections and terms
 //! ```
 
+pub(super) mod claims;
 mod elections;
 mod histories;
 mod liveness;
@@ -196,14 +197,15 @@ impl Recording<'_> {
         }));
         let is_named = |check| run.scenario.checks.contains(&check);
         let unread = (CheckVerdict::NotMade, "the adapter has no `protocol`");
-        checked.extend(match &network.wire {
-            // A violation counts, even if this check was not requested.
-            Some(wire) => {
-                (run.wants(CheckName::Invariants) || wire.is_violated()).then(|| wire.checked())
-            }
-            None => {
-                is_named(CheckName::Invariants).then(|| Checked::new(CheckName::Invariants, unread))
-            }
+        // A violation counts, even if this check was not requested.
+        checked.extend(if let Some(wire) = &network.wire {
+            (run.wants(CheckName::Invariants) || wire.is_violated()).then(|| wire.checked())
+        } else {
+            let violated = found.reported.as_deref().and_then(claims::two_leaders);
+            let violated = violated
+                .map(|why| Checked::new(CheckName::Invariants, (CheckVerdict::Violated, why)));
+            let unread = || Checked::new(CheckName::Invariants, unread);
+            violated.or_else(|| is_named(CheckName::Invariants).then(unread))
         });
         let mut gaps = [network.gaps.clone(), self.gaps(network)].concat();
         if checked.iter().all(|one| one.verdict == CheckVerdict::NotMade) {

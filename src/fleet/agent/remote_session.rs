@@ -99,6 +99,7 @@ pub(super) fn run(
             inline: attach.inline.then_some("--inline"),
             local: Some(&attach.local),
             observes: attach.observes,
+            secrets: None,
         },
         lasts: None,
         quiet: true,

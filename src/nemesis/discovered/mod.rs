@@ -12,6 +12,7 @@
 mod claims;
 mod listed;
 
+use super::host::RoleReport;
 use crate::nemesis::host::Host;
 use crate::rules::table::Node;
 use crate::rules::{Source, Table};
@@ -134,7 +135,7 @@ impl Found {
     pub fn cluster(&self) -> Source {
         let mut yaml = String::from("cluster:\n");
         if let Some(protocol) = self.protocol {
-            let _ = writeln!(yaml, "  protocol: {protocol}");
+            let _ = writeln!(yaml, "  protocol: {}", protocol.yaml());
         }
         yaml.push_str("  nodes:\n");
         for (i, member) in self.members.iter().enumerate() {
@@ -225,5 +226,13 @@ fn ask_members<'u>(adapter: &Adapter, urls: &'u [String]) -> Result<(Vec<Member>
 impl Host for Found {
     fn leader(&self) -> Option<usize> {
         self.claims().leader()
+    }
+
+    fn reports(&self) -> Vec<Option<RoleReport>> {
+        let claims = self.claims();
+        let of = |node| (0..claims.answers.len()).find(|url| claims.speaker(*url) == Some(node));
+        (0..self.members.len())
+            .map(|node| claims.answers[of(node)?].status.clone().map(Into::into))
+            .collect()
     }
 }

@@ -7,7 +7,7 @@ mod wire;
 
 pub use files::{adapter, capture, history, scenario};
 pub use tcp::tcp;
-pub use wire::{embedded, etcd, hashicorp, nats, piece};
+pub use wire::{embedded, etcd, fixed, grpc, hashicorp, http, json, length, msgpack, nats, piece};
 
 use raftq::kernel::net::netlink;
 use raftq::kernel::queue::nfqueue;
@@ -19,7 +19,7 @@ use raftq_harness::number::to_u32;
 pub type Target = fn(&[u8]);
 
 /// All targets, with the names of their programs.
-pub const TARGETS: [(&str, Target); 12] = [
+pub const TARGETS: [(&str, Target); 18] = [
     ("rules", rules),
     ("scenario", scenario),
     ("adapter", adapter),
@@ -30,6 +30,12 @@ pub const TARGETS: [(&str, Target); 12] = [
     ("etcd", etcd),
     ("hashicorp", hashicorp),
     ("nats", nats),
+    ("json", json),
+    ("msgpack", msgpack),
+    ("http", http),
+    ("grpc", grpc),
+    ("length", length),
+    ("fixed", fixed),
     ("history", history),
     ("capture", capture),
 ];

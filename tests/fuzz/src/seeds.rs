@@ -49,6 +49,22 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     fs::write(out.join("netlink/packet"), DATAGRAM)?;
+    for (name, framing) in raftq_traffic::Framing::ALL {
+        let mut input = Vec::new();
+        let writes = framing.encode(&raftq_traffic::script(3, true));
+        for segment in raftq_traffic::segments(&writes) {
+            let syn = segment.flags == tcp_flags::SYN;
+            if syn || !segment.payload.is_empty() {
+                raftq_fuzz::piece(
+                    &mut input,
+                    segment.src != raftq_traffic::ends()[0],
+                    syn,
+                    segment.payload,
+                );
+            }
+        }
+        fs::write(out.join(name.split('-').next().unwrap_or(name)).join(name), input)?;
+    }
     for entry in fs::read_dir("tests/pcaps")? {
         let path = entry?.path();
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();

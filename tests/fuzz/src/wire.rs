@@ -4,6 +4,8 @@ use raftq::packet::Endpoint;
 use raftq::time::Nanos;
 use raftq::wire::{Protocol, Reader, Segment, protocols};
 use raftq_harness::number::{to_u16, to_u32};
+use raftq_traffic::Framing;
+use std::sync::LazyLock;
 
 /// Decodes these bytes with the protocol of the embedded node.
 pub fn embedded(data: &[u8]) {
@@ -23,6 +25,43 @@ pub fn hashicorp(data: &[u8]) {
 /// The same for NATS.
 pub fn nats(data: &[u8]) {
     read(protocols::nats::PROTOCOL, data);
+}
+
+/// The same for a description of JSON lines and streams of JSON values.
+pub fn json(data: &[u8]) {
+    described(Framing::JsonStream, data);
+}
+
+/// The same for a description of streams of msgpack.
+pub fn msgpack(data: &[u8]) {
+    described(Framing::MsgpackStream, data);
+}
+
+/// The same for a description of HTTP/1.1.
+pub fn http(data: &[u8]) {
+    described(Framing::Http, data);
+}
+
+/// The same for a description of gRPC.
+pub fn grpc(data: &[u8]) {
+    described(Framing::Grpc, data);
+}
+
+/// The same for a description of a length and protobuf.
+pub fn length(data: &[u8]) {
+    described(Framing::Length, data);
+}
+
+/// The same for a description of a header and fixed offsets.
+pub fn fixed(data: &[u8]) {
+    described(Framing::Fixed, data);
+}
+
+/// Compiling would take longer than reading.
+fn described(framing: Framing, data: &[u8]) {
+    static ALL: LazyLock<[(Framing, Protocol); 7]> =
+        LazyLock::new(|| Framing::ALL.map(|(_, it)| (it, it.protocol())));
+    ALL.iter().filter(|it| it.0 == framing).for_each(|it| read(it.1, data));
 }
 
 /// Reads one connection. The input consists of pieces: three bytes and a payload (see [`piece`]).

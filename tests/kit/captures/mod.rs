@@ -14,8 +14,12 @@ use raftq::packet::{Endpoint, PacketView, Proto};
 use raftq::simulate::capture::IpPacket;
 use raftq::time::Nanos;
 use raftq::wire::{Coverage, Entry, Message, Origin, Protocol, Reader, Segment, protocols};
+use raftq_traffic::{Framing, script};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+
+/// Begins the name of a capture that `raftq_traffic` makes.
+const MADE_UP: &str = "made up: ";
 
 /// A system with captures.
 pub struct System {
@@ -92,8 +96,37 @@ pub fn names() -> Vec<String> {
     names
 }
 
+/// The same, and the names of made-up captures in each framing of a description. gRPC can be read
+/// only from the start of a connection.
+pub fn all_names() -> Vec<String> {
+    let made_up = Framing::ALL.map(|(name, framing)| match framing {
+        Framing::Grpc => format!("{MADE_UP}{name} startup"),
+        _ => format!("{MADE_UP}{name}"),
+    });
+    [names(), made_up.into()].concat()
+}
+
+/// A capture of one connection with these writes.
+pub fn made_up(name: &str, protocol: Protocol, writes: &[raftq_traffic::Write]) -> Capture {
+    let own = |Segment { at, src, dst, seq, flags, payload, whole }: Segment<'_>| Captured {
+        at,
+        src,
+        dst,
+        seq,
+        flags,
+        payload: payload.to_vec(),
+        whole,
+    };
+    let segments = raftq_traffic::segments(writes).map(own).collect();
+    Capture { name: name.to_owned(), protocol, peers: vec![raftq_traffic::ends()[1]], segments }
+}
+
 /// Reads a capture. Times are relative to its first packet.
 pub fn capture(name: &str) -> Capture {
+    let own = name.strip_prefix(MADE_UP).and_then(|it| it.split(' ').next());
+    if let Some((_, framing)) = Framing::ALL.into_iter().find(|it| Some(it.0) == own) {
+        return made_up(name, framing.protocol(), &framing.encode(&script(150, true)));
+    }
     let path = directory().join("pcaps").join(format!("{name}.pcap"));
     let mut file = raftq::simulate::capture::Capture::open(&path)
         .unwrap_or_else(|e| panic!("{}: {e}", path.display()));

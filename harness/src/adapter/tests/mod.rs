@@ -5,6 +5,7 @@ mod admin;
 mod calls;
 mod files;
 mod http;
+mod reshaping;
 mod secured;
 mod shapes;
 mod variants;

@@ -76,13 +76,18 @@ fn keeps_all(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
     let of = |f| calls.iter().copied().filter(move |call| call.f == f);
     let acknowledged = || of(ENQUEUE).filter(|call| call.end.is_some());
     let Some(until) = acknowledged().filter_map(|call| call.end).max() else { return Ok(()) };
-    let read = of(Function::Read).rfind(|call| call.is_final && until < call.begin);
+    let is_last = |call: &&Call| call.is_final && call.kind == Kind::Ok && until < call.begin;
+    let read = of(Function::Read).rfind(is_last);
     let read = read.ok_or_else(|| durable::not_read(key, 0))?;
-    let there = read.answer.as_array().into_iter().flatten();
+    let drained = of(Function::Read).filter(|call| is_drain(call)).chain([read]);
+    let there = drained.filter_map(|call| call.answer.as_array()).flatten();
     let out: HashSet<&Value> = of(DEQUEUE).map(|call| &call.answer).chain(there).collect();
     let missing: Vec<&Call> = acknowledged().filter(|call| !out.contains(&call.asked)).collect();
     let unknown: Vec<&Call> = of(DEQUEUE).filter(|call| call.end.is_none()).collect();
     let Some(lost) = missing.get(unknown.len()) else { return Ok(()) };
+    if let Some(drain) = of(Function::Read).find(|call| call.end.is_none()) {
+        return Err(unless_drained(lost, drain));
+    }
     let what = format!("{} was enqueued, never came out, and is gone.", text(&lost.asked));
     let calls = [&missing[..=unknown.len()], &unknown, &[read]].concat();
     Err(violated(&name(key), &what, &calls))
@@ -164,13 +169,7 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
         let excused = unknown.partition_point(|call| Some(call.begin) <= one.call.end);
         if let Some(lost) = missing.get(excused) {
             if let Some(drain) = drain.filter(|drain| Some(drain.begin) <= one.call.end) {
-                result = Err(Verdict::undecided(format!(
-                    "{} never came out, unless by the drain of process {} at {}, whose result is \
-                     unknown",
-                    shortened(text(&lost.asked)),
-                    drain.process,
-                    drain.begin
-                )));
+                result = Err(unless_drained(lost, drain));
                 continue;
             }
             let calls = [&missing[..=excused], &unknown[..excused], &[own, one.call]].concat();
@@ -178,6 +177,15 @@ fn queue(key: &str, calls: &[&Call]) -> Result<(), Verdict> {
         }
     }
     result
+}
+
+fn unless_drained(lost: &Call, drain: &Call) -> Verdict {
+    Verdict::undecided(format!(
+        "{} never came out, unless by the drain of process {} at {}, whose result is unknown",
+        shortened(text(&lost.asked)),
+        drain.process,
+        drain.begin
+    ))
 }
 
 fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {

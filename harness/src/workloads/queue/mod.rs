@@ -1,6 +1,7 @@
 //! The workload `queue`: a list in each key, changed at both ends by compare-and-set.
 
 mod checker;
+mod native;
 
 use super::generator::{Call, Choices, Generator, Mix};
 use super::requests::{self, Outcome};
@@ -41,6 +42,10 @@ impl Workload for Queue {
 
     fn operations(&self, _: &Mix) -> Vec<Operation> {
         vec![Operation::Read, Operation::Cas, Operation::Create]
+    }
+
+    fn native(&self) -> Option<&'static dyn Workload> {
+        Some(&native::NativeQueue)
     }
 
     fn generator(&self) -> Box<dyn Generator> {

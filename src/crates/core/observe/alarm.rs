@@ -4,7 +4,7 @@ use super::Seen;
 use super::alarm_text::Names;
 use super::incarnations::Incarnations;
 use crate::time::Nanos;
-use crate::wire::Group;
+use crate::wire::{Group, Invariants};
 use rustc_hash::FxHashSet;
 
 /// The most alarms that are kept for each invariant. More are only counted.
@@ -138,6 +138,8 @@ pub(super) struct Alarms {
     counts: [(u64, u64); Invariant::ALL.len()],
     /// For each invariant: how often it was tested.
     made: [u64; Invariant::ALL.len()],
+    /// The invariants that do not apply to the protocol.
+    pub(super) unchecked: Invariants,
 }
 
 impl Alarms {
@@ -171,7 +173,7 @@ impl Alarms {
     ) -> bool {
         let group = evidence.last().map_or(Group::ONLY, |seen| seen.message.group);
         let (kept, beyond) = &mut self.counts[invariant as usize];
-        if self.known.contains(&(invariant, group, key)) {
+        if self.unchecked.has(invariant.word()) || self.known.contains(&(invariant, group, key)) {
             return false;
         }
         if *kept >= ALARMS_MAX {

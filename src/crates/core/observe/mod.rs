@@ -5,6 +5,7 @@
 //! events.rs     the events that the observer receives
 //! incarnations.rs    which process sent a message, and whether it kept its data
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
+//! members.rs  the members that a message does not name
 //! group.rs    one group: leaders, votes, terms
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
@@ -27,6 +28,7 @@ mod group;
 mod incarnations;
 mod leaders;
 mod logs;
+mod members;
 mod replaced;
 mod results;
 mod store;
@@ -49,6 +51,7 @@ use alarm_text::Names;
 use group::{GroupState, Voter};
 use incarnations::Incarnations;
 use logs::{Logs, Sender};
+use members::Members;
 use raftq_common::number::to_u32;
 use replaced::Replaced;
 use rustc_hash::FxHashMap;
@@ -76,6 +79,7 @@ pub struct Observer {
     unjudged: u64,
     coverage: Option<Coverage>,
     quirks: Quirks,
+    members: Members,
 }
 
 /// A message, and its one shared copy, which is made when it is first needed.
@@ -108,6 +112,7 @@ impl Observer {
     #[must_use]
     pub fn with_quirks(mut self, quirks: Quirks) -> Self {
         self.quirks = quirks;
+        self.alarms.unchecked = quirks.unchecked;
         self
     }
 
@@ -124,7 +129,8 @@ impl Observer {
         self.replaced.see(event, &mut self.lives);
         match *event {
             Event::Seen(ref seen) => {
-                self.message(seen);
+                let named = self.members.complete(seen, self.quirks);
+                self.message(named.as_ref().unwrap_or(seen));
                 self.replaced.excuse(&mut self.alarms, alarms, &self.lives);
             }
             Event::Replaced { at, node } => self.moment(at, What::Ended(node)),
@@ -194,6 +200,9 @@ impl Observer {
         let invariants = Invariant::ALL.map(|invariant| {
             let made = self.alarms.tests(invariant);
             let stand = match self.alarms.count(invariant) {
+                _ if self.quirks.unchecked.has(invariant.word()) => {
+                    InvariantState::NotMade("the description leaves it out, or its fields")
+                }
                 0 if is_open && invariant == Invariant::LeaderCompleteness => InvariantState::Open(
                     "a deposed leader sent an append, and no response to it was seen",
                 ),

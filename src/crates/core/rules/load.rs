@@ -42,20 +42,25 @@ fn too_large(name: &str, size: Option<u64>) -> Diagnostic {
         .help("4 MiB are enough for 20,000 rules; is this the right file?")
 }
 
-/// Reads a distribution table; the path is relative to the directory of `by`.
+/// Reads a file that `by` names; the path is relative to the directory of `by`.
 ///
-/// In the directory of a run, the tables are next to the rules, whatever their paths in these.
-pub(super) fn dist(by: &Source, path: &str) -> Result<DistTable, String> {
+/// In the directory of a run, such files are next to the rules, whatever their paths in these.
+pub(super) fn named(by: &Source, path: &str) -> Result<Source, String> {
     if !by.names_files() {
         return Err("rules that are sent to raftq cannot name files of this host".to_owned());
     }
-    let source = by.named(path, || {
+    by.named(path, || {
         let directory = Path::new(by.name()).parent().unwrap_or(Path::new(""));
         let written = directory.join(path);
         let beside = Path::new(path).file_name().map(|name| directory.join(name));
         let kept = beside.filter(|beside| !written.exists() && beside.exists());
         Source::read(&kept.unwrap_or(written)).map_err(|wrong| wrong.message)
-    })?;
+    })
+}
+
+/// Reads a distribution table.
+pub(super) fn dist(by: &Source, path: &str) -> Result<DistTable, String> {
+    let source = named(by, path)?;
     let table = DistTable::parse(source.text());
     table.map(|table| table.named(path)).map_err(|wrong| format!("{}: {wrong}", source.name()))
 }

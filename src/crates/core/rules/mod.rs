@@ -142,7 +142,21 @@ type Parse = fn(&mut Reader<'_>, &document::Node) -> Option<RuleFile>;
 
 fn read_tree(source: &Source, file: FileId, parse: Parse, sink: &mut Sink) -> Option<RuleFile> {
     let root = document::read(source.text(), file, sink)?;
-    parse(&mut Reader::new(sink), &root)
+    parse(&mut Reader { source: Some(source), ..Reader::new(sink) }, &root)
+}
+
+/// The protocol in a rule file, an adapter, or a file that has only a description.
+pub fn protocol_in(path: &Path) -> Result<crate::wire::Protocol, Report> {
+    let mut sink = Sink::default();
+    let source = Source::read(path).map_err(|wrong| sink.push(wrong)).ok();
+    let found = source.as_ref().and_then(|source| {
+        let root = document::read(source.text(), FileId::Rules, &mut sink)?;
+        file::protocol::anywhere(
+            &mut Reader { source: Some(source), ..Reader::new(&mut sink) },
+            &root,
+        )
+    });
+    found.ok_or_else(|| sink.into_report(source.into_iter().collect()))
 }
 
 /// Reads a duration as in rule files: `10s`, `1m30s`, `1.5s`. The error contains what is wrong and

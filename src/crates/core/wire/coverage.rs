@@ -35,6 +35,12 @@ pub struct Coverage {
     /// are not part of `lost`, `lost_now`, `read_ns` and `there_ns`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub other_flows: u64,
+    /// Messages that do not fit the description of the protocol.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub misread: u64,
+    /// Why the last of them does not; not in a record.
+    #[serde(skip)]
+    pub last_misread: Option<&'static str>,
 }
 
 /// Why a direction is unreadable if raftq has not seen or not kept all its bytes.
@@ -75,6 +81,8 @@ impl Coverage {
         self.read_ns = self.read_ns.saturating_add(other.read_ns);
         self.there_ns = self.there_ns.saturating_add(other.there_ns);
         self.other_flows += other.other_flows;
+        self.misread += other.misread;
+        self.last_misread = self.last_misread.or(other.last_misread);
     }
 
     /// Messages of every kind.

@@ -109,6 +109,10 @@ pub struct Shared {
     questions: HashMap<u64, PendingRequest, FxBuildHasher>,
     order: Vec<u64>,
     hand: usize,
+    /// How many messages did not fit the description, and why the last one did not.
+    pub(super) misread: (u64, Option<&'static str>),
+    /// What was not understood, if a user wants to know each case.
+    pub(super) explanations: Option<Vec<String>>,
 }
 
 impl Default for Shared {
@@ -118,11 +122,26 @@ impl Default for Shared {
             questions: HashMap::with_capacity_and_hasher(QUESTIONS_MAX * 2, FxBuildHasher),
             order: Vec::with_capacity(QUESTIONS_MAX),
             hand: 0,
+            misread: (0, None),
+            explanations: None,
         }
     }
 }
 
 impl Shared {
+    /// Counts a message that does not fit the description of its protocol.
+    pub(super) fn misread(&mut self, why: &'static str) {
+        self.misread = (self.misread.0 + 1, Some(why));
+        self.explain(|| why.to_owned());
+    }
+
+    /// Notes what was not understood, if that is wanted.
+    pub(super) fn explain(&mut self, why: impl FnOnce() -> String) {
+        if let Some(all) = &mut self.explanations {
+            all.push(why());
+        }
+    }
+
     /// Remembers a question by a key that its response will have.
     pub fn asked(&mut self, key: u64, question: PendingRequest) {
         if self.questions.insert(key, question).is_some() {

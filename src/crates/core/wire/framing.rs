@@ -162,6 +162,7 @@ impl Framing {
         (self.state, self.since) = (State::Lost, reading.at);
         reading.coverage.lost += 1;
         reading.coverage.last_lost = Some(why);
+        reading.known.explain(|| format!("{why}; the rest is read from the next certain message"));
         reading.coverage.unread += self.kept.len() as u64;
         self.kept.clear();
         (self.skip, self.passed) = (0, 0);

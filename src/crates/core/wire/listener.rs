@@ -69,17 +69,7 @@ impl Listener {
         if view.proto != Proto::Tcp || clients.is_some_and(is_of_client) {
             return (&[], &[]);
         }
-        let payload = bytes.get(usize::from(view.header_len)..).unwrap_or_default();
-        let segment = Segment {
-            at: now,
-            src: view.src,
-            dst: view.dst,
-            seq: view.seq,
-            flags: view.flags,
-            payload,
-            whole: payload.len() as u64 == u64::from(view.payload_len()),
-        };
-        reader.take(&segment, &mut |of, message, more| {
+        reader.take(&Segment::of(now, view, bytes), &mut |of, message, more| {
             let room = ENTRIES_MAX - entries.len();
             if messages.len() == MESSAGES_MAX || more.len() > room {
                 *missed += 1;

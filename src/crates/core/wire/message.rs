@@ -3,9 +3,11 @@
 //! A message contains only what its bytes contain, or the connection before it (an etcd append that
 //! inherits its term). Unknown values are `None`, never a zero that looks like a number.
 
-use raftq_common::number::to_u8;
+use raftq_common::number::{to_u8, to_usize};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::io::{Cursor, Write};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// A member of a group, as its protocol names it. Never a packet's address, since members move.
 ///
@@ -16,13 +18,29 @@ use std::fmt;
 pub struct Member(pub u64);
 
 /// Limit of the bytes that are kept of a group's name.
-pub const NAME_MAX: usize = 23;
+pub const NAME_MAX: usize = 47;
 
-/// A Raft group by name, which is cut if it is longer; empty if a connection has only one group.
+/// Of a longer name this many bytes are kept. A `~` and a hash of the whole name follow them.
+pub const PREFIX_MAX: usize = NAME_MAX - 9;
+
+/// A Raft group by name; empty if a connection has only one group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(from = "Vec<u8>", into = "Vec<u8>")]
 pub struct Group {
     len: u8,
     text: [u8; NAME_MAX],
+}
+
+impl From<Vec<u8>> for Group {
+    fn from(name: Vec<u8>) -> Self {
+        Self::named(&name)
+    }
+}
+
+impl From<Group> for Vec<u8> {
+    fn from(group: Group) -> Self {
+        group.bytes().to_vec()
+    }
 }
 
 impl Group {
@@ -42,7 +60,28 @@ impl Group {
         let mut text = [0; NAME_MAX];
         let len = name.len().min(NAME_MAX);
         text[..len].copy_from_slice(&name[..len]);
+        if name.len() > NAME_MAX {
+            let _ = write!(&mut text[PREFIX_MAX..], "~{:08x}", xxh3_64(name) >> 32);
+        }
         Self { len: to_u8(len), text }
+    }
+
+    /// A group by its number.
+    #[must_use]
+    pub fn numbered(number: u64) -> Self {
+        let mut digits = Cursor::new([0; 20]);
+        let _ = write!(digits, "{number}");
+        Self::named(&digits.get_ref()[..to_usize(digits.position())])
+    }
+
+    /// A group whose id is binary. Its name is the id in hexadecimal digits, or its hash.
+    #[must_use]
+    pub fn of_id(id: &[u8]) -> Self {
+        let (mut digits, hash) = (Cursor::new([0; NAME_MAX]), xxh3_64(id).to_be_bytes());
+        for byte in if id.len() * 2 <= NAME_MAX { id } else { &hash } {
+            let _ = write!(digits, "{byte:02x}");
+        }
+        Self::named(&digits.get_ref()[..to_usize(digits.position())])
     }
 
     /// The bytes of its name, as far as they are kept.
@@ -168,6 +207,32 @@ impl Kind {
             Self::TimeoutNow => "timeout_now",
             Self::Other => "other",
         }
+    }
+
+    /// The kind of its response, if it is a request.
+    #[must_use]
+    pub const fn response(self) -> Option<Self> {
+        match self {
+            Self::VoteRequest => Some(Self::VoteResponse),
+            Self::PreVoteRequest => Some(Self::PreVoteResponse),
+            Self::Append => Some(Self::AppendResponse),
+            Self::Heartbeat => Some(Self::HeartbeatResponse),
+            Self::Snapshot => Some(Self::SnapshotResponse),
+            _ => None,
+        }
+    }
+
+    /// Whether it is the response to a request.
+    #[must_use]
+    pub const fn is_response(self) -> bool {
+        matches!(
+            self,
+            Self::VoteResponse
+                | Self::PreVoteResponse
+                | Self::AppendResponse
+                | Self::HeartbeatResponse
+                | Self::SnapshotResponse
+        )
     }
 
     /// Whether only the leader of a term sends such messages in it.

@@ -4,9 +4,9 @@
 //!
 //! ```text
 //! stream.rs     byte stream: the segments of one direction in order, each byte once
-//! decrypt.rs    decryption, if the cluster has a decryptor
+//! tls/          decryption, if raftq has the secrets of the sessions
 //! framing.rs    framing: bytes kept for an incomplete message or skipped, framing lost or found
-//! decoder.rs    messages: the trait that each of protocols/ implements
+//! decoder.rs    messages: the trait that protocols/ and described/ implement
 //! ```
 //!
 //! ```text
@@ -22,7 +22,7 @@
 
 mod coverage;
 pub mod decoder;
-pub mod decrypt;
+pub mod described;
 mod framing;
 #[cfg(test)]
 mod framing_tests;
@@ -38,10 +38,11 @@ pub mod stream;
 mod stream_tests;
 #[cfg(test)]
 mod test_driver;
+pub mod tls;
 
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 pub use listener::Listener;
 pub use message::{Entry, Group, Groups, Kind, Member, Message, Position};
-pub use protocol::{Protocol, Quirks};
+pub use protocol::{Invariants, Protocol, Quirks};
 pub use reader::{Origin, Reader, Segment};

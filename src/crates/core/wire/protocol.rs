@@ -1,10 +1,12 @@
 //! A protocol as a value: its name, its decoder, and how it differs from the Raft paper.
 
 use super::decoder::{Connection, Decoder};
+use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The protocol between a cluster's nodes. Protocols with the same name are equal.
+/// The protocol between a cluster's nodes. Protocols with the same name and description
+/// are equal.
 #[derive(Clone, Copy)]
 pub struct Protocol {
     /// Its name in files and in output.
@@ -15,6 +17,67 @@ pub struct Protocol {
     pub quirks: Quirks,
     /// The ports at which its systems usually listen.
     pub usual_ports: Option<UsualPorts>,
+    /// Its description as JSON, unless it is built in.
+    pub description: Option<&'static str>,
+}
+
+impl Protocol {
+    /// A protocol without a name, for a decoder that collects what it reads. It is never freed.
+    pub fn of(decoder: impl Fn(&Connection) -> Box<dyn Decoder> + Sync + 'static) -> Self {
+        let decoder = Box::leak(Box::new(decoder));
+        Self { name: "", decoder, quirks: Quirks::NONE, usual_ports: None, description: None }
+    }
+
+    /// As the value of `protocol:` in YAML.
+    #[must_use]
+    pub fn yaml(&self) -> &'static str {
+        self.description.unwrap_or(self.name)
+    }
+}
+
+/// Some of Raft's invariants.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<String>", into = "Vec<String>")]
+pub struct Invariants(u8);
+
+impl Invariants {
+    /// None of them.
+    pub const NONE: Self = Self(0);
+
+    /// The words of all of them.
+    pub const WORDS: [&'static str; 7] = [
+        "election_safety",
+        "one_vote",
+        "terms_hold",
+        "log_matching",
+        "leader_append_only",
+        "leader_completeness",
+        "commits_own_term",
+    ];
+
+    /// Those whose words are chosen.
+    pub fn of(is_chosen: impl Fn(&str) -> bool) -> Self {
+        Self(Self::WORDS.iter().rfold(0, |bits, word| bits << 1 | u8::from(is_chosen(word))))
+    }
+
+    /// Whether the one with this word is among them.
+    #[must_use]
+    pub fn has(self, word: &str) -> bool {
+        self.0 != 0
+            && Self::WORDS.iter().position(|own| *own == word).is_some_and(|i| self.0 >> i & 1 == 1)
+    }
+}
+
+impl From<Vec<String>> for Invariants {
+    fn from(words: Vec<String>) -> Self {
+        Self::of(|word| words.iter().any(|own| own == word))
+    }
+}
+
+impl From<Invariants> for Vec<String> {
+    fn from(set: Invariants) -> Self {
+        Invariants::WORDS.into_iter().filter(|word| set.has(word)).map(String::from).collect()
+    }
 }
 
 /// How a protocol differs from the Raft paper. `wire.jsonl` has them, so that it can be judged
@@ -32,6 +95,19 @@ pub struct Quirks {
     pub response_may_have_term_0: bool,
     /// `timeout_now` has no term.
     pub timeout_now_has_no_term: bool,
+    /// It comes from a description. A member that a message does not name is the one that last sent
+    /// from that node.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub is_described: bool,
+    /// Messages do not name their senders, so each node is a member.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub members_are_nodes: bool,
+    /// A connection can be read only from its first byte.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub needs_first_bytes: bool,
+    /// The invariants that are not checked.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unchecked: Invariants,
 }
 
 /// The default ports of a system.
@@ -50,12 +126,16 @@ impl Quirks {
         append_response_has_entry_term: false,
         response_may_have_term_0: false,
         timeout_now_has_no_term: false,
+        is_described: false,
+        members_are_nodes: false,
+        needs_first_bytes: false,
+        unchecked: Invariants::NONE,
     };
 }
 
 impl PartialEq for Protocol {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
+        (self.name, self.description) == (other.name, other.description)
     }
 }
 

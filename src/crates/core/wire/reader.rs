@@ -12,16 +12,17 @@
 
 use super::coverage::{self, Coverage};
 use super::decoder::{Connection, Decoder, Shared, Way};
-use super::decrypt::{Decryption, Decryptor};
 use super::framing::{Framing, Reading};
 use super::message::{Entry, Kind, Message};
 use super::protocol::Protocol;
 use super::stream::{Arrival, Stream};
-use crate::packet::Endpoint;
+use super::tls::{Decryptor, Secrets};
 use crate::packet::tcp_flags::{ACK, RST, SYN};
+use crate::packet::{Endpoint, PacketView};
 use crate::time::Nanos;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 /// Limit of known connections.
 pub const FLOWS_MAX: usize = 1_024;
@@ -53,6 +54,17 @@ pub struct Segment<'a> {
     pub whole: bool,
 }
 
+impl<'a> Segment<'a> {
+    /// The segment in a packet, whose bytes begin with its IP header.
+    #[inline]
+    #[must_use]
+    pub fn of(at: Nanos, view: &PacketView, bytes: &'a [u8]) -> Self {
+        let payload = bytes.get(usize::from(view.header_len)..).unwrap_or_default();
+        let whole = payload.len() as u64 == u64::from(view.payload_len());
+        Self { at, src: view.src, dst: view.dst, seq: view.seq, flags: view.flags, payload, whole }
+    }
+}
+
 /// Where a message was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
@@ -82,7 +94,7 @@ struct Flow {
     /// The last time anything was seen of it.
     seen: Nanos,
     ended: bool,
-    decryptor: Option<Box<dyn Decryptor>>,
+    decryptor: Option<Box<Decryptor>>,
     decoder: Box<dyn Decoder>,
     directions: [Direction; 2],
     /// Without the present states of its directions.
@@ -93,7 +105,7 @@ struct Flow {
 #[derive(Debug)]
 pub struct Reader {
     protocol: Protocol,
-    decryption: Option<Box<dyn Decryption>>,
+    secrets: Option<Arc<dyn Secrets>>,
     peers: FxHashSet<Endpoint>,
     flows: Vec<Flow>,
     by_ends: HashMap<[Endpoint; 2], usize, FxBuildHasher>,
@@ -111,7 +123,7 @@ impl Reader {
     pub fn new(protocol: Protocol, peers: &[Endpoint]) -> Self {
         Self {
             protocol,
-            decryption: None,
+            secrets: None,
             peers: peers.iter().copied().collect(),
             flows: Vec::with_capacity(FLOWS_MAX),
             // Below half of its capacity the map cleans up after removals in place.
@@ -123,10 +135,19 @@ impl Reader {
         }
     }
 
-    /// The same for connections that are encrypted.
-    #[must_use]
-    pub fn decrypting(self, decryption: Box<dyn Decryption>) -> Self {
-        Self { decryption: Some(decryption), ..self }
+    /// Decrypts the connections that begin from now on, if they use TLS.
+    pub fn decrypt(&mut self, secrets: Arc<dyn Secrets>) {
+        self.secrets = Some(secrets);
+    }
+
+    /// Keeps why something was not understood, for [`Reader::explanations`].
+    pub fn explain(&mut self) {
+        self.known.explanations = Some(Vec::new());
+    }
+
+    /// Why something was not understood, since the last call.
+    pub fn explanations(&mut self) -> Vec<String> {
+        self.known.explanations.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Takes a segment, and passes the messages that it completes to `emit`.
@@ -169,6 +190,12 @@ impl Reader {
             None => framing.take(piece, &mut reading),
             Some(it) => it.take(way, piece, &mut |plain| framing.take(plain, &mut reading)),
         });
+        if let Some(why) = flow.decryptor.as_mut().and_then(|it| it.failure.take()) {
+            flow.coverage.last_lost = Some(why);
+            // The framing has only noticed that bytes are missing.
+            self.known.explanations.iter_mut().for_each(Vec::clear);
+            self.known.explain(|| why.to_owned());
+        }
         for (count, new) in flow.coverage.messages.iter_mut().zip(messages) {
             *count += *new;
         }
@@ -209,7 +236,8 @@ impl Reader {
     /// How much was read so far.
     #[must_use]
     pub fn coverage(&self, now: Nanos) -> Coverage {
-        let mut coverage = self.coverage;
+        let (misread, last_misread) = self.known.misread;
+        let mut coverage = Coverage { misread, last_misread, ..self.coverage };
         for flow in &self.flows {
             let mut own = flow.coverage;
             for direction in &flow.directions {
@@ -292,7 +320,7 @@ impl Reader {
             opened: is_syn.then_some(segment.at),
             seen: segment.at,
             ended: false,
-            decryptor: self.decryption.as_mut().and_then(|it| it.open(&connection)),
+            decryptor: self.secrets.as_ref().map(|it| Box::new(Decryptor::new(&connection, it))),
             decoder: (self.protocol.decoder)(&connection),
             directions: <[Direction; 2]>::default(),
             coverage: Coverage { flows: 1, whole_flows: u64::from(dials), ..Coverage::default() },
@@ -303,6 +331,7 @@ impl Reader {
         let flow = &mut self.flows[index];
         flow.ended = true;
         let before = flow.memory();
+        flow.decryptor = None;
         for direction in &mut flow.directions {
             if direction.framing.is_there() {
                 direction.framing.end(now, &mut flow.coverage);
@@ -315,7 +344,9 @@ impl Reader {
 
 impl Flow {
     fn memory(&self) -> usize {
-        self.directions.iter().map(|d| d.stream.memory() + d.framing.memory()).sum()
+        let kept: usize =
+            self.directions.iter().map(|d| d.stream.memory() + d.framing.memory()).sum();
+        kept + self.decryptor.as_ref().map_or(0, |it| it.memory())
     }
 
     /// Whether a segment on these endpoints belongs to a new connection.

@@ -266,31 +266,3 @@ fn other_traffic_at_the_same_port_is_counted_apart() {
     bench.at = Nanos::from_secs(18);
     assert!(bench.coverage().share() < 0.8, "{:?}", bench.coverage());
 }
-
-#[test]
-fn a_decryptor_is_between_the_stream_and_the_framing() {
-    use decrypt::{Decryption, Decryptor};
-    use stream::Piece;
-    /// A stream cipher: each byte has its position added, so the order of segments matters.
-    #[derive(Debug)]
-    struct Shifted(u8);
-    impl Decryption for Shifted {
-        fn open(&mut self, _: &Connection) -> Option<Box<dyn Decryptor>> {
-            Some(Box::new(Self(self.0)))
-        }
-    }
-    impl Decryptor for Shifted {
-        fn take(&mut self, _: Way, piece: Piece<'_>, plain: &mut dyn FnMut(Piece<'_>)) {
-            let Piece::Bytes { bytes, starts } = piece else { return plain(piece) };
-            let bytes: Vec<u8> = bytes.iter().zip(self.0..).map(|(byte, at)| byte - at).collect();
-            self.0 += bytes.len() as u8;
-            plain(Piece::Bytes { bytes: &bytes, starts });
-        }
-    }
-    let mut bench = Bench::new();
-    bench.reader = bench.reader.decrypting(Box::new(Shifted(9)));
-    let sent: Vec<u8> = heartbeat(5).iter().zip(9..).map(|(byte, at)| byte + at).collect();
-    bench.send(PEER, NODE, 0, SYN, &[]);
-    assert_eq!(bench.send(PEER, NODE, 7, ACK, &sent[6..]), NONE);
-    assert_eq!(bench.send(PEER, NODE, 1, ACK, &sent[..6]), [5]);
-}

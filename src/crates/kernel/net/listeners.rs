@@ -3,6 +3,7 @@
 
 use super::netns::NetNs;
 use super::sock_diag::{Diag, StateFlags};
+use raftq_common::number::to_u8;
 use raftq_core::packet::{Endpoint, Proto};
 use std::collections::BTreeSet;
 use std::io;
@@ -54,6 +55,24 @@ impl Sockets {
         })?;
         Ok(all)
     }
+}
+
+/// Resets the established TCP connection between these ends, of which the first is in `ns`.
+pub fn reset(ns: &NetNs, local: SocketAddr, remote: SocketAddr) -> io::Result<()> {
+    const SOCK_DIAG: i32 = 4;
+    const SOCK_DESTROY: u16 = 21;
+    let address = |end: SocketAddr| match end.ip() {
+        IpAddr::V4(v4) => [&v4.octets()[..], &[0; 12]].concat(),
+        IpAddr::V6(v6) => v6.octets().to_vec(),
+    };
+    let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+    // `struct inet_diag_req_v2`: TCP in any state, both ends, any interface, and no cookie.
+    let head = [to_u8(family), to_u8(libc::IPPROTO_TCP), 0, 0, 0xff, 0xff, 0xff, 0xff];
+    let ports = [local, remote].map(|end| end.port().to_be_bytes()).concat();
+    let request =
+        [&head[..], &ports, &address(local), &address(remote), &[0; 4], &[0xff; 8]].concat();
+    let message = super::netlink::Message::new(SOCK_DESTROY, super::netlink::ACK, &request);
+    ns.enter(|| super::netlink::exchange(SOCK_DIAG, vec![message]).map(drop))?
 }
 
 #[cfg(test)]

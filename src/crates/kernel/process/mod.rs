@@ -5,10 +5,12 @@
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor
+//! go_probe      the secrets of TLS in Go processes
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
 pub mod capabilities;
+pub mod go_probe;
 pub mod heap;
 pub mod heartbeat;
 pub mod ptrace;

@@ -6,6 +6,7 @@ use crate::packet::Proto;
 use crate::rules::actions::{DropFields, Written};
 use crate::rules::conditions::Where;
 use crate::rules::file::{At, RuleEntry, Times};
+use crate::rules::model::raft_conditions::Event;
 use crate::rules::table::window::TIME_MIN;
 use crate::rules::table::{MessageFilter, On};
 use crate::rules::values::scalar::show;
@@ -139,7 +140,11 @@ pub(crate) fn on(
         }
         return None;
     };
-    if let Some(wrong) = spoken.needs("an event", on.span).filter(|_| !on.value.is_of_client()) {
+    let wrong = match on.value {
+        Event::LeaderElected | Event::TermChange => spoken.needs_roles("an event", on.span),
+        event => spoken.needs("an event", on.span).filter(|_| !event.is_of_client()),
+    };
+    if let Some(wrong) = wrong {
         push(wrong.field("on"));
     }
     for (time, field) in [(entry.at, "at"), (entry.every, "every")] {

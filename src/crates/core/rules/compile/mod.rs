@@ -80,7 +80,7 @@ pub(super) fn table(
     if let Some((nodes, clients)) = nodes.as_mut().zip(clients) {
         nodes.push(clients.node.clone());
     }
-    let (spoken, group) = spoken(cluster, sink);
+    let (spoken, group) = spoken(cluster, knows_leader, sink);
     if let Some((cluster, protocol)) = cluster.zip(spoken.protocol) {
         cluster::warn_of_client_ports(cluster, protocol, sink);
     }

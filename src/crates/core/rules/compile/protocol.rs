@@ -1,7 +1,7 @@
 //! The Raft protocol that a rule file names.
 
 use crate::rules::file::{At, Cluster};
-use crate::wire::message::NAME_MAX;
+use crate::wire::message::PREFIX_MAX;
 use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
 
@@ -11,16 +11,19 @@ pub(crate) struct DeclaredProtocol {
     pub(crate) protocol: Option<Protocol>,
     /// Whether there is no protocol, as opposed to one that was refused.
     pub(crate) has_no_protocol: bool,
+    /// Whether the nodes are asked who leads.
+    pub(crate) can_ask: bool,
 }
 
 /// The protocol of a cluster, and the group whose leader is meant by `leader`.
 pub(crate) fn spoken(
     cluster: Option<&Cluster>,
+    can_ask: bool,
     sink: &mut Sink,
 ) -> (DeclaredProtocol, Option<String>) {
     let Some(cluster) = cluster else { return (DeclaredProtocol::default(), None) };
     let protocol = cluster.protocol.map(|at| at.value);
-    let spoken = DeclaredProtocol { protocol, has_no_protocol: cluster.has_no_protocol };
+    let spoken = DeclaredProtocol { protocol, has_no_protocol: cluster.has_no_protocol, can_ask };
     let group = cluster.group.as_ref();
     if let Some(wrong) = group.and_then(|group| wrong_group(group, spoken)) {
         sink.push(wrong.field("cluster.group"));
@@ -29,11 +32,16 @@ pub(crate) fn spoken(
 }
 
 impl DeclaredProtocol {
+    /// The same for what the nodes also report when they are asked.
+    pub(crate) fn needs_roles(self, what: &str, span: Span) -> Option<Diagnostic> {
+        self.needs(what, span).filter(|_| !self.can_ask)
+    }
+
     /// Returns an error if something needs the cluster's messages, and no protocol is given.
     pub(crate) fn needs(self, what: &str, span: Span) -> Option<Diagnostic> {
         let words = protocols::names(|_| true);
         let wrong = format!("{what} needs a protocol, and the cluster has none");
-        let help = format!("add `protocol:` to `cluster`: one of {words}");
+        let help = format!("add `protocol:` to `cluster`: one of {words}, or a description");
         self.has_no_protocol.then(|| Diagnostic::error(wrong).at(span).help(help))
     }
 }
@@ -42,14 +50,15 @@ pub(crate) fn wrong_group(group: &At<String>, spoken: DeclaredProtocol) -> Optio
     if let Some(wrong) = spoken.needs("a group", group.span) {
         return Some(wrong);
     }
-    if group.value.strip_suffix('*').unwrap_or(&group.value).len() > NAME_MAX {
-        let message = format!("only the first {NAME_MAX} bytes of a group's name are compared");
-        let help = format!("end it with `*` after at most {NAME_MAX} bytes");
+    if group.value.strip_suffix('*').is_some_and(|start| start.len() > PREFIX_MAX) {
+        let message =
+            format!("only the first {PREFIX_MAX} bytes of a group's name can be compared");
+        let help = format!("end it with `*` after at most {PREFIX_MAX} bytes");
         return Some(Diagnostic::error(message).at(group.span).help(help));
     }
     let protocol = spoken.protocol.filter(|protocol| !protocol.quirks.named_groups)?;
     let message = format!("{} has one Raft group, without a name", quote(protocol.name));
-    let help =
-        format!("leave `group` out: it is for {}", protocols::names(|it| it.quirks.named_groups));
+    let named = protocols::names(|it| it.quirks.named_groups);
+    let help = format!("leave `group` out: it is for {named}, and descriptions with a `group`");
     Some(Diagnostic::error(message).at(group.span).help(help))
 }

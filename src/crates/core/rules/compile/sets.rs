@@ -240,7 +240,8 @@ impl<'a> Sets<'a> {
             let names = side.set.iter().flat_map(|set| &set.names);
             let current =
                 names.into_iter().find(|name| self.word_of(&name.value).0 == CURRENT_LEADER);
-            let wrong = current.and_then(|name| self.spoken.needs("`leader: current`", name.span));
+            let wrong =
+                current.and_then(|name| self.spoken.needs_roles("`leader: current`", name.span));
             if let Some(wrong) = wrong {
                 sink.push(wrong.rule(rule).field(side.field));
             }

@@ -5,6 +5,7 @@
 //! fields as descriptions, so they are written for users.
 
 pub(crate) mod parse;
+pub(super) mod protocol;
 pub(crate) mod schema;
 
 use super::actions::{Actions, Written};
@@ -100,17 +101,16 @@ pub(super) struct Cluster {
     /// What happens to a packet whose sender is unknown. Default: `accept`.
     #[schemars(with = "Option<Unattributed>")]
     pub(super) unattributed: Option<At<Unattributed>>,
-    /// The Raft protocol of the nodes. With it, rules can use messages, events and
-    /// `leader: current`, which are read on the wire. Traffic in TLS cannot be read. Default:
-    /// nothing is read.
+    /// The Raft protocol of the nodes: a name, or a description. With it, rules can use messages
+    /// and events, which are read on the wire. Default: nothing is read.
     #[schemars(with = "Option<Protocol>")]
     pub(super) protocol: Option<At<Protocol>>,
     /// Whether the key is missing, as opposed to present with an invalid value.
     #[schemars(skip)]
     pub(super) has_no_protocol: bool,
-    /// NATS: the Raft group whose leader is meant by `leader`, such as `_meta_`. `S-R3F-*` means
-    /// the first group seen whose name starts with `S-R3F-`. Default: the first group whose name
-    /// does not start with `_`.
+    /// With several Raft groups, the one whose leader is meant by `leader`, such as `_meta_`.
+    /// `S-R3F-*` means the first group seen whose name starts with `S-R3F-`. Default: the first
+    /// group whose name does not start with `_`.
     #[schemars(with = "Option<String>")]
     pub(super) group: Option<At<String>>,
 }

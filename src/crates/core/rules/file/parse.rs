@@ -11,7 +11,6 @@ use crate::rules::model::names::{NAME_MAX, unfit_name};
 use crate::rules::table::Window;
 use crate::rules::values::fields::{Object, Reader, is_word, kind};
 use crate::rules::{actions, conditions};
-use crate::wire::protocols;
 use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::{Node, Value};
 use std::collections::HashMap;
@@ -73,9 +72,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
         nodes: reader.field(&object, "nodes", nodes).unwrap_or_default(),
         max_rate: reader.field(&object, "max_rate", Reader::whole_u32),
         unattributed: reader.field(&object, "unattributed", Reader::word),
-        protocol: reader.field(&object, "protocol", |reader, node| {
-            reader.one_of(node, protocols::ALL.iter().map(|it| (it.name, *it)))
-        }),
+        protocol: reader.field(&object, "protocol", super::protocol::protocol),
         has_no_protocol: object.get("protocol").is_none(),
         group: reader.field(&object, "group", Reader::text),
     })

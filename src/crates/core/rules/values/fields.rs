@@ -10,6 +10,7 @@ use crate::rules::model::roles::CURRENT_LEADER;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
 use crate::yaml::document::{Key, Node, Value};
+use crate::yaml::source::Source;
 use crate::yaml::typos;
 use crate::yaml::word::Word;
 use raftq_common::number::{to_u16, to_u32};
@@ -21,6 +22,8 @@ pub struct Reader<'a> {
     pub(crate) sink: &'a mut Sink,
     pub(crate) rule: Option<String>,
     pub(crate) path: Vec<Cow<'static, str>>,
+    /// The file that is read, if it may name others.
+    pub(crate) source: Option<&'a Source>,
 }
 
 /// A map whose keys were checked.
@@ -69,7 +72,7 @@ impl<'n> Object<'n> {
 impl<'a> Reader<'a> {
     /// A reader at the root of a file.
     pub fn new(sink: &'a mut Sink) -> Self {
-        Self { sink, rule: None, path: Vec::new() }
+        Self { sink, rule: None, path: Vec::new(), source: None }
     }
 
     /// Reports an error or a warning about the current field.

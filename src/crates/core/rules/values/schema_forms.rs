@@ -24,7 +24,10 @@ macro_rules! forms {
 pub(crate) use forms;
 
 forms!(Protocol, "Protocol", |_generator| json_schema!({
-    "enum": protocols::ALL.iter().map(|it| it.name).collect::<Vec<_>>(),
+    "oneOf": [
+        { "enum": protocols::ALL.iter().map(|it| it.name).collect::<Vec<_>>() },
+        { "type": "object", "description": "A description of a protocol: docs/protocols.md." },
+    ],
 }));
 forms!(Chance, "Chance", |_generator| json_schema!({
     "description": "A percentage above 0% and up to 100%, such as `10%` or `0.5 %`.",

@@ -20,6 +20,7 @@ pub const PROTOCOL: Protocol = Protocol {
     decoder: &|connection| Box::new(Embedded::new(connection)),
     quirks: Quirks::NONE,
     usual_ports: None,
+    description: None,
 };
 
 /// Limit of a line; the node itself reads the same number of bytes.

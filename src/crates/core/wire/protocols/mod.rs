@@ -1,17 +1,18 @@
 //! The protocols that raftq can read. No code outside this directory names one.
 //!
-//! To add one, define its `PROTOCOL` in a new module, and list it in [`ALL`]. `protobuf.rs` and
-//! `raftpb.rs` have what several of them share.
+//! To add one, define its `PROTOCOL` in a new module, and list it in [`ALL`]. `protobuf.rs`,
+//! `raftpb.rs` and `msgpack.rs` have what several of them share.
 
 pub mod embedded;
 pub mod etcd;
 pub mod hashicorp;
+pub(super) mod msgpack;
 pub mod nats;
-mod protobuf;
-mod raftpb;
+pub(super) mod protobuf;
+pub(super) mod raftpb;
 
 use super::protocol::Protocol;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer};
 
 /// All protocols. Hints use the first as their example.
 pub const ALL: &[Protocol] =
@@ -35,11 +36,5 @@ pub fn names(chosen: impl Fn(&Protocol) -> bool) -> String {
 impl Serialize for Protocol {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name)
-    }
-}
-
-impl<'de> Deserialize<'de> for Protocol {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        named(&String::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }

@@ -19,8 +19,8 @@ pub(crate) enum Value<'a> {
     Varint(u64),
     /// Wire type 2.
     Bytes(&'a [u8]),
-    /// Wire types 1 and 5, which no message here uses.
-    Fixed,
+    /// Wire types 1 and 5.
+    Fixed(u64),
 }
 
 /// The fields of a message; ends after the first error.
@@ -44,12 +44,12 @@ impl<'a> Fields<'a> {
         let tag = self.varint()?;
         let value = match tag & 7 {
             0 => Value::Varint(self.varint()?),
-            1 => self.take(8).map(|_| Value::Fixed)?,
+            1 => self.fixed(8)?,
             2 => {
                 let len = self.varint()?;
                 Value::Bytes(self.take(len)?)
             }
-            5 => self.take(4).map(|_| Value::Fixed)?,
+            5 => self.fixed(4)?,
             _ => return Err(Broken::Wrong),
         };
         if tag >> 3 == 0 || tag > u64::from(u32::MAX) {
@@ -65,20 +65,37 @@ impl<'a> Fields<'a> {
         Ok(taken)
     }
 
-    fn varint(&mut self) -> Result<u64, Broken> {
-        let mut value = 0;
-        for (i, &byte) in self.rest.iter().enumerate() {
-            if i == 9 && byte > 1 {
-                return Err(Broken::Wrong);
-            }
-            value |= u64::from(byte & 0x7f) << (7 * i);
-            if byte < 0x80 {
-                self.rest = &self.rest[i + 1..];
-                return Ok(value);
-            }
-        }
-        Err(Broken::Short)
+    fn fixed(&mut self, len: u64) -> Result<Value<'a>, Broken> {
+        Ok(Value::Fixed(self.take(len)?.iter().rfold(0, |sum, byte| sum << 8 | u64::from(*byte))))
     }
+
+    fn varint(&mut self) -> Result<u64, Broken> {
+        let (value, rest) = varint(self.rest)?;
+        self.rest = rest;
+        Ok(value)
+    }
+}
+
+/// The varint at the start of these bytes, and the bytes after it.
+#[inline]
+pub(crate) fn varint(bytes: &[u8]) -> Result<(u64, &[u8]), Broken> {
+    let mut value = 0;
+    for (i, &byte) in bytes.iter().enumerate() {
+        if i == 9 && byte > 1 {
+            return Err(Broken::Wrong);
+        }
+        value |= u64::from(byte & 0x7f) << (7 * i);
+        if byte < 0x80 {
+            return Ok((value, &bytes[i + 1..]));
+        }
+    }
+    Err(Broken::Short)
+}
+
+/// The number and the first bytes of a field with a length, within which the bytes end.
+pub(crate) fn cut_field(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (tag, rest) = varint(bytes).ok().filter(|(tag, _)| tag & 7 == 2)?;
+    Some((tag >> 3, varint(rest).ok()?.1))
 }
 
 impl<'a> Iterator for Fields<'a> {
@@ -137,6 +154,6 @@ mod tests {
     fn groups_and_field_zero_are_refused() {
         assert_eq!(fields(&[0x0b, 0x08, 1]), [Err(Broken::Wrong)]);
         assert_eq!(fields(&[0x00, 1]), [Err(Broken::Wrong)]);
-        assert_eq!(fields(&[0x0d, 1, 2, 3, 4]), [Ok((1, Value::Fixed))]);
+        assert_eq!(fields(&[0x0d, 1, 2, 3, 4]), [Ok((1, Value::Fixed(0x0403_0201)))]);
     }
 }

@@ -33,6 +33,7 @@ pub const PROTOCOL: Protocol = Protocol {
     decoder: &|connection| Box::new(Etcd::new(connection)),
     quirks: Quirks::NONE,
     usual_ports: Some(UsualPorts { clients: 2379, peers: 2380 }),
+    description: None,
 };
 
 /// Limit of a connection's requests that wait for their responses. Go's client sends one at a time.

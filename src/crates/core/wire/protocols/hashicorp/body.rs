@@ -1,9 +1,9 @@
 //! The map of a request or a response, read pair by pair, so that a large one need not be complete.
 
-use super::msgpack::{Stop, Values};
 use crate::packet::Endpoint;
 use crate::wire::decoder::KEPT_MAX;
 use crate::wire::message::{Entry, Member, Position};
+use crate::wire::protocols::msgpack::{Stop, Values};
 use std::net::SocketAddr;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -11,21 +11,19 @@
 //! before the first request. TLS, which Vault uses, is not read.
 //!
 //! ```text
-//! msgpack.rs    values, one after another
 //! body.rs       the map of a message, pair by pair
 //! ```
 
 mod body;
-mod msgpack;
 
 #[cfg(test)]
 mod tests;
 
+use super::msgpack::{Stop, Values};
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
 use body::{Body, Fields, Read, member_at};
-use msgpack::{Stop, Values};
 use raftq_common::number::{to_u32, to_usize};
 
 /// hashicorp/raft without TLS: Consul, Nomad and others.
@@ -38,6 +36,7 @@ pub const PROTOCOL: Protocol = Protocol {
         ..Quirks::NONE
     },
     usual_ports: None,
+    description: None,
 };
 
 /// Limit of an error's text in bytes.

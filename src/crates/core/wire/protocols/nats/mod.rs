@@ -52,6 +52,7 @@ pub const PROTOCOL: Protocol = Protocol {
         ..Quirks::NONE
     },
     usual_ports: Some(UsualPorts { clients: 4222, peers: 6222 }),
+    description: None,
 };
 
 /// Limit of the response subjects that are remembered for one direction of a connection, two for

@@ -1,8 +1,8 @@
-//! The part of msgpack that hashicorp/raft uses: values one after another, without allocating.
+//! Reads msgpack: values one after another, without allocating.
 
 /// Why a value cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// It needs at least this many bytes, counted from where the reader began.
     Short(u64),
     /// There is no such value here.
@@ -11,26 +11,26 @@ pub(super) enum Stop {
 
 /// Reads values from the front of some bytes.
 #[derive(Debug)]
-pub(super) struct Values<'a> {
+pub(crate) struct Values<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl<'a> Values<'a> {
-    pub(super) const fn new(bytes: &'a [u8]) -> Self {
+    pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, at: 0 }
     }
 
     /// How many bytes were read.
-    pub(super) const fn at(&self) -> usize {
+    pub(crate) const fn at(&self) -> usize {
         self.at
     }
 
-    pub(super) fn peek(&self) -> Result<u8, Stop> {
+    pub(crate) fn peek(&self) -> Result<u8, Stop> {
         self.bytes.get(self.at).copied().ok_or(Stop::Short(self.at as u64 + 1))
     }
 
-    pub(super) fn take(&mut self, len: u64) -> Result<&'a [u8], Stop> {
+    pub(crate) fn take(&mut self, len: u64) -> Result<&'a [u8], Stop> {
         let end = self.at as u64 + len;
         let taken = usize::try_from(end).ok().and_then(|end| self.bytes.get(self.at..end));
         let taken = taken.ok_or(Stop::Short(end))?;
@@ -49,7 +49,7 @@ impl<'a> Values<'a> {
 
     /// A number that is not negative, in any of its forms: Go writes a positive one of a signed
     /// type as signed.
-    pub(super) fn uint(&mut self) -> Result<u64, Stop> {
+    pub(crate) fn uint(&mut self) -> Result<u64, Stop> {
         let marker = self.byte()?;
         let (len, signed) = match marker {
             0x00..=0x7f => return Ok(u64::from(marker)),
@@ -61,7 +61,7 @@ impl<'a> Values<'a> {
         if signed && value >> (len * 8 - 1) != 0 { Err(Stop::Wrong) } else { Ok(value) }
     }
 
-    pub(super) fn flag(&mut self) -> Result<bool, Stop> {
+    pub(crate) fn flag(&mut self) -> Result<bool, Stop> {
         match self.byte()? {
             0xc2 => Ok(false),
             0xc3 => Ok(true),
@@ -71,7 +71,7 @@ impl<'a> Values<'a> {
 
     /// The length of a text or of binary data, which older versions write as text; nil is empty.
     /// The bytes follow.
-    pub(super) fn bytes_ahead(&mut self) -> Result<u64, Stop> {
+    pub(crate) fn bytes_ahead(&mut self) -> Result<u64, Stop> {
         match self.byte()? {
             0xc0 => Ok(0),
             0xc4 => self.number(1),
@@ -95,19 +95,19 @@ impl<'a> Values<'a> {
     }
 
     /// A text, but no binary data.
-    pub(super) fn text(&mut self) -> Result<&'a [u8], Stop> {
+    pub(crate) fn text(&mut self) -> Result<&'a [u8], Stop> {
         let len = self.text_ahead()?;
         self.take(len)
     }
 
     /// A text or binary data; nil is empty.
-    pub(super) fn bytes(&mut self) -> Result<&'a [u8], Stop> {
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], Stop> {
         let len = self.bytes_ahead()?;
         self.take(len)
     }
 
     /// How many pairs of a map follow.
-    pub(super) fn map(&mut self) -> Result<u64, Stop> {
+    pub(crate) fn map(&mut self) -> Result<u64, Stop> {
         match self.byte()? {
             marker @ 0x80..=0x8f => Ok(u64::from(marker & 0x0f)),
             0xde => self.number(2),
@@ -117,7 +117,7 @@ impl<'a> Values<'a> {
     }
 
     /// How many values of an array follow; nil is empty.
-    pub(super) fn array(&mut self) -> Result<u64, Stop> {
+    pub(crate) fn array(&mut self) -> Result<u64, Stop> {
         match self.byte()? {
             marker @ 0x90..=0x9f => Ok(u64::from(marker & 0x0f)),
             0xc0 => Ok(0),
@@ -128,40 +128,38 @@ impl<'a> Values<'a> {
     }
 
     /// Skips a value of any type and depth, with a counter instead of a stack.
-    pub(super) fn skip(&mut self) -> Result<(), Stop> {
+    pub(crate) fn skip(&mut self) -> Result<(), Stop> {
         let mut ahead: u64 = 1;
         while ahead > 0 {
             if ((self.bytes.len() - self.at) as u64) < ahead {
                 // Every value has at least one byte.
                 return Err(Stop::Short(self.at as u64 + ahead));
             }
-            ahead -= 1;
-            let len = match self.peek()? {
-                0x80..=0x8f | 0xde | 0xdf => {
-                    ahead += 2 * self.map()?;
-                    continue;
-                }
-                0x90..=0x9f | 0xdc | 0xdd => {
-                    ahead += self.array()?;
-                    continue;
-                }
-                0xa0..=0xbf | 0xc4..=0xc6 | 0xd9..=0xdb => self.bytes_ahead()?,
-                0x00..=0x7f | 0xe0..=0xff | 0xc0 | 0xc2 | 0xc3 => 1,
-                marker @ 0xcc..=0xcf => 1 + (1 << (marker - 0xcc)),
-                marker @ 0xd0..=0xd3 => 1 + (1 << (marker - 0xd0)),
-                0xca => 5,
-                0xcb => 9,
-                // Extensions: a type, and 1 to 16 bytes.
-                marker @ 0xd4..=0xd8 => 2 + (1 << (marker - 0xd4)),
-                marker @ 0xc7..=0xc9 => {
-                    self.byte()?;
-                    self.number(1 << (marker - 0xc7))? + 1
-                }
-                0xc1 => return Err(Stop::Wrong),
-            };
-            self.take(len)?;
+            ahead = (ahead - 1).saturating_add(self.shallow()?);
         }
         Ok(())
+    }
+
+    /// Skips a value without what is within it. Returns how many values that is.
+    pub(crate) fn shallow(&mut self) -> Result<u64, Stop> {
+        let len = match self.peek()? {
+            0x80..=0x8f | 0xde | 0xdf => return Ok(2 * self.map()?),
+            0x90..=0x9f | 0xdc | 0xdd => return self.array(),
+            0xa0..=0xbf | 0xc4..=0xc6 | 0xd9..=0xdb => self.bytes_ahead()?,
+            0x00..=0x7f | 0xe0..=0xff | 0xc0 | 0xc2 | 0xc3 => 1,
+            marker @ 0xcc..=0xcf => 1 + (1 << (marker - 0xcc)),
+            marker @ 0xd0..=0xd3 => 1 + (1 << (marker - 0xd0)),
+            0xca => 5,
+            0xcb => 9,
+            // Extensions: a type, and 1 to 16 bytes.
+            marker @ 0xd4..=0xd8 => 2 + (1 << (marker - 0xd4)),
+            marker @ 0xc7..=0xc9 => {
+                self.byte()?;
+                self.number(1 << (marker - 0xc7))? + 1
+            }
+            0xc1 => return Err(Stop::Wrong),
+        };
+        self.take(len).map(|_| 0)
     }
 }
 

@@ -1,0 +1,102 @@
+//! Starts one node of a key-value server that runs on openraft.
+
+mod http;
+mod network;
+mod store;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Parser;
+use openraft::{BasicNode, Config, SnapshotPolicy};
+use tokio::net::TcpListener;
+
+openraft::declare_raft_types!(Types: D = store::Command, R = store::Reply);
+
+type Raft = openraft::Raft<Types, store::Machine>;
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// One node of a key-value server that runs on openraft.
+#[derive(Parser)]
+struct Args {
+    /// The id of this node. Node 1 initializes the cluster.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    id: u64,
+    /// The directory for the vote and the log.
+    #[arg(long)]
+    data: PathBuf,
+    /// The address to listen on for peers.
+    #[arg(long)]
+    peer: SocketAddr,
+    /// The address to listen on for clients.
+    #[arg(long)]
+    client: SocketAddr,
+    /// All nodes, as ID=PEER or ID=PEER/CLIENT. CLIENT defaults to the IP address of PEER with
+    /// the port of --client.
+    #[arg(long, required = true, value_delimiter = ',', value_parser = parse_member)]
+    members: Vec<Member>,
+}
+
+#[derive(Clone)]
+struct Member {
+    id: u64,
+    peer: SocketAddr,
+    client: Option<SocketAddr>,
+}
+
+fn parse_member(text: &str) -> Result<Member, Error> {
+    let (id, addresses) = text.split_once('=').ok_or("expected ID=PEER or ID=PEER/CLIENT")?;
+    let (peer, client) = match addresses.split_once('/') {
+        Some((peer, client)) => (peer, Some(client.parse()?)),
+        None => (addresses, None),
+    };
+    Ok(Member { id: id.parse()?, peer: peer.parse()?, client })
+}
+
+#[tokio::main(worker_threads = 2)]
+async fn main() -> Result<(), Error> {
+    let args = Args::parse();
+    let peers: BTreeMap<_, _> = args.members.iter().map(|m| (m.id, m.peer)).collect();
+    if peers.len() != args.members.len() || !peers.contains_key(&args.id) {
+        return Err("--members must name each node once, including this one".into());
+    }
+    let clients = args
+        .members
+        .iter()
+        .map(|m| (m.id, m.client.unwrap_or(SocketAddr::new(m.peer.ip(), args.client.port()))))
+        .collect();
+    let nodes: BTreeMap<_, _> = peers.iter().map(|(id, at)| (*id, BasicNode::new(at))).collect();
+
+    // Bind first, so that a second copy of this node stops before it opens the log.
+    let peer_port = TcpListener::bind(args.peer).await?;
+    let client_port = TcpListener::bind(args.client).await?;
+
+    let config = Config {
+        heartbeat_interval: 100,
+        election_timeout_min: 600,
+        election_timeout_max: 1200,
+        snapshot_policy: SnapshotPolicy::Never,
+        enable_pre_vote: Some(false),
+        // The commit index is not saved, so a leader that resumes its term could read stale data.
+        enable_leader_restore: Some(false),
+        ..Config::default()
+    };
+    let log = store::Log::open(&args.data)?;
+    let machine = store::Machine::default();
+    let network = network::Network(peers);
+    let raft = Raft::new(args.id, config.validate()?.into(), network, log, machine.clone()).await?;
+    if args.id == 1 && !raft.is_initialized().await? {
+        raft.initialize(nodes).await?;
+    }
+
+    let watch = raft.wait(None);
+    let server = Arc::new(http::Server { id: args.id, raft, machine, clients });
+    tokio::spawn(http::serve(peer_port, http::Port::Peer, server.clone()));
+    tokio::spawn(http::serve(client_port, http::Port::Client, server));
+
+    // Exit when Raft stops, so that a fatal error does not look like a slow node.
+    let last = watch.metrics(|metrics| metrics.running_state.is_err(), "fatal error").await?;
+    Ok(last.running_state?)
+}

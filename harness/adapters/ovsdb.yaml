@@ -1,0 +1,1 @@
+../../adapters/ovsdb/adapter.yaml

@@ -1,0 +1,1 @@
+../../adapters/rabbitmq/adapter.yaml

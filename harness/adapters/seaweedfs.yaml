@@ -1,0 +1,1 @@
+../../adapters/seaweedfs/adapter.yaml

@@ -1,0 +1,102 @@
+//! What is started for a node: its program, arguments, environment, files and further commands.
+
+use super::file::NodeCommand;
+use super::{Adapter, Joining, NodePlace, about, all, find};
+use crate::error::Context as _;
+use crate::process::PWD;
+use crate::system::Failure;
+use crate::{Error, Result};
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// The program to start for one node, with arguments, environment and files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeLaunch {
+    /// The path of the program.
+    pub program: PathBuf,
+    /// Its arguments.
+    pub args: Vec<OsString>,
+    /// Environment variables, in addition to those of raftq.
+    pub env: Vec<(String, String)>,
+    /// Files to write before the start, each with its contents.
+    pub files: Vec<(PathBuf, String)>,
+    /// The options of `raftq host node`, if the program has to be started by it.
+    pub launcher: Vec<String>,
+}
+
+impl Adapter {
+    /// Returns what to start for node `i`.
+    pub fn launch(&self, nodes: &[NodePlace], i: usize, joining: &Joining) -> Result<NodeLaunch> {
+        if let Some(inner) = self.upgrade.clone().filter(|_| joining.upgraded) {
+            return Self { inner, upgrade: None, ..self.clone() }.launch(nodes, i, joining);
+        }
+        let node = &self.inner.file.node;
+        let members: Vec<_> = joining.members.iter().map(|&i| about(nodes, i)).collect();
+        let (joined, own) = (joining.joined, about(nodes, i));
+        let context = minijinja::context! { node => own, nodes => all(nodes), members, joined };
+        let join_args = node.join_args.iter().filter(|_| joining.joined);
+        let fill = |text: &str| self.inner.fill(text, &context);
+        let program = fill(&node.program.0).context(|| "node.program".into())?;
+        let program = find::program(&program)
+            .map_err(|missing| Error::new(format!("{missing}; {}", self.advice())))?;
+        let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
+        let args = args.chain(self.extra.iter().cloned().map(Ok));
+        let data = &nodes[i].data;
+        let files = node.files.iter().map(|(name, text)| Ok((data.join(name), fill(&text.0)?)));
+        let env = node.env.iter().map(|(name, value)| {
+            let text = fill(&value.0)?;
+            let path = std::path::absolute(&text).ok().filter(|_| name == PWD);
+            Ok((name.clone(), path.map_or(text, |path| path.display().to_string())))
+        });
+        let directory = self.directory().map(|path| Ok((PWD.into(), path.display().to_string())));
+        let key_log = self.key_log.clone().map(|path| Ok(("SSLKEYLOGFILE".into(), path)));
+        let mut launch = NodeLaunch {
+            // With another `PWD`, a relative path would name another file.
+            program: if node.env.contains_key(PWD) {
+                std::path::absolute(&program).unwrap_or(program)
+            } else {
+                program
+            },
+            args: args.map(|arg| arg.map(OsString::from)).collect::<Result<_>>()?,
+            env: key_log.into_iter().chain(env).chain(directory).collect::<Result<_>>()?,
+            files: files.collect::<Result<_>>()?,
+            launcher: Vec::new(),
+        };
+        for (option, all) in [("before", &node.before), ("sidecar", &node.sidecars)] {
+            for command in all {
+                let words = self.words(command, &context).context(|| format!("node.{option}"))?;
+                launch.launcher.extend(words.map(|words| format!("--{option}={words}")));
+            }
+        }
+        if node.private_tmp {
+            let texts = launch.files.iter().map(|(_, text)| format!("--shares={}", in_tmp(text)));
+            let data = format!("--shares={}", in_tmp(&data.display().to_string()));
+            launch.launcher.extend(texts.chain([data, "--private-tmp".into()]));
+        }
+        Ok(launch)
+    }
+
+    /// A command as `raftq host node` takes it, unless its condition is false.
+    fn words(&self, command: &NodeCommand, fields: &minijinja::Value) -> Result<Option<Value>> {
+        let holds =
+            command.condition.as_ref().map(|it| self.inner.templates.evaluate(&it.0, fields));
+        match holds.transpose() {
+            Ok(Some(holds)) if !holds.is_true() => return Ok(None),
+            Ok(_) => {}
+            Err(Failure::NotDone(why) | Failure::Unknown(why)) => return Err(Error::new(why)),
+        }
+        let fill = |text: &str| self.inner.fill(text, fields);
+        let mut words: Vec<_> =
+            command.command.iter().map(|it| fill(&it.0)).collect::<Result<_>>()?;
+        let program = find::program(&words[0])?;
+        words[0] = std::path::absolute(&program).unwrap_or(program).display().to_string();
+        let creates = command.creates.as_ref().map(|it| fill(&it.0)).transpose()?;
+        Ok(Some(json!({ "words": words, "creates": creates })))
+    }
+}
+
+/// The words of a text that contain a path in `/tmp`.
+fn in_tmp(text: &str) -> String {
+    text.split_whitespace().filter(|word| word.contains("/tmp/")).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,171 @@
+//! Tries each request of an adapter on a healthy cluster, for `raftq adapter check`.
+
+use super::Cluster;
+use crate::adapter::Admin;
+use crate::clock::{Deadline, interrupted, pause};
+use crate::history::Kind;
+use crate::system::{Extra, Failure, Operation, Request, Response, Session};
+use crate::workloads::{self, Choices, Keys, Skew, Workload};
+use crate::{Error, Result};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The time limit of a request.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// How many operations of a workload are made.
+const OPERATIONS: usize = 30;
+
+/// What was tried, and why it does not work; `None` if the adapter does not have it.
+pub type Tried = (String, Option<Result<(), String>>);
+
+impl Cluster {
+    /// Tries everything that the adapter offers, and reports each result at once.
+    pub fn try_adapter(&self, report: &mut (dyn FnMut(Tried) + Send)) -> Result<()> {
+        let leader = self.wait_for_leader(self.adapter.start_within())?;
+        let (status, other) =
+            (self.roles.fresh(leader).unwrap_or_default(), (leader + 1) % self.size());
+        for (key, has) in [("term", status.term.is_some()), ("member", status.member.is_some())] {
+            report((format!("status.{key}"), has.then_some(Ok(()))));
+        }
+        self.clients().inside(|| {
+            let session = &mut *self.adapter.session(&self.places, leader)?;
+            self.try_operations(session, report);
+            for workload in workloads::ALL {
+                let workload = workload.for_extras(|it| self.adapter.has(it));
+                let extras = workload.extras(workload.description().mix);
+                if !extras.is_empty() {
+                    let words: Vec<_> = extras.iter().map(|it| it.word()).collect();
+                    let has = extras.iter().all(|it| self.adapter.has(*it));
+                    report((words.join(", "), has.then(|| try_workload(workload, session))));
+                }
+            }
+            Ok::<_, Error>(())
+        })??;
+        let mut attempt = |what: &str, needs: &[Admin], work: &dyn Fn() -> Result<()>| {
+            let has = needs.iter().all(|it| self.adapter.offers(*it));
+            if !interrupted() {
+                report((what.to_owned(), has.then(|| work().map_err(|e| e.to_string()))));
+            }
+        };
+        attempt("kill and restart", &[], &|| {
+            self.kill(other)?;
+            self.restart(other)?;
+            // The status from before the kill counts for a second.
+            pause(super::roles::FRESH);
+            self.wait_for_leader(self.adapter.start_within()).map(drop)
+        });
+        attempt("compact", &[Admin::Compact], &|| self.compact(leader));
+        attempt("defragment", &[Admin::Defragment], &|| self.administer(Admin::Defragment, other));
+        attempt("transfer", &[Admin::Transfer], &|| self.transfer(other));
+        let last = (leader + 2) % self.size();
+        attempt("add, remove of a member", &[Admin::Remove, Admin::Add], &|| {
+            self.replace(last).map(drop)
+        });
+        attempt(
+            "add_learner, promote",
+            &[Admin::Remove, Admin::AddLearner, Admin::Promote],
+            &|| {
+                self.remove(last)?;
+                self.add_by(Admin::AddLearner, last)?;
+                self.administer(Admin::Promote, last)
+            },
+        );
+        Ok(())
+    }
+
+    fn try_operations(&self, session: &mut dyn Session, report: &mut dyn FnMut(Tried)) {
+        use Response::{Done, Listing, Refused};
+        let (key, new) = (|| "set/check/a".to_owned(), || "check-new".to_owned());
+        let value = |text: Option<&str>| Response::Value(text.map(str::to_owned));
+        let cas = |from: &str| Request::Cas { key: key(), from: from.into(), to: "b".into() };
+        let create = |key| Request::Create { key, value: "c".into() };
+        let local = |extra, name: &str, text: &str| Request::Extra(extra, json!({ name: text }));
+        let listing = Listing(vec![(key(), "a".into())]);
+        let steps = [
+            vec![(Request::Write { key: key(), value: "a".into() }, Done)],
+            vec![
+                (Request::Read { key: key() }, value(Some("a"))),
+                (Request::Read { key: new() }, value(None)),
+            ],
+            vec![
+                (Request::List { prefix: "set/check/".into() }, listing.clone()),
+                (Request::List { prefix: "set/none/".into() }, Listing(Vec::new())),
+            ],
+            vec![(local(Extra::LocalRead, "key", &key()), value(Some("a")))],
+            vec![(local(Extra::LocalList, "prefix", "set/check/"), listing)],
+            vec![(cas("x"), Refused), (cas("a"), Done)],
+            vec![(create(key()), Refused), (create(new()), Done)],
+            vec![(Request::Remove { key: key() }, Done)],
+        ];
+        let offers = self.adapter.promises();
+        for requests in steps {
+            let (word, has) = match (&requests[0].0, requests[0].0.operation()) {
+                (Request::Extra(extra, _), _) => (extra.word(), self.adapter.has(*extra)),
+                (_, it) => {
+                    (it.map_or("", Operation::word), it.is_some_and(|it| offers.contains_key(&it)))
+                }
+            };
+            let all = || requests.iter().try_for_each(|(request, it)| expect(session, request, it));
+            report((word.to_owned(), has.then(all)));
+        }
+        let digest = || match session.call(&Request::Extra(Extra::Digest, Value::Null), LIMIT) {
+            Ok(Response::Value(Some(_))) => Ok(()),
+            other => Err(shown(&other)),
+        };
+        report(("digest".into(), self.adapter.has(Extra::Digest).then(digest)));
+    }
+}
+
+/// A new leader may refuse requests for a moment, and a node's own data may lag.
+fn expect(session: &mut dyn Session, request: &Request, expected: &Response) -> Result<(), String> {
+    let deadline = Deadline::after(LIMIT);
+    loop {
+        let result = session.call(request, LIMIT);
+        let may_repeat = match request {
+            Request::Write { .. } | Request::Extra(..) => true,
+            _ => matches!(result, Err(Failure::NotDone(_))),
+        };
+        if result.as_ref() == Ok(expected) {
+            return Ok(());
+        } else if !may_repeat || deadline.passed() || interrupted() {
+            let request = serde_json::to_value(request).unwrap_or_default();
+            let arguments =
+                request.as_object().and_then(|it| it.values().next()).unwrap_or(&request);
+            return Err(format!("{arguments}: expected {expected:?}, got {}", shown(&result)));
+        }
+        pause(Duration::from_millis(100));
+    }
+}
+
+fn shown(result: &Result<Response, Failure>) -> String {
+    match result {
+        Ok(response) => format!("{response:?}"),
+        Err(Failure::NotDone(why)) => format!("not done: {why}"),
+        Err(Failure::Unknown(why)) => format!("unknown: {why}"),
+    }
+}
+
+/// Each function of the workload has to succeed at least once.
+fn try_workload(workload: &'static dyn Workload, session: &mut dyn Session) -> Result<(), String> {
+    let description = workload.description();
+    let keys = Keys::new(&description.key_prefix.to_string(), 1, Skew(0.0), 1000);
+    let settings = description.settings.iter().map(|it| (it.key, it.default)).collect();
+    let mut choices = Choices::new(description.mix, &keys, &settings, 1, 0);
+    let (mut generator, mut results) = (workload.generator(), Vec::new());
+    let deadline = Deadline::after(LIMIT * 3);
+    for n in (0..OPERATIONS).take_while(|_| !deadline.passed() && !interrupted()) {
+        choices.observes = description.observers.is_some() && n + 1 == OPERATIONS;
+        let call = generator.call(&mut choices);
+        let outcome = workload.perform(session, &call, LIMIT);
+        if outcome.kind == Kind::Ok {
+            generator.answered(&keys, &call, &outcome.value, outcome.done);
+        }
+        results.push((call.f, outcome.error));
+    }
+    let has_succeeded = |f| results.iter().any(|(own, error)| *own == f && error.is_none());
+    match results.iter().find(|(f, _)| !has_succeeded(*f)) {
+        Some((f, error)) => Err(format!("{}: {}", f.word(), error.as_deref().unwrap_or_default())),
+        None => Ok(()),
+    }
+}

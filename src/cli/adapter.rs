@@ -1,0 +1,117 @@
+//! `raftq adapter check`: starts a cluster, tries each request, and says what that allows.
+
+use super::failed;
+use crate::control::status;
+use crate::experiment::loads;
+use crate::kernel::process::rootless;
+use crate::results::directory::Reserved;
+use crate::results::outcome::BAD_INPUT;
+use crate::scenario::needs;
+use raftq_common::Error;
+use raftq_common::text::on_terminal;
+use raftq_harness::adapter::Adapter;
+use raftq_harness::cluster::{Cluster, Options, Topology};
+use raftq_harness::workloads;
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+/// The commands of `raftq adapter`.
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum AdapterCommand {
+    /// Start a cluster, try each request, and say what works and what is missing
+    ///
+    /// Exit codes: 0 everything that the adapter has works, 4 something does not, 5 no cluster
+    /// could be started.
+    Check {
+        /// The adapter: a file or a name, with variants as in etcd:serializable
+        #[arg(value_name = "ADAPTER")]
+        adapter: String,
+    },
+}
+
+pub(super) fn run(AdapterCommand::Check { adapter }: &AdapterCommand) -> ExitCode {
+    match check(adapter) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::from(BAD_INPUT),
+        Err(error) => failed(&error),
+    }
+}
+
+fn line(word: &str, text: &str) {
+    status::print_result(false, &format!("{word:<10} {}\n", on_terminal(text, false)));
+}
+
+/// Returns whether everything works.
+fn check(name: &str) -> Result<bool, Error> {
+    let adapter = Adapter::load(name).map_err(|e| Error::input(e.to_string()))?;
+    rootless::enter()?;
+    let directory = Reserved::new("runs".as_ref(), "adapter-check")
+        .map_err(|e| Error::new(format!("cannot create a directory in runs: {e}")))?;
+    let directory = directory.path();
+    line("logs", &directory.join("nodes").display().to_string());
+    let adapter = adapter.with_logs(directory).with_disk(None, &[]);
+    let options = Options { nodes: 3, topology: Topology::Namespaces, directory: directory.into() };
+    let (mut works, mut missing, mut is_right) = (BTreeSet::new(), Vec::new(), true);
+    let tried = Cluster::start(&adapter, &options).and_then(|cluster| {
+        let program = cluster.program()?;
+        line(
+            "works",
+            &format!("3 nodes of {} follow a leader", program.version.unwrap_or(program.path)),
+        );
+        cluster.try_adapter(&mut |(what, result)| match result {
+            Some(Ok(())) => {
+                line("works", &what);
+                works.extend(what.split(", ").map(str::to_owned));
+            }
+            Some(Err(why)) => {
+                line("FAILS", &format!("{what}: {why}"));
+                is_right = false;
+            }
+            None => missing.push(what),
+        })
+    });
+    adapter.erase_secrets(directory)?;
+    tried?;
+    for unmatched in adapter.unmatched() {
+        line("warning", &unmatched.to_string());
+    }
+    missing.extend(adapter.protocol().is_none().then(|| "protocol".to_owned()));
+    line("missing", &if missing.is_empty() { "nothing".into() } else { missing.join("; ") });
+    allowed(&adapter, &works);
+    Ok(is_right)
+}
+
+/// Prints what can be run with the requests that work.
+fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
+    let list = |names: Vec<&str>| if names.is_empty() { "none".into() } else { names.join(", ") };
+    let has_workload = |name: &str| {
+        workloads::ALL.iter().filter(|it| it.description().name == name).any(|it| {
+            let (it, needed) = (it.for_extras(|it| adapter.has(it)), loads::needed);
+            // Weights that the adapter cannot serve are left out.
+            let mut mixes = it.description().mix.iter().map(|one| needed(it, &[*one]));
+            mixes.any(|words| words.iter().all(|word| works.contains(*word)))
+        })
+    };
+    let names = workloads::ALL.iter().map(|it| it.description().name);
+    line("workloads", &list(names.filter(|name| has_workload(name)).collect()));
+    let scenarios = needs::of_shipped_scenarios();
+    let has_rest = |name: &str| match name {
+        "watch" | "ids" => has_workload(name),
+        "workloads" => ["txn", "lock"].into_iter().all(has_workload),
+        "snapshot" => adapter.variants().any(|it| it == "small-log"),
+        "membership" | "upgrade" => works.contains("add"),
+        "watched" | "elections" => adapter.protocol().is_some(),
+        _ => true,
+    };
+    let possible = scenarios.iter().filter(|(name, needs)| {
+        (needs.is_subset(works) && has_rest(name)) || (*name == "queue" && has_workload(name))
+    });
+    line("scenarios", &list(possible.map(|(name, _)| name.as_str()).collect()));
+    let of_admin = ["transfer", "add", "compact", "defragment", "add_learner", "promote"];
+    let mut faults = vec!["all on packets and hosts"];
+    faults.extend(adapter.protocol().map(|_| "all on messages"));
+    faults.extend(works.contains("kill and restart").then_some("kill, pause, restart"));
+    faults.extend(of_admin.into_iter().filter(|it| works.contains(*it)));
+    faults.extend(works.contains("add").then_some("remove, replace"));
+    line("faults", &list(faults));
+}

@@ -1,0 +1,104 @@
+//! Raises `leader_elected` and `term_change` from what the nodes report, if there is no protocol.
+
+use super::Control;
+use crate::datapath::mailbox::Order;
+use crate::engine::Turned;
+use crate::nemesis::Happened;
+use crate::nemesis::host::RoleReport;
+use crate::observe::Turn;
+use crate::packet::NodeId;
+use crate::results::recorder::ASKED;
+use crate::wire::Group;
+use raftq_common::Error;
+
+/// What the nodes have reported so far.
+#[derive(Debug, Default)]
+pub(super) struct AskedRoles {
+    /// Whether each node led when it last responded.
+    led: Vec<bool>,
+    /// The highest term, and the highest with a leader. Without terms, each new leader begins one.
+    term: u64,
+    leader_term: u64,
+}
+
+impl AskedRoles {
+    /// The changes since the last reports. Those of the first leader are `false`: it was found, not
+    /// elected.
+    fn changes(&mut self, reports: &[Option<RoleReport>]) -> Vec<(Turn, bool)> {
+        let (mut changes, is_watched) = (Vec::new(), self.leader_term > 0);
+        self.led.resize(reports.len(), false);
+        for (i, report) in reports.iter().enumerate().filter_map(|(i, it)| Some((i, (*it)?))) {
+            let (node, led) = (NodeId::at(i), std::mem::replace(&mut self.led[i], report.leads));
+            let term = report.term.unwrap_or(if report.leads && !led { self.term + 1 } else { 0 });
+            if term > self.term {
+                self.term = term;
+                changes.push((Turn::TermChange { term, by: node }, is_watched));
+            }
+            if report.leads && term > self.leader_term {
+                self.leader_term = term;
+                changes.push((Turn::LeaderElected { node, term }, is_watched));
+            }
+        }
+        changes
+    }
+}
+
+impl Control<'_> {
+    /// Passes changes to the verdict loop, if rules wait for them and no message shows them.
+    pub(super) fn follow_asked_roles(&mut self) -> Result<(), Error> {
+        let table = &self.attached.table;
+        let is_needed = table.protocol.is_none() && table.needs_messages();
+        let Some(hosted) = self.run.host.as_ref().filter(|_| is_needed) else { return Ok(()) };
+        let (reports, at) = (hosted.host.reports(), self.t());
+        if self.reported.roles.led.is_empty() {
+            self.warn(ASKING.into());
+        }
+        for (turn, watched) in self.reported.roles.changes(&reports) {
+            self.attached.order(Order::Hear(Turned { at, turn, watched, group: Group::ONLY }))?;
+            if let Turn::LeaderElected { node, .. } = turn {
+                let name = self.attached.table.nodes[usize::from(node.0)].name.clone();
+                let what = format!("{name} leads, as it reports when asked");
+                let happened = Happened { nodes: vec![name], ..Happened::rule(at, ASKED, &what) };
+                self.status.say(&format!("{:8.3}s  {what}", at.as_secs_f64()));
+                self.announce(&happened);
+            }
+        }
+        // Also without any report, the warning is given only once.
+        self.reported.roles.led.resize(reports.len().max(1), false);
+        Ok(())
+    }
+}
+
+const ASKING: &str = "without a protocol, events and the current leader come from asking the \
+                      nodes: they are up to 0.2 s late, and a short term may be missed";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn leaders(rounds: &[[(bool, Option<u64>); 2]]) -> Vec<(u16, bool)> {
+        let mut roles = AskedRoles::default();
+        let changes = rounds.iter().flat_map(|it| {
+            roles.changes(&it.map(|(leads, term)| Some(RoleReport { leads, term })))
+        });
+        let elected = |(turn, watched)| match turn {
+            Turn::LeaderElected { node, .. } => Some((node.0, watched)),
+            _ => None,
+        };
+        changes.filter_map(elected).collect()
+    }
+
+    #[test]
+    fn a_deposed_leader_that_still_reports_to_lead_is_not_elected_again() {
+        let (old, new) = ((true, Some(2)), (true, Some(3)));
+        assert_eq!(
+            leaders(&[[(false, Some(2)), old], [new, old], [new, old]]),
+            [(1, false), (0, true)]
+        );
+        let (leads, follows) = ((true, None), (false, None));
+        assert_eq!(
+            leaders(&[[follows, leads], [leads, leads], [leads, leads]]),
+            [(1, false), (0, true)]
+        );
+    }
+}

@@ -1,0 +1,49 @@
+//! Reads `protocol`: a name, or a description.
+
+use crate::rules::load;
+use crate::rules::values::At;
+use crate::rules::values::fields::{Object, Reader};
+use crate::wire::described::{self, Mistake};
+use crate::wire::{Protocol, protocols};
+use crate::yaml::diagnostic::{Diagnostic, Span};
+use crate::yaml::document::{Node, Value};
+
+pub(super) fn protocol(reader: &mut Reader<'_>, node: &Node) -> Option<At<Protocol>> {
+    if !matches!(node.value, Value::Map(_)) {
+        return reader.one_of(node, protocols::ALL.iter().map(|it| (it.name, *it)));
+    }
+    let (mut description, source) = (described::plain_values(node), reader.source);
+    let load = |path: &str| {
+        Ok(load::named(source.ok_or("it cannot name files")?, path)?.text().to_owned())
+    };
+    let compiled = described::inline_proto_files(&mut description, &load)
+        .and_then(|()| described::compile(&description));
+    let report = |mistakes: Vec<Mistake>| {
+        for Mistake { path, why } in mistakes {
+            reader.report(Diagnostic::error(why).at(place(node, &path)));
+        }
+    };
+    compiled.map_err(report).ok().map(|value| At { value, span: node.span })
+}
+
+/// The position of the last of these keys that is there.
+fn place(mut node: &Node, path: &[String]) -> Span {
+    let mut span = node.span;
+    for key in path {
+        let Value::Map(entries) = &node.value else { break };
+        let Some((own, value)) = entries.iter().find(|(own, _)| own.text == *key) else { break };
+        (span, node) = (own.span, value);
+    }
+    span
+}
+
+/// The protocol in any kind of file.
+pub(in crate::rules) fn anywhere(reader: &mut Reader<'_>, root: &Node) -> Option<Protocol> {
+    let get = |node, key| Object::with_any_keys(node)?.get(key);
+    let own = get(get(root, "cluster").unwrap_or(root), "protocol");
+    let Some(node) = own.or_else(|| get(root, "framing").map(|_| root)) else {
+        reader.report(Diagnostic::error("this file has no `protocol`").at(root.span));
+        return None;
+    };
+    Some(protocol(reader, node)?.value)
+}

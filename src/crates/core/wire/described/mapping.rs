@@ -1,0 +1,268 @@
+//! What a description says about the messages in a frame, and how one message is filled in.
+
+use super::path::{Condition, Context, Expression, Literal, OfRequest, Path, Root, Source};
+use super::value::{Format, Value};
+use crate::wire::message::{Entry, Group, Kind, Member, Message, Position};
+use crate::wire::protocols::raftpb::ENTRIES_MAX;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// A part of a frame after its header.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) root: Root,
+    pub(super) size: PartSize,
+}
+
+#[derive(Debug)]
+pub(super) enum PartSize {
+    /// A varint before the part.
+    Varint,
+    /// What the other parts leave.
+    Rest,
+    Given(Expression),
+}
+
+/// The frames of one path of HTTP or gRPC.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) path: Box<[u8]>,
+    /// Whether the path is only the beginning.
+    pub(super) is_prefix: bool,
+    pub(super) requests: Vec<Scope>,
+    pub(super) responses: Vec<Scope>,
+}
+
+/// Where the messages in a frame are, and how their kind is found.
+#[derive(Debug)]
+pub(super) struct Scope {
+    /// Batches, each within the items of the one before.
+    pub(super) each: Vec<Path>,
+    pub(super) message: Option<Path>,
+    /// What a request and its response have in common.
+    pub(super) id: Option<Expression>,
+    /// The field that has the kind.
+    pub(super) selector: Option<Expression>,
+    pub(super) cases: Vec<(Case, Target)>,
+}
+
+#[derive(Debug)]
+pub(super) enum Case {
+    /// The selector has this value.
+    Value(Literal),
+    /// This field is there, and is the message.
+    Present(Path),
+    /// Any other message, which the description names or not.
+    Otherwise { is_named: bool },
+}
+
+#[derive(Debug)]
+pub(super) enum Target {
+    Message(Box<Mapping>),
+    /// A response whose kind follows from that of its request.
+    Response(Vec<Mapping>),
+}
+
+/// An expression or a condition, with what to report if it has no value in a message.
+#[derive(Debug)]
+pub(super) struct Field<T = Expression> {
+    pub(super) how: T,
+    pub(super) missing: String,
+}
+
+/// The fields of one kind of message.
+#[derive(Debug)]
+pub(super) struct Mapping {
+    pub(super) kind: Kind,
+    pub(super) when: Option<Condition>,
+    pub(super) pre_vote: Option<Condition>,
+    pub(super) read: Option<Condition>,
+    pub(super) group: Option<Field>,
+    pub(super) term: Option<Field>,
+    pub(super) from: Option<Field>,
+    pub(super) to: Option<Field>,
+    /// The index and the term.
+    pub(super) previous: Option<[Field; 2]>,
+    pub(super) index: Option<Field>,
+    pub(super) commit: Option<Field>,
+    pub(super) granted: Option<Field<Condition>>,
+    pub(super) entries: Option<Entries>,
+    /// Bytes after the frame that its length does not count.
+    pub(super) trailer: Option<Expression>,
+}
+
+#[derive(Debug)]
+pub(super) struct Entries {
+    pub(super) each: Field<Path>,
+    /// The size of an entry, where they follow each other at fixed offsets.
+    pub(super) size: Option<Expression>,
+    pub(super) count: Option<Expression>,
+    pub(super) term: Option<Field>,
+    pub(super) index: Option<Field>,
+    pub(super) hash: Vec<Path>,
+    pub(super) trailer: Option<Expression>,
+}
+
+/// Reads the fields of one message. An error is the reason why the description does not fit.
+pub(super) struct Reading<'r, 'a> {
+    pub(super) context: &'r mut Context<'a>,
+    /// Whether the end of the frame is missing, so that an absent field may be in it.
+    pub(super) is_cut: bool,
+    pub(super) entries: &'r mut Vec<Entry>,
+    pub(super) trailer: &'r mut u64,
+}
+
+type Read<T> = Result<T, &'static str>;
+
+impl<'a> Reading<'_, 'a> {
+    pub(super) fn message(&mut self, mapping: &'static Mapping) -> Read<Message> {
+        let holds = |condition: &Option<Condition>| {
+            condition.as_ref().map(|it| it.holds(self.context) == Some(true))
+        };
+        let request = self.context.request.map(|request| request.kind);
+        let is_pre_vote = holds(&mapping.pre_vote).unwrap_or(request == Some(Kind::PreVoteRequest));
+        let for_read = holds(&mapping.read) == Some(true);
+        let kind = match mapping.kind {
+            _ if holds(&mapping.when) == Some(false) => return Ok(Message::new(Kind::Other)),
+            Kind::VoteRequest if is_pre_vote => Kind::PreVoteRequest,
+            Kind::VoteResponse if is_pre_vote => Kind::PreVoteResponse,
+            kind => kind,
+        };
+        self.add_trailer(mapping.trailer.as_ref());
+        let mut message = Message { for_read, ..Message::new(kind) };
+        match self.fill(mapping, &mut message) {
+            Err(why) if kind != Kind::Other => Err(why),
+            _ => Ok(message),
+        }
+    }
+
+    fn fill(&mut self, mapping: &'static Mapping, message: &mut Message) -> Read<()> {
+        let kind = message.kind;
+        message.group = mapping.group.as_ref().map_or(Ok(Group::ONLY), |it| self.group(it))?;
+        message.term = self.number(mapping.term.as_ref())?.filter(|term| *term > 0);
+        message.from = self.member(mapping.from.as_ref())?;
+        message.to = self.member(mapping.to.as_ref())?;
+        if let Some([index, term]) = &mapping.previous {
+            let both = self.number(Some(index))?.zip(self.number(Some(term))?);
+            let both = both.filter(|(index, _)| kind != Kind::Snapshot || *index > 0);
+            message.previous = both.map(|(index, term)| Position { index, term });
+        }
+        message.index = self.number(mapping.index.as_ref())?;
+        // Only a leader's 0 is a commit index. In other messages it fills the field.
+        message.commit =
+            self.number(mapping.commit.as_ref())?.filter(|it| *it > 0 || kind.is_leaders());
+        if let Some(granted) = mapping.granted.as_ref().filter(|_| !self.is_cut) {
+            message.granted =
+                Some(granted.how.holds(self.context).ok_or(granted.missing.as_str())?);
+        }
+        if let Some(entries) = &mapping.entries {
+            self.all_entries(entries, message)?;
+        }
+        Ok(())
+    }
+
+    /// The value of a field; `None` if it is null, or may be in the part that was not kept.
+    fn value(&self, field: Option<&'static Field>) -> Read<Option<Value<'a>>> {
+        let Some(field) = field else { return Ok(None) };
+        match field.how.get(self.context) {
+            Value::Absent | Value::Cut(..) if self.is_cut => Ok(None),
+            Value::Absent => Err(&field.missing),
+            Value::Null => Ok(None),
+            value => Ok(Some(value)),
+        }
+    }
+
+    fn number(&self, field: Option<&'static Field>) -> Read<Option<u64>> {
+        let (Some(value), Some(field)) = (self.value(field)?, field) else { return Ok(None) };
+        let number = value.number().ok_or(field.missing.as_str())?;
+        // A negative number of protobuf, or of a fixed layout, stands for "none".
+        Ok((number >> 63 == 0).then_some(number))
+    }
+
+    fn member(&self, field: Option<&'static Field>) -> Read<Option<Member>> {
+        let (Some(value), Some(field)) = (self.value(field)?, field) else { return Ok(None) };
+        Ok(Some(Member(value.identity().ok_or(field.missing.as_str())?)))
+    }
+
+    fn group(&self, field: &'static Field) -> Read<Group> {
+        if field.how.source == Source::Request(OfRequest::Group) {
+            return Ok(self.context.request.map_or(Group::UNKNOWN, |request| request.group));
+        }
+        let Some(value) = self.value(Some(field))? else { return Ok(Group::UNKNOWN) };
+        match (value.bytes(), value.number()) {
+            (Some(name), _) if name.iter().all(u8::is_ascii_graphic) => Ok(Group::named(name)),
+            (Some(id), _) => Ok(Group::of_id(id)),
+            (None, Some(number)) => Ok(Group::numbered(number)),
+            (None, None) => Err(&field.missing),
+        }
+    }
+
+    fn add_trailer(&mut self, trailer: Option<&Expression>) {
+        let size = trailer.and_then(|it| it.get(self.context).number());
+        *self.trailer = self.trailer.saturating_add(size.unwrap_or(0));
+    }
+
+    fn all_entries(&mut self, entries: &'static Entries, message: &mut Message) -> Read<()> {
+        let missing = entries.each.missing.as_str();
+        let Some(size) = &entries.size else {
+            let Some(mut items) = entries.each.how.items(self.context) else {
+                // An empty list is often left out.
+                let is_absent = entries.each.how.get(self.context) == Value::Absent;
+                return if is_absent { Ok(()) } else { Err(missing) };
+            };
+            return items.try_for_each(|item| self.entry(entries, item, message));
+        };
+        let (Value::Nested(_, mut rest) | Value::Cut(_, mut rest) | Value::Text(mut rest)) =
+            entries.each.how.get(self.context)
+        else {
+            return Err(missing);
+        };
+        let count = entries.count.as_ref().map(|it| it.get(self.context).number().ok_or(missing));
+        let count = count.transpose()?;
+        while count.map_or(!rest.is_empty(), |count| u64::from(message.entries) < count) {
+            self.context.set(Root::Entry, Value::Nested(Format::Fixed, rest));
+            let size = size.size(self.context).filter(|size| *size > 0);
+            let Some((entry, behind)) = size.and_then(|size| rest.split_at_checked(size)) else {
+                message.entries += 1;
+                return if self.is_cut { Ok(()) } else { Err(missing) };
+            };
+            self.entry(entries, Value::Nested(Format::Fixed, entry), message)?;
+            rest = behind;
+        }
+        Ok(())
+    }
+
+    fn entry(
+        &mut self,
+        entries: &'static Entries,
+        entry: Value<'a>,
+        message: &mut Message,
+    ) -> Read<()> {
+        message.entries = message.entries.saturating_add(1);
+        self.context.set(Root::Entry, entry);
+        self.add_trailer(entries.trailer.as_ref());
+        let is_listed = message.kind == Kind::Append && self.entries.len() < ENTRIES_MAX;
+        if !is_listed || matches!(entry, Value::Cut(..)) {
+            return Ok(());
+        }
+        let following = message.previous.map(|it| it.index.saturating_add(message.entries.into()));
+        let index = self.number(entries.index.as_ref())?;
+        if index.zip(following).is_some_and(|(index, following)| index != following) {
+            return Err("the index of an entry does not follow that of `previous`");
+        }
+        let (Some(index), Some(term)) = (index.or(following), self.number(entries.term.as_ref())?)
+        else {
+            return Ok(());
+        };
+        let (mut hash, mut has_bytes) = (0, false);
+        for value in entries.hash.iter().map(|path| path.get(self.context)) {
+            // An empty field is the same as one that is left out.
+            if value.bytes().is_none_or(|bytes| !bytes.is_empty()) {
+                hash = value.hash(hash, 0);
+                has_bytes |= value.bytes().is_some();
+            }
+        }
+        let hash = if has_bytes { hash } else { xxh3_64_with_seed(&[], hash) };
+        self.entries.push(Entry { at: Position { index, term }, hash });
+        Ok(())
+    }
+}

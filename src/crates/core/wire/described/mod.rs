@@ -1,0 +1,117 @@
+//! Protocols that are described in YAML instead of programmed (`docs/protocols.md`).
+//!
+//! ```text
+//! parse/      a description, from its YAML
+//! frames/     framings: the bytes of a connection to frames
+//! mapping.rs  what a description says about the messages in a frame
+//! mapper.rs   frames to Raft messages
+//! path.rs     where a value is in a message, and expressions on it
+//! value.rs    values of all body formats, read in place; json.rs: the end of a JSON value
+//! ```
+
+pub mod frames;
+mod json;
+mod mapper;
+mod mapping;
+mod parse;
+mod path;
+pub mod value;
+
+use super::decoder::Connection;
+use super::protocol::{Protocol, Quirks};
+use crate::yaml::diagnostic::{FileId, Sink};
+use crate::yaml::document;
+use frames::{Framing, Interpreter};
+use mapper::Mapper;
+use mapping::{Call, Part};
+pub use parse::{Mistake, inline_proto_files, plain_values};
+use serde::{Deserialize, Deserializer, de};
+use std::sync::{Mutex, PoisonError};
+use value::Format;
+
+/// Limit of different descriptions in one process, which keeps each of them until it ends.
+const DESCRIPTIONS_MAX: usize = 256;
+
+/// Limit of a description with its `.proto` files, in bytes.
+const TEXT_MAX: usize = 1 << 20;
+
+/// A compiled description.
+#[derive(Debug)]
+struct Description {
+    name: String,
+    framing: Framing,
+    format: Format,
+    parts: Vec<Part>,
+    /// Without `calls` there is one, which has every name.
+    calls: Vec<Call>,
+    /// Whether a flag in a vote request makes it a pre-vote.
+    has_pre_vote_flag: bool,
+    quirks: Quirks,
+}
+
+/// Compiles a description, unless that was done before. Its scalars are all text
+/// ([`plain_values`]), and its `.proto` files are part of it ([`inline_proto_files`]).
+pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>> {
+    static COMPILED: Mutex<Vec<Protocol>> = Mutex::new(Vec::new());
+    let text = description.to_string();
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = compiled.iter().find(|it| it.description == Some(&text)) {
+        return Ok(*known);
+    }
+    if text.len() > TEXT_MAX || compiled.len() == DESCRIPTIONS_MAX {
+        let why = format!("raftq reads {DESCRIPTIONS_MAX} descriptions of at most 1 MiB each");
+        return Err(vec![Mistake { path: Vec::new(), why }]);
+    }
+    let description: &'static Description = Box::leak(Box::new(parse::description(description)?));
+    let protocol = Protocol {
+        name: &description.name,
+        quirks: description.quirks,
+        description: Some(text.leak()),
+        ..Protocol::of(move |connection| {
+            description.framing.decoder(connection, Mapper::new(description))
+        })
+    };
+    compiled.push(protocol);
+    Ok(protocol)
+}
+
+/// Compiles a description that is a YAML text of its own. The error is for the user.
+pub fn from_yaml(text: &str) -> Result<Protocol, String> {
+    compile(&read(text)?).map_err(|mistakes| lines(&mistakes))
+}
+
+/// A protocol that finds the frames of this `framing`, and leaves them to interpreters.
+pub fn frames_only<I: Interpreter + 'static>(
+    framing: &str,
+    interpreter: impl Fn(&Connection) -> I + Sync + 'static,
+) -> Result<Protocol, String> {
+    let body = if framing.starts_with("msgpack") { "msgpack" } else { "json" };
+    let framing = parse::framing(&read(&format!("framing: {framing}\nbody: {body}"))?);
+    let framing: &'static Framing = Box::leak(Box::new(framing.map_err(|it| lines(&it))?));
+    Ok(Protocol::of(move |connection| framing.decoder(connection, interpreter(connection))))
+}
+
+fn read(text: &str) -> Result<serde_json::Value, String> {
+    let root = document::read(text, FileId::Adapter, &mut Sink::default());
+    Ok(plain_values(&root.ok_or("this is not YAML")?))
+}
+
+fn lines(mistakes: &[Mistake]) -> String {
+    let lines = mistakes.iter().map(|one| format!("{}: {}", one.path.join("."), one.why));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// A name, or a description.
+impl<'de> Deserialize<'de> for Protocol {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match serde_json::Value::deserialize(deserializer)? {
+            serde_json::Value::String(name) => {
+                super::protocols::named(&name).map_err(de::Error::custom)
+            }
+            description => {
+                let mistake = |_| de::Error::custom("the description has mistakes");
+                compile(&description).map_err(mistake)
+            }
+        }
+    }
+}

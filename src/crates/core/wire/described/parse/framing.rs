@@ -1,0 +1,151 @@
+//! Reads `framing` and `body`.
+
+use super::{At, Parser, Types};
+use crate::wire::described::frames::{Framing, Layout, Layouts, Preamble};
+use crate::wire::described::mapping::{Part, PartSize};
+use crate::wire::described::path::{Expression, PARTS_MAX, Root, Source, Step};
+use crate::wire::described::value::Format;
+use raftq_common::number::to_usize;
+
+const LAYOUT_KEYS: [&str; 4] = ["header", "length", "magic", "preamble"];
+
+/// Limit of a header, in bytes.
+const HEADER_MAX: u64 = 4_096;
+
+#[derive(Clone, Copy)]
+enum Word {
+    Stream(Option<Format>),
+    Http,
+    Grpc,
+}
+
+const WORDS: [(&str, Word); 5] = [
+    ("json-lines", Word::Stream(Some(Format::Json))),
+    ("json-stream", Word::Stream(Some(Format::Json))),
+    ("msgpack-stream", Word::Stream(Some(Format::Msgpack))),
+    ("http", Word::Http),
+    ("grpc", Word::Grpc),
+];
+
+impl<'v> Parser<'v> {
+    pub(super) fn framing(&mut self) -> Option<(Framing, Vec<Part>)> {
+        let top = self.top.clone();
+        let at = self.required(&top, "framing", "json-lines")?;
+        let word = if at.value.is_object() { None } else { Some(self.word(&at, &WORDS)?) };
+        let usual = match word {
+            Some(Word::Stream(format)) => format,
+            Some(Word::Grpc) => Some(Format::Protobuf),
+            Some(Word::Http) | None => None,
+        };
+        self.format = match (top.get("body"), usual) {
+            (None, Some(usual)) => usual,
+            _ => {
+                self.required(&top, "body", "json").and_then(|it| self.word(&it, &Format::WORDS))?
+            }
+        };
+        let framing = match word {
+            Some(Word::Stream(format)) if format != Some(self.format) => {
+                return self.wrong(&at, "this framing has another format than `body`");
+            }
+            Some(Word::Stream(_)) => Framing::Stream(self.format),
+            Some(Word::Http) => Framing::Http,
+            Some(Word::Grpc) => Framing::Grpc,
+            None => {
+                let requests = self.layout(&at, &["responses", "parts"]);
+                let responses = at.get("responses").and_then(|it| self.layout(&it, &[]));
+                Framing::Length(Box::new(Layouts { requests: requests?, responses }))
+            }
+        };
+        Some((framing, at.get("parts").map(|parts| self.parts(&parts)).unwrap_or_default()))
+    }
+
+    fn layout(&mut self, at: &At<'v>, more: &[&str]) -> Option<Layout> {
+        self.keys(at, &[&LAYOUT_KEYS, more])?;
+        let magic = at.get("magic").and_then(|it| self.magic(&it)).unwrap_or_default();
+        let length = match at.get("length") {
+            Some(length) if length.value == "varint" => None,
+            Some(length) => Some(self.size(&length, Root::Header, &Types::default())?),
+            None => Some(Expression::of(Source::Constant(0))),
+        };
+        let least = length.as_ref().map_or(0, end_of_fields).max(magic.len());
+        let header = match at.get("header") {
+            Some(header) => to_usize(self.number(&header, HEADER_MAX)?),
+            None => least,
+        };
+        if header < least || header as u64 > HEADER_MAX || (header == 0 && length.is_some()) {
+            let why = "it needs a `length` within the `header`, such as `length: u32be@0`";
+            return self.wrong(at, why);
+        }
+        let preamble = at.get("preamble").and_then(|it| self.preamble(&it));
+        Some(Layout { magic, header, length, preamble })
+    }
+
+    fn preamble(&mut self, at: &At<'v>) -> Option<Preamble> {
+        if let Some(start) = at.get("line") {
+            self.keys(at, &[&["line"]]);
+            return Some(Preamble::Line(self.text(&start)?.into()));
+        }
+        if at.value.is_object() {
+            return Some(Preamble::Frame(Box::new(self.layout(at, &[])?)));
+        }
+        if at.value == "line" {
+            return Some(Preamble::Line(Vec::new()));
+        }
+        let (header, length) =
+            (to_usize(self.number(at, HEADER_MAX)?), Expression::of(Source::Constant(0)));
+        let layout = Layout { magic: Vec::new(), header, length: Some(length), preamble: None };
+        (header > 0).then(|| Preamble::Frame(Box::new(layout)))
+    }
+
+    /// Text, or hexadecimal digits after `0x`.
+    fn magic(&mut self, at: &At<'v>) -> Option<Vec<u8>> {
+        let text = self.text(at)?;
+        let Some(digits) = text.strip_prefix("0x") else { return Some(text.into()) };
+        let byte = |i| u8::from_str_radix(digits.get(i..i + 2)?, 16).ok();
+        let bytes: Option<_> = (0..digits.len()).step_by(2).map(byte).collect();
+        bytes.or_else(|| self.wrong(at, "write two hexadecimal digits for each byte"))
+    }
+
+    fn parts(&mut self, at: &At<'v>) -> Vec<Part> {
+        let mut parts: Vec<Part> = Vec::new();
+        for item in at.items() {
+            let entries = item.entries();
+            let ([(name, size)], true) = (&entries[..], parts.len() < PARTS_MAX) else {
+                self.wrong::<()>(
+                    at,
+                    "write up to four parts, such as `[meta: varint, body: rest]`",
+                );
+                break;
+            };
+            let is_open = parts.iter().any(|part| matches!(part.size, PartSize::Rest));
+            let size = match size.value.as_str() {
+                Some("varint" | "rest") if is_open => {
+                    self.wrong(size, "a part after `rest` needs a size")
+                }
+                Some("varint") => Some(PartSize::Varint),
+                Some("rest") => Some(PartSize::Rest),
+                _ => self.size(size, Root::Header, &Types::default()).map(PartSize::Given),
+            };
+            let root = if *name == "body" { Root::Body } else { Root::Part(self.parts.len()) };
+            self.parts.push((*name).to_owned());
+            parts.extend(size.map(|size| Part { root, size }));
+        }
+        if !self.parts.iter().any(|name| name == "body") {
+            self.wrong::<()>(at, "one of the parts has to be `body`");
+        }
+        parts
+    }
+}
+
+/// The offset after the last field that an expression reads.
+fn end_of_fields(expression: &Expression) -> usize {
+    let end = |step: Option<&Step>| match step {
+        Some(Step::Number { at, len, .. }) => at + len,
+        _ => 0,
+    };
+    match &expression.source {
+        Source::Paths(paths) => paths.iter().map(|path| end(path.steps.first())).max().unwrap_or(0),
+        Source::Sum(terms) => terms.iter().map(end_of_fields).max().unwrap_or(0),
+        Source::Request(_) | Source::Constant(_) => 0,
+    }
+}

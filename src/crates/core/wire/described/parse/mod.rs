@@ -1,0 +1,260 @@
+//! Reads a description, and finds all its mistakes at once.
+//!
+//! ```text
+//! framing.rs      `framing`
+//! scopes.rs       `calls`, batches and kinds
+//! fields.rs       the fields of a kind of message
+//! expressions.rs  paths, expressions and conditions
+//! proto.rs        the names in `.proto` files
+//! ```
+
+mod expressions;
+mod fields;
+mod framing;
+mod proto;
+mod scopes;
+
+use super::Description;
+use super::frames::Framing;
+use super::path::Root;
+use super::value::Format;
+use crate::wire::message::Kind;
+use crate::wire::protocol::{Invariants, Quirks};
+use crate::yaml::diagnostic::nearest;
+use crate::yaml::document::{self, Node};
+pub use proto::inline_proto_files;
+use raftq_common::text::shown;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The keys at the top, besides those of a scope and the kinds of messages.
+const KEYS: [&str; 9] =
+    ["name", "framing", "body", "proto", "calls", "all", "invariants", "request", "response"];
+
+/// Something that is wrong in a description.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mistake {
+    /// The keys that lead to it.
+    pub path: Vec<String>,
+    /// What is wrong, and how to fix it.
+    pub why: String,
+}
+
+/// Converts YAML without giving its scalars a type: the path `1.10` is not the number 1.1.
+#[must_use]
+pub fn plain_values(node: &Node) -> Value {
+    match &node.value {
+        document::Value::Scalar { text, .. } => text.as_str().into(),
+        document::Value::List(items) => items.iter().map(plain_values).collect(),
+        document::Value::Map(all) => {
+            all.iter().map(|(key, it)| (key.text.clone(), plain_values(it))).collect()
+        }
+    }
+}
+
+/// A value of the description, with the keys that lead to it.
+#[derive(Clone, Debug)]
+struct At<'v> {
+    value: &'v Value,
+    path: Vec<String>,
+}
+
+impl<'v> At<'v> {
+    fn get(&self, key: &str) -> Option<Self> {
+        let path = [&self.path[..], &[key.to_owned()]].concat();
+        Some(Self { value: self.value.as_object()?.get(key)?, path })
+    }
+
+    fn entries(&self) -> Vec<(&'v str, Self)> {
+        let keys = self.value.as_object().into_iter().flat_map(serde_json::Map::keys);
+        keys.filter_map(|key| Some((key.as_str(), self.get(key)?))).collect()
+    }
+
+    /// The items of a list, or else the value itself.
+    fn items(&self) -> Vec<Self> {
+        let all = self.value.as_array().map_or(std::slice::from_ref(self.value), Vec::as_slice);
+        all.iter().map(|value| Self { value, path: self.path.clone() }).collect()
+    }
+}
+
+/// The message types of protobuf at which paths begin, by [`Root::index`].
+type Types = [Option<String>; Root::COUNT];
+
+/// A scope that is being read.
+struct Outer<'v> {
+    /// The maps that it consists of. The first that has a key counts.
+    layers: Vec<At<'v>>,
+    types: Types,
+    /// Whether a response certainly belongs to one request.
+    is_paired: bool,
+}
+
+impl<'v> Outer<'v> {
+    fn get(&self, key: &str) -> Option<At<'v>> {
+        self.layers.iter().find_map(|layer| layer.get(key))
+    }
+}
+
+struct Parser<'v> {
+    top: At<'v>,
+    format: Format,
+    proto: proto::Names,
+    parts: Vec<String>,
+    /// Whether the framing pairs requests and responses.
+    has_exchanges: bool,
+    found: Found,
+    mistakes: BTreeSet<Mistake>,
+}
+
+/// What the kinds of messages have, together.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+struct Found {
+    kinds: BTreeSet<Kind>,
+    has_group: bool,
+    has_pre_vote_flag: bool,
+    has_anonymous_leader: bool,
+    has_granted_vote: bool,
+    has_hash: bool,
+    has_timeout_now_term: bool,
+}
+
+impl<'v> Parser<'v> {
+    fn wrong<T>(&mut self, at: &At<'_>, why: impl Into<String>) -> Option<T> {
+        self.mistakes.insert(Mistake { path: at.path.clone(), why: why.into() });
+        None
+    }
+
+    fn text(&mut self, at: &At<'v>) -> Option<&'v str> {
+        at.value.as_str().or_else(|| self.wrong(at, "expected one value, not a list or a map"))
+    }
+
+    fn number(&mut self, at: &At<'v>, most: u64) -> Option<u64> {
+        let text = self.text(at)?;
+        let number = expressions::number(text).filter(|number| *number <= most);
+        number.or_else(|| {
+            self.wrong(at, format!("`{}` is not a whole number up to {most}", shown(text)))
+        })
+    }
+
+    fn word<T: Copy>(&mut self, at: &At<'v>, words: &[(&str, T)]) -> Option<T> {
+        let text = self.text(at)?;
+        let known = words.iter().find(|(word, _)| *word == text).map(|(_, meaning)| *meaning);
+        let names: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+        known.or_else(|| {
+            self.wrong(at, format!("`{}` is not valid here; {}", shown(text), hint(text, &names)))
+        })
+    }
+
+    /// Checks that a value is a map with no other keys than these.
+    fn keys(&mut self, at: &At<'v>, known: &[&[&str]]) -> Option<()> {
+        let known = known.concat();
+        if !at.value.is_object() {
+            return self
+                .wrong(at, format!("expected a map with some of the keys {}", known.join(", ")));
+        }
+        for (key, value) in at.entries().into_iter().filter(|(key, _)| !known.contains(key)) {
+            self.wrong::<()>(
+                &value,
+                format!("unknown key `{}`; {}", shown(key), hint(key, &known)),
+            );
+        }
+        Some(())
+    }
+
+    fn required(&mut self, at: &At<'v>, key: &str, example: &str) -> Option<At<'v>> {
+        at.get(key)
+            .or_else(|| self.wrong(at, format!("it needs `{key}`, such as `{key}: {example}`")))
+    }
+
+    /// The invariants that the description does not choose, or has no fields for.
+    fn unchecked(&mut self) -> Invariants {
+        let mut unchecked = Invariants::NONE;
+        if let Some(chosen) = self.top.get("invariants") {
+            let words = Invariants::WORDS.map(|word| (word, word));
+            let chosen: Vec<_> =
+                chosen.items().iter().filter_map(|it| self.word(it, &words)).collect();
+            unchecked = Invariants::of(|word| !chosen.contains(&word));
+        }
+        let Found { has_granted_vote, has_hash, .. } = self.found;
+        let lacking = |word: &str| {
+            (word == "one_vote" && !has_granted_vote) || (word == "log_matching" && !has_hash)
+        };
+        Invariants::of(|word| unchecked.has(word) || lacking(word))
+    }
+}
+
+fn hint(word: &str, known: &[&str]) -> String {
+    let near = nearest(word, known.iter().copied());
+    near.map_or_else(
+        || format!("there are {}", known.join(", ")),
+        |near| format!("did you mean `{near}`?"),
+    )
+}
+
+pub(super) fn description(value: &Value) -> Result<Description, Vec<Mistake>> {
+    parse(value, read)
+}
+
+/// Reads only `framing`.
+pub(super) fn framing(value: &Value) -> Result<Framing, Vec<Mistake>> {
+    parse(value, |parser| Some(parser.framing()?.0))
+}
+
+fn parse<T>(value: &Value, read: fn(&mut Parser<'_>) -> Option<T>) -> Result<T, Vec<Mistake>> {
+    let mut parser = Parser {
+        top: At { value, path: Vec::new() },
+        format: Format::Json,
+        proto: proto::Names::default(),
+        parts: Vec::new(),
+        has_exchanges: false,
+        found: Found::default(),
+        mistakes: BTreeSet::new(),
+    };
+    let description = read(&mut parser).filter(|_| parser.mistakes.is_empty());
+    description.ok_or_else(|| parser.mistakes.into_iter().collect())
+}
+
+fn read(parser: &mut Parser<'_>) -> Option<Description> {
+    let top = parser.top.clone();
+    parser.keys(&top, &[&KEYS, &scopes::KEYS, &Kind::ALL.map(Kind::word)])?;
+    let name = top.get("name").and_then(|name| parser.text(&name)).unwrap_or("described");
+    if name.is_empty()
+        || name.len() > 40
+        || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+    {
+        parser.wrong::<()>(
+            &top.get("name")?,
+            "a name has up to 40 letters, digits, `-`, `_` and `.`",
+        );
+    }
+    let (framing, parts) = parser.framing()?;
+    parser.has_exchanges = matches!(framing, Framing::Http | Framing::Grpc);
+    parser.proto_files();
+    let calls = parser.calls();
+    let leads = [Kind::Append, Kind::Heartbeat].iter().any(|it| parser.found.kinds.contains(it));
+    if !leads && parser.mistakes.is_empty() {
+        let why = "no message is `append_entries` or `heartbeat`, so that no leader can be seen; \
+                   add `kind`, or `calls`";
+        parser.wrong::<()>(&top, why);
+    }
+    let quirks = Quirks {
+        unchecked: parser.unchecked(),
+        is_described: true,
+        needs_first_bytes: matches!(framing, Framing::Grpc),
+        named_groups: parser.found.has_group,
+        members_are_nodes: parser.found.has_anonymous_leader,
+        timeout_now_has_no_term: !parser.found.has_timeout_now_term,
+        ..Quirks::NONE
+    };
+    let (format, has_pre_vote_flag) = (parser.format, parser.found.has_pre_vote_flag);
+    Some(Description {
+        name: name.to_owned(),
+        framing,
+        format,
+        parts,
+        calls,
+        has_pre_vote_flag,
+        quirks,
+    })
+}

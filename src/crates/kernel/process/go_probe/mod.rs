@@ -1,0 +1,181 @@
+//! Takes the TLS secrets of chosen sessions from unmodified Go processes.
+//!
+//! Go calls `crypto/tls.(*Config).writeKeyLog` in every handshake, also without a key log. A uprobe
+//! there runs a BPF program (`program.rs`), which copies the secret into shared memory if its
+//! session was announced, and otherwise does nothing. `symbols.rs` finds the function.
+//!
+//! A probe belongs to one process, and to a file descriptor of raftq: it ends with raftq, however
+//! that ends.
+
+mod program;
+mod symbols;
+
+use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
+use raftq_core::wire::tls::{Label, Random, Secret, Secrets};
+use std::ffi::CString;
+use std::io;
+use std::num::NonZeroUsize;
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::ptr::NonNull;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+pub use symbols::key_log_offset;
+
+/// The number of sessions whose handshakes may be under way at once.
+const SLOTS: usize = 128;
+
+/// A secret in shared memory, in words of 8 bytes: its length, which is written last, and its
+/// bytes.
+const SECRET_WORDS: usize = 7;
+
+/// A slot has the first 8 random bytes of its session, and a secret for each label.
+const SLOT_WORDS: usize = 1 + Label::ALL.len() * SECRET_WORDS;
+const BYTES: usize = SLOTS * SLOT_WORDS * 8;
+
+const MAP_CREATE: u64 = 0;
+const PROG_LOAD: u64 = 5;
+const MAP_TYPE_ARRAY: u64 = 2;
+const MMAPABLE: u64 = 1 << 10;
+const PROG_TYPE_KPROBE: u64 = 2;
+const SET_BPF: libc::Ioctl = 0x4004_2408;
+const FD_CLOEXEC: u64 = 8;
+
+/// The program, and the memory that it shares with raftq.
+#[derive(Debug)]
+pub struct GoSecrets {
+    program: OwnedFd,
+    memory: NonNull<AtomicU64>,
+    next: AtomicUsize,
+}
+
+// SAFETY: the memory is only accessed as atomics, and is mapped as long as the value lives.
+#[expect(unsafe_code, reason = "it owns a mapping")]
+unsafe impl Send for GoSecrets {}
+// SAFETY: as above.
+#[expect(unsafe_code, reason = "it owns a mapping")]
+unsafe impl Sync for GoSecrets {}
+
+/// A probe in one process. Dropping it removes the probe.
+#[derive(Debug)]
+pub struct Probe {
+    _event: OwnedFd,
+}
+
+/// Two fields of 32 bits as they follow each other in memory.
+const fn pair(first: u64, second: u64) -> u64 {
+    first | second << 32
+}
+
+/// Takes over the result of a system call that creates a descriptor.
+#[expect(unsafe_code, reason = "the descriptor is new")]
+fn descriptor(result: libc::c_long) -> io::Result<OwnedFd> {
+    let fd =
+        RawFd::try_from(result).ok().filter(|fd| *fd >= 0).ok_or_else(io::Error::last_os_error)?;
+    // SAFETY: the kernel has just created it, so nothing else owns it.
+    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+}
+
+#[expect(unsafe_code, reason = "libc has no wrapper")]
+fn bpf(command: u64, attributes: &[u64]) -> io::Result<OwnedFd> {
+    // SAFETY: the kernel reads these bytes, and what the caller's live pointers in them lead to.
+    descriptor(unsafe {
+        libc::syscall(libc::SYS_bpf, command, attributes.as_ptr(), size_of_val(attributes))
+    })
+}
+
+impl GoSecrets {
+    /// Loads the program. Needs Linux 5.5, and `CAP_SYS_ADMIN` on the host.
+    #[expect(unsafe_code, reason = "it maps shared memory")]
+    pub fn load() -> io::Result<Self> {
+        let map = bpf(MAP_CREATE, &[pair(MAP_TYPE_ARRAY, 4), pair(BYTES as u64, 1), MMAPABLE])?;
+        let code = program::assemble(map.as_raw_fd());
+        // The kernel lets only programs under this licence read the memory of a process.
+        let licence = c"Dual MIT/GPL";
+        let header = pair(PROG_TYPE_KPROBE, code.len() as u64);
+        let program = bpf(PROG_LOAD, &[header, code.as_ptr() as u64, licence.as_ptr() as u64])?;
+        let len = NonZeroUsize::new(BYTES).expect("there are slots");
+        let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+        // SAFETY: a new mapping at an address that the kernel chooses.
+        let memory = unsafe { mmap(None, len, access, MapFlags::MAP_SHARED, &map, 0) }?;
+        Ok(Self { program, memory: memory.cast(), next: AtomicUsize::new(0) })
+    }
+
+    /// Probes a process that runs this binary, or is about to. `offset` is from [`key_log_offset`].
+    #[expect(unsafe_code, reason = "libc has no wrapper")]
+    pub fn probe(&self, pid: u32, binary: &Path, offset: u64) -> io::Result<Probe> {
+        let kind = std::fs::read_to_string("/sys/bus/event_source/devices/uprobe/type")?;
+        let kind = kind.trim().parse().map_err(io::Error::other)?;
+        let path = CString::new(binary.as_os_str().as_bytes())?;
+        // `struct perf_event_attr`: its type and size, and at 56 the path and the offset.
+        let attributes = [pair(kind, 72), 0, 0, 0, 0, 0, 0, path.as_ptr() as u64, offset];
+        let (any_cpu, no_group): (libc::c_long, libc::c_long) = (-1, -1);
+        // SAFETY: the kernel reads the attributes and the path, which live until it returns.
+        let event = descriptor(unsafe {
+            libc::syscall(
+                libc::SYS_perf_event_open,
+                attributes.as_ptr(),
+                u64::from(pid),
+                any_cpu,
+                no_group,
+                FD_CLOEXEC,
+            )
+        })?;
+        // SAFETY: this request takes a descriptor, and no memory.
+        if unsafe { libc::ioctl(event.as_raw_fd(), SET_BPF, self.program.as_raw_fd()) } < 0 {
+            return Err(io::Error::last_os_error());
+        }
+        Ok(Probe { _event: event })
+    }
+
+    #[expect(unsafe_code, reason = "it reads a mapping")]
+    fn slots(&self) -> std::slice::ChunksExact<'_, AtomicU64> {
+        // SAFETY: the mapping has this size, is aligned to a page, and lives as long as `self`.
+        unsafe { std::slice::from_raw_parts(self.memory.as_ptr(), BYTES / 8) }
+            .chunks_exact(SLOT_WORDS)
+    }
+
+    fn slot(&self, session: &Random) -> Option<&[AtomicU64]> {
+        self.slots().find(|slot| slot[0].load(Ordering::Acquire) == key(session))
+    }
+}
+
+fn key(session: &Random) -> u64 {
+    u64::from_ne_bytes(*session.first_chunk().expect("it has 32 bytes"))
+}
+
+fn clear(slot: &[AtomicU64]) {
+    for word in slot {
+        word.store(0, Ordering::Release);
+    }
+}
+
+impl Secrets for GoSecrets {
+    fn expect(&self, session: &Random) {
+        if let Some(slot) = self.slots().nth(self.next.fetch_add(1, Ordering::Relaxed) % SLOTS) {
+            clear(slot);
+            slot[0].store(key(session), Ordering::Release);
+        }
+    }
+
+    fn find(&self, session: &Random, label: Label) -> Option<Secret> {
+        let words = &self.slot(session)?[1 + label as usize * SECRET_WORDS..][..SECRET_WORDS];
+        let (len, mut bytes) = (words[0].load(Ordering::Acquire), [0; 48]);
+        for (bytes, word) in bytes.chunks_exact_mut(8).zip(&words[1..]) {
+            bytes.copy_from_slice(&word.load(Ordering::Relaxed).to_ne_bytes());
+        }
+        Secret::new(bytes.get(..usize::try_from(len).ok()?)?)
+    }
+
+    fn forget(&self, session: &Random) {
+        self.slot(session).into_iter().for_each(clear);
+    }
+}
+
+impl Drop for GoSecrets {
+    #[expect(unsafe_code, reason = "it owns a mapping")]
+    fn drop(&mut self) {
+        // SAFETY: no reference into the mapping outlives `self`.
+        let _ = unsafe { munmap(self.memory.cast(), BYTES) };
+    }
+}

@@ -1,0 +1,236 @@
+//! Recognizes the framing of a capture, and the format of its bodies.
+
+use super::recording::Recording;
+use crate::wire::described::value::Format;
+use crate::wire::{Connection, Decoder, Emit, Protocol, Shared, Step, Way};
+use raftq_common::Error;
+use raftq_common::number::to_usize;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Limits: the directions that are looked at, and the bytes of each.
+const DIRECTIONS_MAX: usize = 64;
+const BYTES_MAX: usize = 16 << 10;
+
+/// Limits of the search for a length: its offset, and the bytes after it that it does not count.
+const OFFSET_MAX: usize = 16;
+const UNCOUNTED_MAX: usize = 48;
+
+/// The first bytes of a direction.
+#[derive(Debug, Default)]
+struct Start {
+    bytes: Vec<u8>,
+    /// Where its segments end.
+    ends: Vec<usize>,
+    is_whole: bool,
+}
+
+#[derive(Debug)]
+struct Collector {
+    starts: Arc<Mutex<Vec<Start>>>,
+    places: [Option<usize>; 2],
+    is_whole: bool,
+}
+
+impl Decoder for Collector {
+    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, _: Emit<'_>) -> Step {
+        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = *self.places[way.index()].get_or_insert(starts.len());
+        if place == starts.len() && place < DIRECTIONS_MAX {
+            starts.push(Start { is_whole: self.is_whole, ..Start::default() });
+        }
+        if let Some(start) = starts.get_mut(place).filter(|start| start.bytes.len() < BYTES_MAX) {
+            start.bytes.extend(bytes);
+            start.ends.push(start.bytes.len());
+        }
+        Step::Took(bytes.len())
+    }
+
+    fn lose(&mut self, way: Way) {
+        (self.places[way.index()], self.is_whole) = (None, false);
+    }
+
+    fn regain(&mut self, _: Way, _: &[u8]) -> Option<usize> {
+        Some(0)
+    }
+}
+
+/// The field of a header that has the length.
+#[derive(Clone, Copy)]
+struct Length {
+    at: usize,
+    /// Its bytes; 0 for a varint.
+    len: usize,
+    is_little: bool,
+    /// What has to be added to it for the length of the whole frame.
+    uncounted: usize,
+}
+
+impl Length {
+    fn all() -> impl Iterator<Item = Self> {
+        let fields = [4, 8, 2].into_iter().flat_map(|len| [(len, false), (len, true)]);
+        let fixed = (0..=OFFSET_MAX)
+            .flat_map(move |at| fields.clone().map(move |(len, is_little)| (at, len, is_little)));
+        let fixed = fixed.flat_map(|(at, len, is_little)| {
+            let all = (at + len..=at + len + UNCOUNTED_MAX).chain([0]);
+            all.map(move |uncounted| Self { at, len, is_little, uncounted })
+        });
+        fixed.chain([Self { at: 0, len: 0, is_little: true, uncounted: 0 }])
+    }
+
+    /// The end of the field, and the length of the frame.
+    fn measure(self, bytes: &[u8]) -> Option<(usize, usize)> {
+        let add = |sum: u64, byte: &u8| sum << 8 | u64::from(*byte);
+        if self.len == 0 {
+            let len = bytes.iter().take(4).position(|byte| *byte < 0x80)? + 1;
+            return Some((
+                len,
+                len + bytes[..len].iter().rfold(0, |sum, b| sum << 7 | usize::from(b & 0x7f)),
+            ));
+        }
+        let field = bytes.get(self.at..self.at + self.len)?.iter();
+        let value = if self.is_little { field.rfold(0, add) } else { field.fold(0, add) };
+        Some((self.at + self.len, to_usize(value).checked_add(self.uncounted)?))
+    }
+
+    /// The frames from an offset on, and how many of them end with a segment.
+    fn frames(self, start: &Start, mut at: usize) -> (Vec<&[u8]>, usize) {
+        let (mut frames, mut aligned) = (Vec::new(), 0);
+        while let Some((_, len)) =
+            self.measure(&start.bytes[at..]).filter(|(field, len)| len >= field)
+            && let Some(frame) = start.bytes[at..].get(..len)
+        {
+            frames.push(frame);
+            at += len;
+            aligned += usize::from(start.ends.binary_search(&at).is_ok());
+        }
+        // Zeros look like many empty frames.
+        if aligned * 4 < frames.len() { (Vec::new(), 0) } else { (frames, aligned) }
+    }
+
+    /// The same for a direction that may begin with something else. Also returns its length.
+    fn best_frames(self, start: &Start) -> (Vec<&[u8]>, usize, usize) {
+        let line = start.bytes.iter().take(256).position(|byte| !(b' '..=b'~').contains(byte));
+        let line = line.filter(|end| *end > 0 && start.bytes[*end] == b'\n').map(|end| end + 1);
+        let offsets = [0].into_iter().chain(line).chain(start.ends.iter().copied().take(3));
+        let tried = offsets
+            .map(|at| (self.frames(start, at), at))
+            .map(|((frames, aligned), at)| (frames, aligned, at));
+        tried.min_by_key(|(_, aligned, _)| std::cmp::Reverse(*aligned)).unwrap_or_default()
+    }
+}
+
+/// The format that nearly all bodies have.
+pub(super) fn format_of(bodies: &[&[u8]]) -> Format {
+    let fits = |format: &Format| {
+        let is_valid =
+            |body: &&&[u8]| format.body(body).is_some_and(|it| it.children().next().is_some());
+        let filled = bodies.iter().filter(|body| !body.is_empty());
+        filled.clone().filter(is_valid).count() * 10 >= filled.count().max(1) * 9
+    };
+    [Format::Json, Format::Msgpack, Format::Protobuf]
+        .into_iter()
+        .find(fits)
+        .unwrap_or(Format::Fixed)
+}
+
+fn with_length(starts: &[Start]) -> Option<String> {
+    let score =
+        |length: &Length| starts.iter().map(|start| length.best_frames(start).1).sum::<usize>();
+    let (aligned, length) =
+        Length::all().map(|it| (score(&it), it)).min_by_key(|it| std::cmp::Reverse(it.0))?;
+    let segments: usize = starts.iter().map(|start| start.ends.len()).sum();
+    if aligned < 4 || aligned * 5 < segments {
+        return None;
+    }
+    let found: Vec<_> = starts.iter().map(|start| (start, length.best_frames(start))).collect();
+    let frames: Vec<&[u8]> = found.iter().flat_map(|(_, (frames, ..))| frames.clone()).collect();
+    let first =
+        found.iter().find(|(start, (_, aligned, at))| start.is_whole && *aligned > 1 && *at > 0);
+    let preamble = first.map_or(String::new(), |(start, (.., at))| {
+        if start.bytes[at - 1] == b'\n' {
+            ", preamble: line".to_owned()
+        } else {
+            format!(", preamble: {at}")
+        }
+    });
+    if length.len == 0 {
+        return Some(format!("{{ length: varint{preamble} }}"));
+    }
+    let least = length.uncounted.max(length.at + length.len);
+    let has_body = |header: &usize| {
+        let bodies: Vec<&[u8]> = frames.iter().filter_map(|frame| frame.get(*header..)).collect();
+        format_of(&bodies) != Format::Fixed
+    };
+    let header = (least..=least + OFFSET_MAX).find(has_body).unwrap_or(least);
+    let mut field =
+        format!("u{}{}@{}", length.len * 8, if length.is_little { "le" } else { "be" }, length.at);
+    if header != length.uncounted {
+        field = format!("{{ field: {field}, add: -{} }}", header - length.uncounted);
+    }
+    Some(format!("{{ header: {header}, length: {field}{preamble} }}"))
+}
+
+/// Returns `framing` as it is written in a description.
+pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
+    let starts = Arc::<Mutex<Vec<Start>>>::default();
+    let own = Arc::clone(&starts);
+    let collector = move |connection: &Connection| -> Box<dyn Decoder> {
+        Box::new(Collector {
+            starts: Arc::clone(&own),
+            places: [None; 2],
+            is_whole: connection.whole,
+        })
+    };
+    let mut reader = recording.reader(Protocol::of(collector));
+    recording.each(&mut |_, segment| {
+        reader.take(segment, &mut |_, _, _| ());
+        true
+    })?;
+    let starts = starts.lock().unwrap_or_else(PoisonError::into_inner);
+    let total: usize = starts.iter().map(|start| start.bytes.len()).sum();
+    let most = |is: &dyn Fn(&[u8]) -> bool| {
+        starts.iter().filter(|it| is(&it.bytes)).map(|it| it.bytes.len()).sum::<usize>() * 3 > total
+    };
+    let has = |bytes: &[u8], text: &[u8]| bytes.windows(text.len()).any(|window| window == text);
+    let is_value = |format: Format, bytes: &[u8]| {
+        let ends = starts
+            .iter()
+            .find(|it| it.bytes == bytes)
+            .map(|it| it.ends.as_slice())
+            .unwrap_or_default();
+        let segments = [0].iter().chain(ends).zip(ends).map(|(from, to)| &bytes[*from..*to]);
+        segments
+            .filter(|it| format.body(it).is_some_and(|it| it.children().next().is_some()))
+            .count()
+            * 3
+            > ends.len()
+    };
+    let word = if starts.iter().any(|start| start.bytes.starts_with(b"PRI * HTTP/2.0")) {
+        "grpc"
+    } else if most(&|bytes| has(bytes, b"HTTP/1.")) {
+        "http"
+    } else if most(&|bytes| bytes.starts_with(b"{\"") || is_value(Format::Json, bytes)) {
+        if most(&|bytes| has(bytes, b"}\n")) { "json-lines" } else { "json-stream" }
+    } else if most(&|bytes| is_value(Format::Msgpack, bytes)) {
+        "msgpack-stream"
+    } else if total == 0 || most(&|bytes| bytes.starts_with(&[0x17, 3, 3])) {
+        let hint = "if the peers use TLS, set `peer_tls: true` in the adapter, or capture from \
+                    their start on and give their secrets with --key-log";
+        return Err(Error::input_with_hint("no readable bytes were captured", hint));
+    } else {
+        return with_length(&starts).ok_or_else(|| {
+            let first = starts
+                .iter()
+                .max_by_key(|start| start.bytes.len())
+                .map(|it| &it.bytes[..it.ends[0].min(64)]);
+            Error::input_with_hint(
+                format!(
+                    "the framing is not recognized; a connection begins with `{}`",
+                    first.unwrap_or_default().escape_ascii()
+                ),
+                "write `framing` by docs/protocols.md, and try it with `raftq decode`",
+            )
+        });
+    };
+    Ok(word.to_owned())
+}

@@ -1,0 +1,203 @@
+//! The frames of a capture, each as a list of its fields.
+
+use super::framing::format_of;
+use super::recording::Recording;
+use crate::packet::Endpoint;
+use crate::wire::described::frames::{Frame, Interpreter};
+use crate::wire::described::value::{Format, Value};
+use crate::wire::{Connection, Emit, Shared, described};
+use raftq_common::Error;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Limits: the frames that are looked at, their size, and the fields and levels of one.
+const SAMPLES_MAX: usize = 20_000;
+const FRAME_MAX: usize = 8 << 10;
+const FIELDS_MAX: usize = 200;
+const DEPTH_MAX: usize = 6;
+
+/// In a fixed layout, numbers are searched in this many bytes.
+const FIXED_MAX: usize = 96;
+
+/// Stands for the first item of a list in a path.
+pub(super) const ITEM: &str = "[]";
+
+/// The value of a field.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Leaf {
+    Null,
+    Bool(bool),
+    Number(u64),
+    Text(String),
+    /// A list with this many items, or a message of protobuf that is there this many times.
+    List(u64),
+}
+
+/// One frame.
+#[derive(Clone, Debug)]
+pub(super) struct Sample {
+    pub(super) ends: [Endpoint; 2],
+    /// The path of HTTP or gRPC.
+    pub(super) call: Option<String>,
+    pub(super) is_response: bool,
+    pub(super) fields: BTreeMap<String, Leaf>,
+    header: usize,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl Sample {
+    /// A field as a number. Protobuf leaves zeros out.
+    pub(super) fn number(&self, path: &str) -> u64 {
+        match self.fields.get(path) {
+            Some(Leaf::Number(number) | Leaf::List(number)) => *number,
+            Some(Leaf::Bool(is)) => u64::from(*is),
+            _ => 0,
+        }
+    }
+
+    fn add(&mut self, path: &str, value: Value<'_>, depth: usize) {
+        let printable = |bytes: &[u8]| bytes.iter().all(|byte| (b' '..=b'~').contains(byte));
+        let leaf = match value {
+            Value::Bool(is) => Leaf::Bool(is),
+            Value::Number(number) => Leaf::Number(number),
+            Value::Nested(Format::Protobuf, bytes)
+                if depth > 0 && (printable(bytes) || Format::Protobuf.body(bytes).is_none()) =>
+            {
+                Leaf::Text(bytes.escape_ascii().to_string())
+            }
+            Value::Nested(format, _) if depth < DEPTH_MAX => {
+                return self.add_children(path, value, format, depth);
+            }
+            Value::Text(bytes) | Value::Nested(_, bytes) => {
+                Leaf::Text(bytes.escape_ascii().to_string())
+            }
+            Value::Absent | Value::Default | Value::Null | Value::Cut(..) => Leaf::Null,
+        };
+        if self.fields.len() < FIELDS_MAX {
+            self.fields.entry(path.to_owned()).or_insert(leaf);
+        }
+    }
+
+    fn add_children(&mut self, path: &str, value: Value<'_>, format: Format, depth: usize) {
+        let below =
+            |step: &str| if path.is_empty() { step.to_owned() } else { format!("{path}.{step}") };
+        // The arguments of a remote call are fields by their place.
+        if value.is_list() && !["", "params", "args"].contains(&path) {
+            self.fields.insert(path.to_owned(), Leaf::List(value.children().count() as u64));
+            return value
+                .children()
+                .take(1)
+                .for_each(|(_, item)| self.add(&below(ITEM), item, depth + 1));
+        }
+        if format == Format::Protobuf && depth > 0 {
+            let count = self.number(path) + 1;
+            self.fields.insert(path.to_owned(), Leaf::List(count));
+            if count > 1 {
+                return;
+            }
+        }
+        for (key, child) in value.children() {
+            let key = key.bytes().map_or_else(
+                || key.number().unwrap_or(0).to_string(),
+                |it| it.escape_ascii().to_string(),
+            );
+            // A path cannot name other keys.
+            if !key.is_empty()
+                && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+            {
+                self.add(&below(&key), child, depth + 1);
+            }
+        }
+    }
+
+    /// Adds the first bytes, and all small numbers of 8 bytes, at fixed offsets.
+    fn add_fixed(&mut self, root: &str, len: usize, is_little: bool) {
+        let bytes = &self.bytes[..len.min(FIXED_MAX)];
+        let single = bytes
+            .iter()
+            .take(12)
+            .enumerate()
+            .map(|(at, byte)| (format!("{root}u8@{at}"), u64::from(*byte)));
+        let wide = bytes.windows(8).enumerate().filter_map(|(at, bytes)| {
+            let bytes = bytes.try_into().ok()?;
+            let (number, order) = if is_little {
+                (u64::from_le_bytes(bytes), "le")
+            } else {
+                (u64::from_be_bytes(bytes), "be")
+            };
+            Some((format!("{root}u64{order}@{at}"), number))
+        });
+        self.fields.extend(single.chain(wide).map(|(path, number)| (path, Leaf::Number(number))));
+    }
+}
+
+#[derive(Debug)]
+struct Collector {
+    samples: Arc<Mutex<Vec<Sample>>>,
+    ends: [Endpoint; 2],
+    calls: Vec<String>,
+}
+
+impl Interpreter for Collector {
+    fn call(&mut self, path: &[u8]) -> Option<usize> {
+        let path = path.escape_ascii().to_string();
+        let known = self.calls.iter().position(|own| *own == path);
+        known.or_else(|| {
+            self.calls.push(path);
+            self.calls.truncate(FIELDS_MAX);
+            Some(self.calls.len() - 1).filter(|last| *last + 1 < FIELDS_MAX)
+        })
+    }
+
+    fn read(&mut self, frame: &Frame<'_>, _: &mut Shared, _: Emit<'_>) -> Option<u64> {
+        let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
+        if !frame.is_cut && frame.bytes.len() <= FRAME_MAX && samples.len() < SAMPLES_MAX {
+            samples.push(Sample {
+                ends: [frame.way, frame.way.other()].map(|way| self.ends[way.index()]),
+                call: frame.exchange.and_then(|_| self.calls.get(frame.call).cloned()),
+                is_response: frame.is_response,
+                fields: BTreeMap::new(),
+                header: frame.header,
+                bytes: frame.bytes.to_vec(),
+            });
+        }
+        Some(0)
+    }
+
+    fn recognize(&mut self, _: &Frame<'_>) -> Option<u64> {
+        Some(0)
+    }
+}
+
+/// Reads the frames of a capture, in the order of their arrival.
+pub(super) fn collect(
+    recording: &Recording,
+    framing: &str,
+) -> Result<(Format, Vec<Sample>), Error> {
+    let samples = Arc::<Mutex<Vec<Sample>>>::default();
+    let own = Arc::clone(&samples);
+    let collector = move |connection: &Connection| Collector {
+        samples: Arc::clone(&own),
+        ends: connection.ends,
+        calls: Vec::new(),
+    };
+    let mut reader =
+        recording.reader(described::frames_only(framing, collector).map_err(Error::new)?);
+    recording.each(&mut |_, segment| {
+        reader.take(segment, &mut |_, _, _| ());
+        true
+    })?;
+    let mut samples = std::mem::take(&mut *samples.lock().unwrap_or_else(PoisonError::into_inner));
+    let format = format_of(&samples.iter().map(|it| &it.bytes[it.header..]).collect::<Vec<_>>());
+    let is_little = framing.contains("le@");
+    for sample in &mut samples {
+        if format == Format::Fixed {
+            sample.add_fixed("", sample.bytes.len(), is_little);
+            continue;
+        }
+        let body = sample.bytes[sample.header..].to_vec();
+        format.body(&body).into_iter().for_each(|body| sample.add("", body, 0));
+        sample.add_fixed("$header.", sample.header, is_little);
+    }
+    Ok((format, samples))
+}
