@@ -90,3 +90,15 @@ fn rabbitmq_keeps_its_queue_through_the_loss_of_its_leader() {
     let ran = run("rabbitmq", "queue", scenario);
     assert_eq!([ran.check("queue"), ran.check("durable")], ["holds"; 2], "{}", ran.said());
 }
+
+#[test]
+fn a_scenario_names_the_group_whose_leader_it_means() {
+    let scenario = "cluster: { adapter: ADAPTER, group: _meta_ }\nload: { workload: WORKLOAD, \
+                    rate: 20, timeout: 5s }\nrules: [{ name: slow, from: leader, do: { delay: 1ms \
+                    }, for: 2s }]\nchecks: [invariants]";
+    let ran = run("nats", "register", scenario);
+    let wire = &ran.summary()["network"]["wire"];
+    let meta = list(&wire["groups"]).iter().find(|it| it["group"] == "_meta_").expect("the group");
+    let bound = format!("bound: {}>", meta["leader"].as_str().expect("its leader"));
+    assert!(ran.stdout.contains(&bound), "{bound}\n{}", ran.said());
+}

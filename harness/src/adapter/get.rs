@@ -21,7 +21,7 @@ impl Adapter {
     pub fn get(&self, report: impl Fn(&str)) -> Result<PathBuf> {
         let (name, node) = (self.name(), &self.inner.file.node);
         let fill = || self.inner.fill(&node.program.0, &minijinja::context! {});
-        let found = fill().and_then(|program| find::program(&program)).ok();
+        let found = fill().and_then(|program| self.inner.program(&program)).ok();
         let too_old = |path: &Path| {
             node.min_version.as_ref().and_then(|_| self.too_old(&self.program_at(path)))
         };

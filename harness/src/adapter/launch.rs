@@ -1,7 +1,7 @@
 //! What is started for a node: its program, arguments, environment, files and further commands.
 
 use super::file::NodeCommand;
-use super::{Adapter, Joining, NodePlace, about, all, find};
+use super::{Adapter, Joining, NodePlace, about, all};
 use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::Failure;
@@ -38,7 +38,9 @@ impl Adapter {
         let join_args = node.join_args.iter().filter(|_| joining.joined);
         let fill = |text: &str| self.inner.fill(text, &context);
         let program = fill(&node.program.0).context(|| "node.program".into())?;
-        let program = find::program(&program)
+        let program = self
+            .inner
+            .program(&program)
             .map_err(|missing| Error::new(format!("{missing}; {}", self.advice())))?;
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
         let args = args.chain(self.extra.iter().cloned().map(Ok));
@@ -89,7 +91,7 @@ impl Adapter {
         let fill = |text: &str| self.inner.fill(text, fields);
         let mut words: Vec<_> =
             command.command.iter().map(|it| fill(&it.0)).collect::<Result<_>>()?;
-        let program = find::program(&words[0])?;
+        let program = self.inner.program(&words[0])?;
         words[0] = std::path::absolute(&program).unwrap_or(program).display().to_string();
         let creates = command.creates.as_ref().map(|it| fill(&it.0)).transpose()?;
         Ok(Some(json!({ "words": words, "creates": creates })))

@@ -427,6 +427,14 @@ impl Adapter {
 }
 
 impl Inner {
+    /// Finds a program. A relative path starts at the working directory, or at the directory of the
+    /// adapter file if it exists only there.
+    fn program(&self, name: &str) -> Result<PathBuf> {
+        let own = self.source.origin.parent().map(|directory| directory.join(name));
+        let own = own.filter(|path| name.contains('/') && path.is_file());
+        find::program(name).or_else(|missing| own.ok_or(missing))
+    }
+
     /// Fills in a template that does not depend on a request.
     fn fill(&self, text: &str, fields: &minijinja::Value) -> Result<String> {
         let filled = self.templates.fill(text, fields)?;

@@ -6,7 +6,7 @@ use super::file::{
 };
 use super::http::{Connection, HttpRequest};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch, text_of};
-use super::{Adapter, Inner, NodePlace, about, all, bracketed, command, find, line, url};
+use super::{Adapter, Inner, NodePlace, about, all, bracketed, command, line, url};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context;
@@ -218,7 +218,7 @@ impl NodeSession {
             let words: Vec<String> = words.iter().map(fill).collect::<Result<_, _>>()?;
             let stdin = ask.stdin.as_ref().map(fill).transpose()?;
             let (program, args) = words.split_first().expect("checked when it was read");
-            let program = find::program(program).map_err(|e| not_sent(&e))?;
+            let program = self.adapter.program(program).map_err(|e| not_sent(&e))?;
             let mut command = std::process::Command::new(program);
             command.args(args);
             return command::run(command, stdin.as_deref(), self.directory.as_deref(), limit);
@@ -301,7 +301,7 @@ impl NodeSession {
         let program = fill(&fields.program.0).context(|| "driver.program".into())?;
         let env = fields.env.iter().map(|(name, text)| Ok((name.clone(), fill(&text.0)?)));
         Ok(Start {
-            program: find::program(&program)?,
+            program: self.adapter.program(&program)?,
             args: fields.args.iter().map(|arg| fill(&arg.0)).collect::<Result<_>>()?,
             env: env.collect::<Result<_>>()?,
             directory: self.directory.clone(),

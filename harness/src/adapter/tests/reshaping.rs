@@ -145,3 +145,13 @@ fn a_release_is_used_only_with_its_checksum() {
         assert_eq!(found.as_deref(), is_right.then_some(binary), "{unpacked:?}");
     }
 }
+
+#[test]
+fn a_program_is_also_found_relative_to_its_adapter() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("only-here"), "").expect("a file");
+    let text = own(WRITE).replace("program: sh", "program: ./only-here");
+    let adapter = Adapter::read(&text, &directory.path().join("a.yaml"), "a", &[]);
+    let found = adapter.expect("an adapter").get(|_| ()).expect("its program");
+    assert_eq!(found, directory.path().join("only-here"));
+}

@@ -13,6 +13,9 @@ use std::collections::VecDeque;
 /// Limit of the requests of a connection that are remembered for their responses.
 const REQUESTS_MAX: usize = 128;
 
+/// The fields of a message are listed once, if there are fewer than this.
+const LISTED_MAX: usize = 16;
+
 /// What a request and its response have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Key {
@@ -125,11 +128,15 @@ impl Mapper {
         &mut self,
         scope: &'static Scope,
         frame: &Frame<'_>,
-        mut context: Context<'_>,
+        context: Context<'_>,
         found: &mut dyn FnMut(Found<'_>),
     ) {
+        let (mut fields, mut context) = ([(Value::Absent, Value::Absent); LISTED_MAX], context);
         let whole = context.get(Root::Item);
         context.set(Root::Message, scope.message.as_ref().map_or(whole, |path| path.get(&context)));
+        let mut children = context.get(Root::Message).children();
+        let count = fields.iter_mut().zip(&mut children).map(|(place, it)| *place = it).count();
+        context.fields = (count < LISTED_MAX).then_some(&fields[..count]);
         let id = scope.id.as_ref().and_then(|id| id.get(&context).identity());
         let key = id.map(Key::Id).or(frame.exchange.map(Key::Exchange));
         let selected = scope.selector.as_ref().map_or(Value::Absent, |it| it.get(&context));
@@ -142,7 +149,10 @@ impl Mapper {
         };
         let Some((case, target)) = scope.cases.iter().find(is_case) else { return };
         match case {
-            Case::Present(path) => context.set(Root::Message, path.get(&context)),
+            Case::Present(path) => {
+                context.set(Root::Message, path.get(&context));
+                context.fields = None;
+            }
             Case::Otherwise { is_named: false } => found(Found::Unnamed(selected)),
             Case::Value(_) | Case::Otherwise { .. } => {}
         }
@@ -168,7 +178,6 @@ impl Mapper {
         let Some(mapping) = mapping else {
             return found(Found::Message(&Message::new(Kind::Other), &[]));
         };
-        let mut context: Context<'_> = context;
         context.request = request.as_ref();
         self.entries.clear();
         let (entries, trailer) = (&mut self.entries, &mut self.trailer);

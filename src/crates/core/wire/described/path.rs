@@ -40,13 +40,15 @@ pub(super) struct Context<'a> {
     roots: [Value<'a>; Root::COUNT],
     /// The request of a response, as far as it is certain.
     pub(super) request: Option<&'a Message>,
+    /// All fields of the message, if they were listed. Otherwise each path searches it.
+    pub(super) fields: Option<&'a [(Value<'a>, Value<'a>)]>,
 }
 
 impl<'a> Context<'a> {
     pub(super) const fn new(header: &'a [u8]) -> Self {
         let mut roots = [Value::Absent; Root::COUNT];
         roots[Root::Header.index()] = Value::Nested(Format::Fixed, header);
-        Self { roots, request: None }
+        Self { roots, request: None, fields: None }
     }
 
     pub(super) const fn get(&self, root: Root) -> Value<'a> {
@@ -127,7 +129,13 @@ pub(super) struct Path {
 
 impl Path {
     pub(super) fn get<'a>(&self, context: &Context<'a>) -> Value<'a> {
-        self.steps.iter().fold(context.get(self.root), |value, step| step.take(value))
+        let (mut value, mut steps) = (context.get(self.root), &self.steps[..]);
+        if let (Root::Message, Some(fields), [Step::Key(key), rest @ ..]) =
+            (self.root, context.fields, steps)
+        {
+            (value, steps) = (value.among(fields.iter().copied(), &key.text, key.number), rest);
+        }
+        steps.iter().fold(value, |value, step| step.take(value))
     }
 
     /// The items of a list, or the values of a repeated field. `None` if it is neither, nor null.

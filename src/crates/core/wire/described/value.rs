@@ -96,6 +96,16 @@ impl<'a> Value<'a> {
 
     /// The field with this name, or the field or item with this number.
     pub(super) fn child(self, name: &[u8], number: Option<u64>) -> Self {
+        self.among(self.children(), name, number)
+    }
+
+    /// The same, if these are its children.
+    pub(super) fn among(
+        self,
+        mut children: impl Iterator<Item = (Self, Self)>,
+        name: &[u8],
+        number: Option<u64>,
+    ) -> Self {
         let is_wanted = |key: Self| match key {
             Self::Number(own) => Some(own) == number,
             Self::Text(own) => own == name,
@@ -106,7 +116,7 @@ impl<'a> Value<'a> {
             Self::Null => Self::Null,
             _ => Self::Absent,
         };
-        self.children().find(|(key, _)| is_wanted(*key)).map_or(missing, |(_, value)| value)
+        children.find(|(key, _)| is_wanted(*key)).map_or(missing, |(_, value)| value)
     }
 
     /// Its bytes, if it is text or is nested.
