@@ -39,7 +39,7 @@ fn refused(ran: &Ran, code: i32, words: &[&str]) {
 #[test]
 fn a_program_that_is_not_there() {
     let ran = with_adapter(&silent("/nowhere/raft", "[]", BOTH), &[]);
-    refused(&ran, 5, &["n1: ", "the adapter names the program /nowhere/raft"]);
+    refused(&ran, 5, &["n1: ", "the adapter names the binary /nowhere/raft"]);
 }
 
 #[test]

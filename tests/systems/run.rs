@@ -102,7 +102,7 @@ fn start() -> Run {
 
 #[test]
 fn an_interrupt_at_any_phase_leaves_nothing_behind() {
-    for word in ["starting 3 nodes", "clients call", "attached", "kill the leader\" kill"] {
+    for word in ["starting 3 nodes", "clients run", "attached", "kill the leader\" kill"] {
         let mut run = start();
         run.await_word(word);
         run.process.signal(Signal::SIGINT).expect("a signal");

@@ -110,7 +110,7 @@ fn an_adapter_that_starts_nothing_useful_gets_a_message_with_the_cause() {
     let run = Run::new("", |text| in_background(text).replace(" &'", " >/dev/null &'"), &[]);
     assert!(run.said.contains("the program must stay in the foreground"), "{}", run.said);
     for (from, to, said) in [
-        ("./hraftkv", "./nothing", "the adapter names the program ./nothing, which does not exist"),
+        ("./hraftkv", "./nothing", "the adapter names the binary ./nothing, which does not exist"),
         ("-id=", "-idd=", "the following arguments are required: -id"),
         ("== \"Leader\"", "== \"leader\"", "leads: false, follows n1, term 2"),
         ("body.leader", "body.lead", "follows no node, term 2"),

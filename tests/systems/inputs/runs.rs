@@ -38,7 +38,7 @@ fn a_run_that_starts_nothing_leaves_the_users_directory_as_it_was() {
     fs::write(&path, adapter).expect("an adapter");
     let (code, said) = run(&directory, SHORT, &["--adapter", path.to_str().expect("a path")]);
     assert_eq!(code, Some(5), "{said}");
-    assert!(said.contains("program `no-such-program` not found"), "{said}");
+    assert!(said.contains("`no-such-program` was not found"), "{said}");
     assert_eq!(names(&out), Vec::<String>::new());
     let mode = fs::metadata(&out).expect("it exists").permissions().mode();
     assert_eq!(mode & 0o777, 0o750);
