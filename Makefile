@@ -9,7 +9,7 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 # The adapters whose systems `raftq get` downloads; some need micromamba.
 DOWNLOADED := consul ovsdb rabbitmq seaweedfs vault
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
-	power disk clock pressure bridge watch workloads elections ids queue
+	power disk clock pressure bridge watch workloads ids queue
 
 .PHONY: help setup setup-host setup-test setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \

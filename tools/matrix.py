@@ -54,6 +54,8 @@ PROOFS = [
 KNOWN = {
     ("power", "nats"): "NATS syncs every two minutes by default (see [finds](finds.md))",
     ("power", "pysyncobj"): "PySyncObj cannot start with a journal whose last write is torn",
+    ("power", "etcd:tls"): "etcd does not sync the certificates of `--peer-auto-tls`, and cannot start with empty ones",
+    ("power", "consul"): "all nodes start without their data, since `disk: own` loses names whose directory was not synced",
 }
 
 

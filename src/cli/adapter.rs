@@ -100,7 +100,7 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
         "workloads" => ["txn", "lock"].into_iter().all(has_workload),
         "snapshot" => adapter.variants().any(|it| it == "small-log"),
         "membership" | "upgrade" => works.contains("add"),
-        "watched" | "elections" => adapter.protocol().is_some(),
+        "watched" => adapter.protocol().is_some(),
         _ => true,
     };
     let possible = scenarios.iter().filter(|(name, needs)| {

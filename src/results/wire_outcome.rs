@@ -209,8 +209,11 @@ impl WireOutcome {
     pub fn compare(&mut self, claim: Option<(&str, Option<u64>)>) {
         let Some((node, term)) = claim.filter(|_| self.coverage.messages > 0) else { return };
         let elected = self.elections.iter().map(|it| (it.leader.as_deref(), it.term));
-        let mut led = elected.chain(self.groups.iter().map(|it| (it.leader.as_deref(), it.term)));
-        if !led.any(|(leader, own)| leader == Some(node) && term.is_none_or(|term| term == own)) {
+        let led = elected.chain(self.groups.iter().map(|it| (it.leader.as_deref(), it.term)));
+        let has_one_leader = |it: &InvariantOutcome| {
+            it.invariant == Invariant::ElectionSafety && it.verdict == CheckVerdict::Holds
+        };
+        if !is_shown((node, term), led, self.invariants.iter().any(has_one_leader)) {
             let term = term.map_or(String::new(), |term| format!(" in term {term}"));
             self.distrust(&format!(
                 "{node} reports that it leads{term}, which no message has shown"
@@ -429,6 +432,19 @@ fn invariant((invariant, state): &(Invariant, InvariantState)) -> InvariantOutco
     InvariantOutcome { invariant: *invariant, meaning, verdict, times, why }
 }
 
+/// Whether a reported leader fits those on the wire. These are only the first of each term, so a
+/// term that may have had several fits any node.
+fn is_shown<'a>(
+    (node, term): (&str, Option<u64>),
+    mut led: impl Iterator<Item = (Option<&'a str>, u64)>,
+    terms_have_one_leader: bool,
+) -> bool {
+    led.any(|(leader, own)| {
+        let may_be_later = !terms_have_one_leader && leader.is_some() && term == Some(own);
+        may_be_later || (leader == Some(node) && term.is_none_or(|term| term == own))
+    })
+}
+
 fn coverage(watched: &Watched) -> CoverageOutcome {
     let Coverage { flows, whole_flows, other_flows, lost, unread, last_lost, misread, .. } =
         watched.coverage.unwrap_or_default();
@@ -458,5 +474,19 @@ impl Names<'_> {
         let known = self.watched.members.iter().find(|(one, _)| *one == member);
         let node = known.and_then(|(_, node)| self.nodes.get(usize::from(node.0)));
         node.cloned().unwrap_or_else(|| format!("member {}", member_text(member)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_shown;
+
+    #[test]
+    fn a_second_leader_of_a_term_does_not_make_a_description_wrong() {
+        let led = || [(Some("n2"), 5), (None, 6)].into_iter();
+        assert!(is_shown(("n2", Some(5)), led(), true) && is_shown(("n2", None), led(), true));
+        assert!(is_shown(("n3", Some(5)), led(), false));
+        assert!(!is_shown(("n3", Some(5)), led(), true));
+        assert!(!is_shown(("n3", Some(6)), led(), false) && !is_shown(("n3", None), led(), false));
     }
 }
