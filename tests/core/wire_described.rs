@@ -111,6 +111,16 @@ fn a_message_without_a_described_field_is_counted_and_not_guessed() {
 }
 
 #[test]
+fn a_kind_that_the_description_does_not_name_is_counted_unless_it_has_otherwise() {
+    let lines = b"{\"is\":\"beat\",\"term\":2}\n{\"is\":\"snapshot\",\"term\":2}\n";
+    for (otherwise, misread) in [("", 1), (", otherwise: other", 0)] {
+        let kind = format!("kind: {{ field: is, values: {{ beat: heartbeat }}{otherwise} }}");
+        let description = format!("framing: json-lines\n{kind}\nall: {{ term: term }}");
+        assert_eq!(decode(&description, &[(true, lines)]).1, misread, "{otherwise}");
+    }
+}
+
+#[test]
 fn mistakes_are_named_with_their_keys() {
     let right = "framing: json-lines\nkind: heartbeat\nall: { term: term }";
     for (from, to, wanted) in [

@@ -15,6 +15,7 @@
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
+mod adapter_check;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
@@ -24,7 +25,6 @@ mod node;
 mod place;
 mod roles;
 mod start_errors;
-mod trial;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
@@ -45,13 +45,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+pub use adapter_check::Tried;
 pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
 pub use machine::{LocalNode, Machine};
 pub use node::NodeState;
 pub use place::Topology;
 pub use roles::{Roles, View};
-pub use trial::Tried;
 
 /// The interval between checks of a condition.
 const STEP: Duration = Duration::from_millis(20);

@@ -41,7 +41,7 @@ impl Outcome {
         Self { kind: Kind::Fail, error: Some(why.into()), ..Self::ok(value.clone()) }
     }
 
-    fn unknown(value: &Value, why: impl Into<String>) -> Self {
+    pub(super) fn unknown(value: &Value, why: impl Into<String>) -> Self {
         Self { kind: Kind::Info, ..Self::not_done(value, why) }
     }
 

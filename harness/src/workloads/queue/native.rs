@@ -63,13 +63,15 @@ impl Workload for NativeQueue {
         let mut taken = Vec::new();
         while taken.len() < DRAINED_MAX {
             match dequeue() {
-                Outcome { kind: Kind::Ok, value: Value::Null, .. } => break,
+                Outcome { kind: Kind::Ok, value: Value::Null, .. } => {
+                    return Outcome::ok(taken.into());
+                }
                 Outcome { kind: Kind::Ok, value, .. } => taken.push(value),
                 failed if taken.is_empty() => return failed,
                 failed => return Outcome { kind: Kind::Info, ..failed },
             }
         }
-        Outcome::ok(taken.into())
+        Outcome::unknown(&call.value, "the queue did not become empty")
     }
 
     fn final_calls(&self, _: &Keys) -> Vec<Call> {

@@ -235,14 +235,20 @@ impl Interpreter for Mapper {
     fn read(&mut self, frame: &Frame<'_>, shared: &mut Shared, emit: Emit<'_>) -> Option<u64> {
         let trailer = self.frame(frame, &mut |found| match found {
             Found::Message(message, entries) => emit(message, entries),
-            Found::Unnamed(value) => shared.explain(|| match (value.bytes(), value.number()) {
-                (Some(text), _) => format!(
-                    "the description has no kind for `{}`",
-                    text[..text.len().min(60)].escape_ascii()
-                ),
-                (_, Some(number)) => format!("the description has no kind for {number}"),
-                _ => "the description finds no kind in it".to_owned(),
-            }),
+            Found::Unnamed(value) => {
+                // It may be a message of Raft, so nothing holds without it.
+                shared.misread(
+                    "a message has no kind: add its value to `kind`, or `otherwise: other`",
+                );
+                shared.explain(|| match (value.bytes(), value.number()) {
+                    (Some(text), _) => format!(
+                        "the description has no kind for `{}`",
+                        text[..text.len().min(60)].escape_ascii()
+                    ),
+                    (_, Some(number)) => format!("the description has no kind for {number}"),
+                    _ => "the description finds no kind in it".to_owned(),
+                });
+            }
             Found::Misread(why) => {
                 shared.misread(why);
                 emit(&Message::new(Kind::Other), &[]);
