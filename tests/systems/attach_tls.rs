@@ -65,7 +65,11 @@ impl Lab {
             stored != loaded
         };
         let spaces = self.cluster.places().iter().filter_map(|place| place.netns.as_deref());
-        spaces.flat_map(inside_namespace).filter(is_probed).count()
+        // raftq runs iptables in these namespaces, too.
+        let is_node = |pid: &u32| {
+            fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|binary| binary.ends_with("etcd"))
+        };
+        spaces.flat_map(inside_namespace).filter(is_node).filter(is_probed).count()
     }
 }
 

@@ -119,9 +119,12 @@ fn nats_answers_more_listings_than_it_allows_consumers() {
         timeout: 15s, rate: 150 }\nrules: []\nlasts: 24s\n";
     let (code, said) = run(&directory, scenario, &[]);
     let history = fs::read_to_string(directory.path().join("run/history.jsonl")).expect(&said);
-    let listings = history.lines().filter(|it| it.contains("\"ok\"") && it.contains("\"read\""));
-    assert!(listings.count() > 1000, "{said}");
-    assert!(code == Some(0) && said.contains(", 0 certainly not done, 0 unknown"), "{said}");
+    // Only listings count: NATS may refuse an add until all servers know of the new stream.
+    let listings = |kind: &str| {
+        history.lines().filter(|it| it.contains(kind) && it.contains("\"read\"")).count()
+    };
+    assert!(listings("\"ok\"") > 1000, "{said}");
+    assert_eq!((code, listings("\"fail\""), listings("\"info\"")), (Some(0), 0, 0), "{said}");
 }
 
 #[test]
