@@ -26,7 +26,7 @@ fn file(n: usize) -> &'static str {
 fn with_server() -> Scratch {
     let directory = Scratch::new("rqunit").expect("a directory");
     for name in ["server.py", "with_tls.py"] {
-        let from = root().join("tests/own-raft").join(name);
+        let from = root().join("examples/own-raft").join(name);
         fs::copy(from, directory.path().join(name)).expect("a copy");
     }
     directory
