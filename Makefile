@@ -14,7 +14,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 .PHONY: help setup setup-host setup-test setup-dev setup-dist build install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-upgrade test-healthy test-deaths test-fleet finds bench-hunt bench-fleet bench-disk \
+	test-upgrade test-healthy test-deaths test-fleet finds bench-hunt bench-bugs bench-fleet bench-disk \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
 
@@ -48,6 +48,7 @@ help:
 	@echo 'make bench-fleet what 3, 10 and 30 agents cost, and how soon they adopt rules'
 	@echo 'make bench-disk  the speed of the disk of a node, with and without the layer for faults'
 	@echo 'make bench-hunt  how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names JOBS=n)'
+	@echo 'make bench-bugs  which bugs of examples/own-raft it finds (the same variables)'
 	@echo 'make bench-check how long raftq check takes for a million calls, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -167,6 +168,11 @@ bench-hunt: setup build
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root env JOBS=$(JOBS) bench/hunt $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/hunts $(or $(SEEDS),20) $(or $(LIMIT),45) $(BUGS)
+
+bench-bugs: setup build
+	@tools/run.sh root bench/hunt_bugs.py --raftq $(abspath $(TARGET))/release/raftq \
+		--out $(abspath $(TARGET))/hunt-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),150) \
+		--seeds $$(seq -s, $(or $(SEEDS),5)) --parallel $(or $(JOBS),2) $(BUGS)
 
 bench-check: setup build
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq
