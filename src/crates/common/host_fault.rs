@@ -16,6 +16,8 @@ pub enum Operation {
     Write,
     /// `fsync` and its relatives.
     Sync,
+    /// Renaming a file or a directory, which is also a write.
+    Rename,
 }
 
 /// What happens to some operations.
@@ -34,6 +36,8 @@ pub struct IoFault {
 pub enum Effect {
     /// It waits until the fault ends.
     Hang,
+    /// The first N operations pass. After them all writes and syncs wait, of any file.
+    HangAfter(u64),
     /// It takes longer.
     Slow {
         /// The mean delay.

@@ -49,6 +49,21 @@ fn a_hanging_disk_holds_writes_but_not_a_kill() {
 }
 
 #[test]
+fn a_disk_hangs_after_the_second_rename() {
+    let mut host = Host::with_layer();
+    host.node.ask(BYTE);
+    host.begin("{ disk: { hang: { after: rename, count: 2 } } }");
+    host.node.ask(&format!("(os.rename('a.wal', 'b'), {BYTE}, os.rename('b', 'c'))"));
+    host.node.ask("(print(0, flush=True), os.rename('c', 'd'))");
+    let waits = format!("/proc/{}/wchan", host.node.0.id());
+    let is_held = || std::fs::read_to_string(&waits).ok().filter(|at| at == "request_wait_answer");
+    wait_for("a rename that waits", LIMIT, STEP, is_held).expect("it waits");
+    pause(Duration::from_millis(300));
+    host.restart(None);
+    assert_eq!(host.node.ask("sorted(os.listdir())"), json!(["a.wal", "c"]));
+}
+
+#[test]
 fn operations_that_wait_stop_no_others() {
     let mut host = Host::with_layer();
     host.node.ask("(threading := __import__('threading')) and append('other', b'x')");

@@ -30,6 +30,8 @@ struct Active {
     fault: IoFault,
     rng: Rng,
     hits: u64,
+    /// The operations that have passed before a hang.
+    passed: u64,
     /// With a rate: when the operations so far are through.
     busy_until: Duration,
 }
@@ -50,8 +52,8 @@ impl Fate {
 
 impl Faults {
     pub(super) fn begin(&self, rule: &str, fault: &IoFault, seed: u64) {
-        let active =
-            Active { fault: fault.clone(), rng: Rng::with_seed(seed), hits: 0, busy_until: now() };
+        let rng = Rng::with_seed(seed);
+        let active = Active { fault: fault.clone(), rng, hits: 0, passed: 0, busy_until: now() };
         lock(&self.state).active.insert(rule.to_owned(), active);
     }
 
@@ -84,13 +86,26 @@ impl Faults {
         let (mut delays, mut fails) = (Vec::new(), false);
         for (rule, active) in &mut state.active {
             let IoFault { of, files, effect } = &active.fault;
-            if !of.contains(&operation) || files.as_ref().is_some_and(|it| !matches(it, &path)) {
+            let is_named = || {
+                (of.contains(&operation)
+                    || (operation == Operation::Rename && of.contains(&Operation::Write)))
+                    && files.as_ref().is_none_or(|it| matches(it, &path))
+            };
+            let is_hit = match *effect {
+                Effect::HangAfter(count) if active.passed < count => {
+                    active.passed += u64::from(is_named());
+                    false
+                }
+                Effect::HangAfter(_) => operation != Operation::Read,
+                _ => is_named(),
+            };
+            if !is_hit {
                 continue;
             }
             match *effect {
                 Effect::Error(times) if active.hits >= times => continue,
                 Effect::Error(_) => fails = true,
-                Effect::Hang => delays.push((rule.clone(), Duration::MAX)),
+                Effect::Hang | Effect::HangAfter(_) => delays.push((rule.clone(), Duration::MAX)),
                 Effect::Slow { by, jitter, rate } => {
                     let drawn =
                         (by + jitter.mul_f64(2.0 * active.rng.f64())).saturating_sub(jitter);
@@ -151,6 +166,25 @@ mod tests {
         assert_eq!(failed, [false, true, true, false]);
         assert!(!faults.may_sync_fail());
         assert_eq!(faults.end("it"), 2);
+    }
+
+    #[test]
+    fn after_the_counted_operations_all_changes_hang() {
+        let faults = with(Effect::HangAfter(2));
+        let hangs =
+            |operation, path: &str| faults.decide(operation, 0, || path.into()).is_delayed();
+        for (operation, path) in [
+            (Operation::Sync, "a.wal"),
+            (Operation::Sync, "a.db"),
+            (Operation::Write, "a.wal"),
+            (Operation::Sync, "a.wal"),
+            (Operation::Read, "a.wal"),
+        ] {
+            assert!(!hangs(operation, path), "{operation:?} {path}");
+        }
+        assert!(
+            [Operation::Write, Operation::Rename, Operation::Sync].iter().all(|it| hangs(*it, "b"))
+        );
     }
 
     #[test]

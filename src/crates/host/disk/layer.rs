@@ -303,7 +303,7 @@ impl Filesystem for Layer {
     ) {
         let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
         let from = self.below.entry(parent, name);
-        self.below.with_name(new_parent, new_name, move |below, to| {
+        self.below.with_name_for(Operation::Rename, new_parent, new_name, move |below, to| {
             reply!(reply, to.and_then(|to| below.cache.rename(from?, to, flags)));
         });
     }

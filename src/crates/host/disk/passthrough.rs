@@ -46,8 +46,18 @@ impl Backend {
         name: &OsStr,
         work: impl FnOnce(&Self, io::Result<Entry>) + Send + 'static,
     ) {
+        self.with_name_for(Operation::Write, parent, name, work);
+    }
+
+    pub(super) fn with_name_for(
+        self: &Arc<Self>,
+        operation: Operation,
+        parent: INodeNo,
+        name: &OsStr,
+        work: impl FnOnce(&Self, io::Result<Entry>) + Send + 'static,
+    ) {
         let (path, entry) = (|| self.inodes.name(parent).join(name), self.entry(parent, name));
-        self.pass(CHANGE, path, move |below, passed| work(below, passed.and(entry)));
+        self.pass((operation, 0), path, move |below, passed| work(below, passed.and(entry)));
     }
 
     /// The same for a sync. `sync` gets whether it fails, and `done` the result.

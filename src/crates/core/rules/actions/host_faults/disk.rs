@@ -21,7 +21,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     value: Some(ValueForm {
         read,
         schema: |all| json_schema!({ "anyOf": [{ "enum": all_words::<Kind>() }, schema(all)] }),
-        keys: &[DISK, SLOW, ERROR, DAMAGE],
+        keys: &[DISK, HANG, SLOW, ERROR, DAMAGE],
     }),
 };
 
@@ -40,9 +40,15 @@ const DAMAGE_MAX: u64 = 100_000;
 const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation::Sync];
 
 fields!(DISK, schema:
+    "hang": HangForm = "Writes and syncs wait, from some operation on.",
     "slow": SlowForm = "Operations take longer.",
     "error": ErrorForm = "Operations fail with EIO.",
     "damage": DamageForm = "Changes stored files, once.",
+);
+fields!(HANG, hang_schema:
+    "after": Operations = "The kind of the last operation that passes.",
+    "count": u32 = "How many of that kind pass. Default: 1.",
+    "files": String = "A pattern for the files of these operations, such as `*.snap`.",
 );
 fields!(SLOW, slow_schema:
     "by": Nanos = "The delay of each operation.",
@@ -63,12 +69,14 @@ fields!(DAMAGE, damage_schema:
 );
 
 // These represent values with several forms in the schema.
+struct HangForm;
 struct SlowForm;
 struct ErrorForm;
 struct DamageForm;
 struct FileDamageForm;
 struct Operations;
 
+forms!(HangForm, "HangingDisk", |all| hang_schema(all));
 forms!(SlowForm, "SlowDisk", |all| json_schema!({
     "anyOf": [all.subschema_for::<Nanos>(), slow_schema(all)],
 }));
@@ -107,9 +115,11 @@ impl Word for Operation {
         ("read", Self::Read),
         ("write", Self::Write),
         ("sync", Self::Sync),
+        ("rename", Self::Rename),
         ("reads", Self::Read),
         ("writes", Self::Write),
         ("syncs", Self::Sync),
+        ("renames", Self::Rename),
     ];
 }
 
@@ -135,6 +145,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let before = reader.sink.errors();
     let object = reader.object(node, "`disk`", DISK)?;
     let all = [
+        reader.field(&object, "hang", hang),
         reader.field(&object, "slow", slow),
         reader.field(&object, "error", error),
         reader.field(&object, "damage", damage),
@@ -143,6 +154,15 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         return refuse(reader, node, "`disk` takes exactly one fault", "write a rule for each");
     }
     all.into_iter().flatten().next().map(Written::Host)
+}
+
+fn hang(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    let object = reader.object(node, "`hang`", HANG)?;
+    reader.require(&object, "after", "`hang`", "write `after: sync`, or only `disk: hang`");
+    let count = reader.field(&object, "count", |reader, node| reader.whole(node, 1, u64::MAX));
+    let effect = Effect::HangAfter(count.map_or(1, |count| count.value));
+    let of = reader.field(&object, "after", operations);
+    Some(io(of, reader.field(&object, "files", pattern), effect))
 }
 
 fn slow(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
@@ -210,8 +230,11 @@ fn pattern(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
 }
 
 fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
+    let of: Vec<&str> = of.iter().map(|it| Operation::WORDS[*it as usize].0).collect();
+    let of = format!("{} of {}", of.join(", "), files.as_deref().unwrap_or("all files"));
     let what = match *effect {
         Effect::Hang => return "hang".into(),
+        Effect::HangAfter(count) => return format!("hang after {count}x {of}"),
         Effect::Error(u64::MAX) => "EIO".into(),
         Effect::Error(times) => format!("EIO {times}x"),
         Effect::Slow { by, jitter, rate } => {
@@ -222,8 +245,7 @@ fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
             "slow".to_owned() + &parts.map(Option::unwrap_or_default).concat()
         }
     };
-    let of: Vec<&str> = of.iter().map(|it| Operation::WORDS[*it as usize].0).collect();
-    format!("{what} for {} of {}", of.join(", "), files.as_deref().unwrap_or("all files"))
+    format!("{what} for {of}")
 }
 
 fn damage_shown(Damage { how, files, count }: &Damage) -> String {
@@ -241,7 +263,7 @@ impl Fault for DiskFault {
             return Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful };
         };
         let impact = match *effect {
-            Effect::Hang => Impact::Out,
+            Effect::Hang | Effect::HangAfter(_) => Impact::Out,
             Effect::Slow { by, jitter, rate: None } => Impact::Slow((by + jitter).into()),
             Effect::Slow { .. } => Impact::Slow(Nanos::MAX),
             Effect::Error(_) => Impact::Doubtful,
