@@ -197,7 +197,13 @@ pub(crate) fn rules(table: &Table, counters: &Counters) -> Vec<RuleOutcome> {
                 optional: rule.optional,
             }
         };
-    table.rules.iter().zip(&counters.rules).map(outcome).collect()
+    table
+        .rules
+        .iter()
+        .zip(&counters.rules)
+        .filter(|it| !it.0.is_breakpoint())
+        .map(outcome)
+        .collect()
 }
 
 fn links(run: &Circumstances, lateness: &Lateness) -> Vec<LinkOutcome> {

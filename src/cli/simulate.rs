@@ -55,6 +55,10 @@ pub(super) fn run(args: &SimulateArgs) -> ExitCode {
         }
     };
     status::put_painted(&compiled.warnings.render(color));
+    if !compiled.table.steps.is_empty() {
+        let why = "steps react to a cluster, which a capture cannot do";
+        return fail(&args.rules, &Error::input_with_hint(why, "leave `steps` out"));
+    }
     if compiled.table.protocol.is_none() && compiled.table.needs_messages() {
         let why = "events and the current leader need a protocol, since no node can be asked";
         return fail(&args.rules, &Error::input_with_hint(why, "add `protocol:` to `cluster`"));

@@ -54,6 +54,7 @@ impl Control<'_> {
             self.warn(ASKING.into());
         }
         for (turn, watched) in self.reported.roles.changes(&reports) {
+            self.sequence.turned = Some(turn.as_message(Group::ONLY).0);
             self.attached.order(Order::Hear(Turned { at, turn, watched, group: Group::ONLY }))?;
             if let Turn::LeaderElected { node, .. } = turn {
                 let name = self.attached.table.nodes[usize::from(node.0)].name.clone();

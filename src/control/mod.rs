@@ -21,6 +21,7 @@ mod selecting;
 pub mod session;
 pub mod signal_requests;
 pub mod status;
+mod steps;
 mod suspend;
 mod switching;
 
@@ -142,6 +143,7 @@ pub fn apply<T>(
         run.controller.map(|_| Table { rules: Vec::new(), faults: Vec::new(), ..table.clone() });
     let scheduled = idle.as_ref().unwrap_or(&table);
     let disturb = Disturb::new(scheduled, run.host.as_ref())?;
+    steps::check(&table, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
     let written = run.end_of(scheduled);
@@ -192,6 +194,7 @@ pub fn apply<T>(
         activations: Activations::default(),
         awaited: Awaited::default(),
         selecting: Selecting::default(),
+        sequence: steps::Sequence::new(&attached.table),
         attached,
         disturb,
         server,
@@ -224,6 +227,7 @@ struct Control<'a> {
     activations: Activations,
     awaited: Awaited,
     selecting: Selecting,
+    sequence: steps::Sequence,
     look: PeriodicChecks,
     reported: Reported,
     end: End,
@@ -291,10 +295,9 @@ impl Control<'_> {
                 return Ok(());
             }
             let left = self.end.at.map_or(TICK, |until| until.saturating_sub(now));
-            let due = self
-                .disturb
-                .poll_at()
-                .map_or(TICK, |at| (self.attached.start + at).saturating_sub(now));
+            let due =
+                [self.disturb.poll_at(), self.sequence.poll_at(self.t())].into_iter().flatten();
+            let due = due.min().map_or(TICK, |at| (self.attached.start + at).saturating_sub(now));
             let wait = left.min(TICK).min(due).max(Nanos::from_millis(1));
             poller.wait(wait).map_err(unable)?;
             while let Some(signal_request) = self.signal_requests.next() {
@@ -324,6 +327,7 @@ impl Control<'_> {
             self.select_links();
             self.follow(false)?;
             self.disturb()?;
+            self.take_steps()?;
             if self.look_after(clock::now_ns())? {
                 return Ok(());
             }
@@ -335,7 +339,10 @@ impl Control<'_> {
     fn is_over(&self, now: Nanos) -> bool {
         let held = self.attached.counters.totals.held.get();
         let given = self.run.lasts.is_some();
-        if self.run.behind.is_some() && !given {
+        if self.sequence.has_stopped() {
+            return true;
+        }
+        if (self.run.behind.is_some() || !self.sequence.is_done()) && !given {
             return false;
         }
         let busy = held > 0 || self.disturb.is_busy();
@@ -472,6 +479,7 @@ impl Control<'_> {
             let all = until.saturating_sub(self.attached.start).as_secs_f64();
             if all > 0.0 { t.as_secs_f64() / all } else { 1.0 }
         });
+        let (left, share) = self.sequence.share(table).map_or((left, share), |it| (None, Some(it)));
         let name = |node: NodeId| table.nodes[usize::from(node.0)].name.clone();
         let leader = self.leads().map(|(node, term)| (name(node), term));
         let Some(line) = beside(&Progress { left, share, active, leader }) else { return false };
@@ -525,6 +533,7 @@ impl Control<'_> {
     fn finish<T>(mut self, finish: impl FnOnce(RulesEnded) -> T) -> T {
         // High priority until `detach`, which asks for it itself.
         let hurry = RaisedPriority::begin();
+        self.abandon_steps();
         self.settle();
         self.look_at_last();
         // This closes the control socket, so no rule is switched from here on.
@@ -577,8 +586,13 @@ pub(crate) fn end_of(table: &Table, lasts: Option<Nanos>) -> Option<Nanos> {
         return lasts;
     }
     // A rule that triggers a fault or waits for an event is armed for as long as it takes.
-    let rules = table.rules.iter().filter(|rule| rule.trigger().is_none() && rule.on.is_none());
+    let rules = table.own_rules().iter().filter(|it| it.trigger().is_none() && it.on.is_none());
     let rules = rules.map(|rule| rule.window.end());
-    let faults = table.faults.iter().map(|fault| fault.window.end_of_fault(fault.action));
-    rules.chain(faults).max().filter(|end| *end < Nanos::MAX)
+    let faults = table.own_faults().iter().map(|fault| fault.window.end_of_fault(fault.action));
+    let ends = rules.chain(faults);
+    if !table.steps.is_empty() {
+        // The steps are waited for, and rules without an end last as long as they do.
+        return Some(ends.filter(|end| *end < Nanos::MAX).max().unwrap_or_default());
+    }
+    ends.max().filter(|end| *end < Nanos::MAX)
 }

@@ -3,11 +3,12 @@
 use super::Control;
 use crate::attach::attached::address_changes::RESTART;
 use crate::datapath::mailbox::Report;
-use crate::engine::{Silenced, Turned};
+use crate::engine::{Edge, Silenced, Turned};
 use crate::nemesis::{Happened, ON_WIRE};
 use crate::observe::Turn;
 use crate::packet::NodeId;
 use crate::results::gap::Missing;
+use crate::rules::table::Rule;
 use raftq_common::clock;
 
 impl Control<'_> {
@@ -28,6 +29,8 @@ impl Control<'_> {
         match report {
             // The controller applies the faults.
             Report::Silenced(_) | Report::SilenceOver(..) if self.run.controller.is_some() => {}
+            Report::Reached(reached) => self.reached(reached),
+            Report::Edge(edge) if self.is_of_breakpoint(edge) => self.activated(edge),
             Report::Edge(edge) => {
                 self.status.edge(edge, &self.attached.table);
                 if let Some(rule) = self.attached.table.rules.get(usize::from(edge.rule)) {
@@ -66,8 +69,13 @@ impl Control<'_> {
         }
     }
 
+    fn is_of_breakpoint(&self, edge: Edge) -> bool {
+        self.attached.table.rules.get(usize::from(edge.rule)).is_some_and(Rule::is_breakpoint)
+    }
+
     /// A message showed that something changed, such as the leader.
     fn turned(&mut self, turned: &Turned) {
+        self.sequence.turned = Some(turned.turn.as_message(turned.group).0);
         let name = |node: NodeId| self.attached.table.nodes[usize::from(node.0)].name.clone();
         let (what, node) = match turned.turn {
             Turn::LeaderElected { node, term } => {
@@ -93,6 +101,7 @@ impl Control<'_> {
             let t = clock::now_ns().saturating_sub(self.attached.start);
             self.status.violated(&said);
             self.announce(&Happened::rule(t, "invariants", &said));
+            self.stop_steps("an invariant is violated");
         }
     }
 }

@@ -164,7 +164,8 @@ impl<'a> Control<'a> {
     ) -> Result<Option<Response>, Error> {
         let t = self.t();
         let refused = |(why, hint): Unable| Response::error(409, &why, hint);
-        let rule = self.tables.switches.file().rules.iter().position(|rule| rule.name == name);
+        let rule =
+            self.tables.switches.file().own_rules().iter().position(|rule| rule.name == name);
         if let Some(i) = rule {
             return Ok(match self.switched(t, i, switch) {
                 Ok(to) => {
@@ -234,7 +235,7 @@ impl<'a> Control<'a> {
 
     fn unknown(&self, name: &str) -> Response {
         let file = self.tables.switches.file();
-        let rules = file.rules.iter().map(|rule| rule.name.as_str());
+        let rules = file.own_rules().iter().map(|rule| rule.name.as_str());
         let names: Vec<&str> =
             rules.chain(self.disturb.faults().map(|(_, fault)| fault.name.as_str())).collect();
         let hint = match nearest(name, names.iter().copied()) {
@@ -270,6 +271,7 @@ impl<'a> Control<'a> {
 
     /// Replaces the rules after the file was read again.
     pub(super) fn reread(&mut self, table: Table) -> Result<(), Error> {
+        self.refuse_steps(&table)?;
         let is_bound = |rule: &Rule| rule.words.is_some();
         let bound = |table: &Table| !table.faults.is_empty() || table.rules.iter().any(is_bound);
         if self.disturb.is_meant() || bound(&table) {
@@ -285,6 +287,7 @@ impl<'a> Control<'a> {
 
     /// Replaces the rules in force by rules that a client has loaded.
     fn replace_rules(&mut self, table: Table, asked: PendingRequest) -> Result<(), Error> {
+        self.refuse_steps(&table)?;
         let (run, t) = (self.run, self.t());
         let mut next = self.disturb.successor(&table, &self.tables.switches, t)?;
         let end = run.end_of(&table);
@@ -295,6 +298,13 @@ impl<'a> Control<'a> {
         let former = std::mem::replace(&mut self.tables.switches, switches);
         let ordered = self.order_table(TableCause::Loaded(asked, Box::new(next), end));
         ordered.inspect_err(|_| self.tables.switches = former)
+    }
+
+    fn refuse_steps(&self, table: &Table) -> Result<(), Error> {
+        if table.steps.is_empty() && self.sequence.is_done() {
+            return Ok(());
+        }
+        Err(Error::with_hint("steps are not replaced while raftq runs", "start another raftq"))
     }
 
     /// Whether loaded rules are not in force yet. Until they are, nothing is started.
@@ -351,7 +361,8 @@ impl<'a> Control<'a> {
         for rule in self.status.active_rules(former.table()) {
             self.look.absences.active(rule, table.nodes.len(), at);
         }
-        self.status.now_active(active);
+        let is_rule = |i: &u16| !table.rules[usize::from(*i)].is_breakpoint();
+        self.status.now_active(active.into_iter().filter(is_rule).collect());
         for happened in self.activations.adopted(t, former.table(), former.counters(), &table) {
             self.announce(&happened);
         }

@@ -6,7 +6,7 @@
 //! a row cost one system call.
 
 use super::monitor::MessageReader;
-use crate::engine::{Edge, Prepared, Question, Silenced, SocketOwner, Turned};
+use crate::engine::{Edge, Prepared, Question, Reached, Silenced, SocketOwner, Turned};
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, NodeId};
 use crate::rules::table::Event;
@@ -85,6 +85,8 @@ pub enum Report {
     SilenceOver(u16, NodeId, Nanos),
     /// A message showed that something changed: a term, an election, a leader.
     Turned(Turned),
+    /// A packet that a step waits for has come.
+    Reached(Reached),
     /// Everything held is released.
     Drained(Nanos),
     /// Another host warns of this.

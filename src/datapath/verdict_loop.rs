@@ -307,6 +307,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
             let reports = &self.wiring.reports;
             self.engine.report_turns(|turned| reports.send(Report::Turned(turned)).is_ok());
         }
+        let reports = &self.wiring.reports;
+        self.engine.report_breakpoint(|reached| reports.send(Report::Reached(reached)).is_ok());
     }
 
     /// Starts and ends rules, and releases packets that are due.

@@ -6,12 +6,14 @@ use super::fast_clocks::FastClocks;
 use super::loads::Loads;
 use super::partitions::{Partition, Reachability};
 use super::progress::ProgressLine;
+use super::verdict::Expected;
 use crate::attach::Options;
 use crate::control::after_rules::{Observing, RulesEnded};
 use crate::control::{self, Progress, Run};
 use crate::nemesis::allowed_faults::Reach;
 use crate::nemesis::cluster_host::{ClusterHost, check_offered, leave_out};
 use crate::nemesis::{Happened, Hosted};
+use crate::results::facts::Fact;
 use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -30,8 +32,27 @@ pub(super) struct Disturbed {
     pub(super) partitions: Vec<Partition>,
     pub(super) done: Vec<Happened>,
     pub(super) fast_clocks: FastClocks,
-    /// Whether there were rules for packets.
-    pub(super) cuts: bool,
+    pub(super) cuts: Cuts,
+    /// The commits that steps have expected.
+    pub(super) expected: Vec<Expected>,
+}
+
+/// When links may have been cut, on the rules' clock.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Cuts {
+    /// Since all connections have last worked; `None` without rules for packets.
+    since: Option<Nanos>,
+    /// When a last `heal` began that has waited in vain.
+    until: Option<Nanos>,
+}
+
+impl Cuts {
+    /// For how long, in a fault phase of this length; and for how long they were over at its end.
+    pub(super) fn within(self, length: Nanos) -> (Nanos, Nanos) {
+        let until = self.until.unwrap_or(length);
+        let cut = self.since.map_or(Nanos::ZERO, |since| until.saturating_sub(since));
+        (cut, length.saturating_sub(until))
+    }
 }
 
 impl RunState<'_> {
@@ -45,7 +66,7 @@ impl RunState<'_> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
         let lasts = self.run.scenario.lasts.or_else(|| {
             control::end_of(&table, None)
-                .is_none_or(|end| end == Nanos::ZERO)
+                .is_none_or(|end| end == Nanos::ZERO && table.steps.is_empty())
                 .then(|| last_start(&table) + LASTS)
         });
         let done = RefCell::new(Vec::new());
@@ -54,7 +75,22 @@ impl RunState<'_> {
             reach.replace(Reachability::new(&table));
         }
         let fast_clocks = RefCell::new(FastClocks::new(&table));
+        let since = (!table.rules.is_empty()).then_some(Nanos::ZERO);
+        let cuts = Cell::new(Cuts { since, until: None });
+        let expected = RefCell::new(Vec::new());
         let on_event = |happened: &Happened| {
+            if let Some(Fact::Waited { what, took_ns, came, expected: is_due }) = &happened.fact {
+                let (step, to, took, came) =
+                    (happened.rule.clone(), happened.t, Nanos(*took_ns), *came);
+                expected.borrow_mut().extend(is_due.then_some(Expected { step, to, took, came }));
+                match (what.as_str(), came) {
+                    ("heal", true) => cuts.set(Cuts { since: Some(to), until: None }),
+                    ("heal", false) => {
+                        cuts.set(Cuts { until: Some(to.saturating_sub(took)), ..cuts.get() });
+                    }
+                    _ => {}
+                }
+            }
             fast_clocks.borrow_mut().see(happened);
             reach.borrow_mut().see(happened);
             if happened.was_done() && done.borrow().len() < HAPPENED_MAX {
@@ -108,7 +144,6 @@ impl RunState<'_> {
             attach: Some(&start),
             controller: None,
         };
-        let cuts = !table.rules.is_empty();
         let observing = control::apply(table, &run, RulesEnded::observe)?;
         if recorder.has_failed() {
             let path = recorder.path().display();
@@ -119,7 +154,15 @@ impl RunState<'_> {
         }
         let start = recorder.timeline().rules_start_ns.unwrap_or_default();
         let (done, partitions) = (done.take(), reach.take().partitions(start));
-        Ok(Disturbed { observing, partitions, done, fast_clocks: fast_clocks.take(), cuts })
+        let (cuts, expected) = (cuts.get(), expected.take());
+        Ok(Disturbed {
+            observing,
+            partitions,
+            done,
+            fast_clocks: fast_clocks.take(),
+            cuts,
+            expected,
+        })
     }
 }
 

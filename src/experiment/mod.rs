@@ -7,6 +7,7 @@
 mod attaching;
 mod data_loss;
 mod description;
+mod episodes;
 mod fast_clocks;
 mod fault_phase;
 mod interrupt;
@@ -139,6 +140,10 @@ impl Experiment {
         }
         let rehearsal = self.scenario.rehearse(self.adapter.protocol())?;
         self.check_clients(&rehearsal.table)?;
+        if self.fleet.is_some() && !rehearsal.table.steps.is_empty() {
+            let why = "`steps` need all nodes on one host, where one packet can stop all others";
+            return Err(self.scenario.refuse_rule(why, "leave out --fleet"));
+        }
         check_offered(&rehearsal.table, &self.adapter).map_err(|why| {
             let help = "choose another adapter, add the request to its `admin` section \
                         (adapters/README.md), or mark the rule `optional: true`";
@@ -259,14 +264,7 @@ impl RunState<'_> {
         let sessions = loads::sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
-        let loads = Loads::start(
-            run,
-            &cluster,
-            &host.calls.observe(spread.as_ref().unwrap_or(&sessions)),
-            epoch,
-        )?;
-        let netns = cluster.clients().path();
-        let probe = Probe::start(cluster.size(), &sessions, Some(&netns), epoch)?;
+        let (loads, probe) = self.start_clients(&cluster, &host, &sessions, spread.as_ref())?;
         let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
@@ -276,12 +274,12 @@ impl RunState<'_> {
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
         let from = since(epoch);
-        let Disturbed { observing, done, partitions, fast_clocks, cuts } =
+        let Disturbed { observing, done, partitions, fast_clocks, cuts, expected } =
             self.disturb(attachment, &host, &loads)?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings =
-            Findings { done, fast_clocks, program, partitions, ..Findings::default() };
+            Findings { done, fast_clocks, program, partitions, expected, ..Findings::default() };
         (findings.interrupted, findings.faults_ns) = (observing.interrupted, (from, to));
         let lost = || fleet.as_ref().and_then(Fleet::lost);
         self.enter("healing");
@@ -301,8 +299,13 @@ impl RunState<'_> {
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| undisturbed.within(from, to).starved_ns;
         findings.availability = probe.finish((warming, from), within, starved);
-        let cut_for = Nanos(if cuts { to - from } else { 0 });
-        self.inspect_nodes(&cluster, &sessions, &ended, cut_for, &mut findings)?;
+        self.inspect_nodes(
+            &cluster,
+            &sessions,
+            &ended,
+            cuts.within(Nanos(to - from)),
+            &mut findings,
+        )?;
         findings.lost = lost();
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = observing.finish();
@@ -336,6 +339,24 @@ impl RunState<'_> {
         Ok(Summary::new(run, outcome, findings, timeline))
     }
 
+    /// Starts the loads, which call through `spread` if there is such a way, and the probe.
+    fn start_clients(
+        &self,
+        cluster: &Arc<Cluster>,
+        host: &ClusterHost,
+        sessions: &Sessions,
+        spread: Option<&Sessions>,
+    ) -> Result<(Loads, Probe), Error> {
+        let (run, epoch, gate) = (self.run, self.epoch, episodes::Gate::default());
+        let observed = host.calls.observe(spread.unwrap_or(sessions));
+        let loads = Loads::start(run, cluster, &gate.before(&observed), epoch)?;
+        let netns = cluster.clients().path();
+        let probe = Probe::start(cluster.size(), &gate.before(sessions), Some(&netns), epoch)?;
+        let episodes = episodes::Episodes::new(run, cluster, (probe.successes(), gate), epoch);
+        host.judge.get_or_init(|| Arc::new(episodes));
+        Ok((loads, probe))
+    }
+
     /// Stops the clients, and reads all keys.
     fn read_back(
         &self,
@@ -349,6 +370,7 @@ impl RunState<'_> {
         let limit = match findings.recovery {
             _ if findings.is_dead => READ_BACK_DEAD,
             None => READ_BACK_SHORT,
+            Some(_) if !findings.has_recovered() => READ_BACK_MAX / 5,
             Some(_) => READ_BACK_MAX,
         };
         let marker = marker.filter(|_| !findings.is_dead && findings.recovery.is_some());
@@ -370,12 +392,12 @@ impl RunState<'_> {
         cluster: &Cluster,
         sessions: &Sessions,
         ended: &[LoadResults],
-        cut_for: Nanos,
+        cuts: (Nanos, Nanos),
         findings: &mut Findings,
     ) -> Result<(), Error> {
         let has_recovered = findings.has_recovered();
         if findings.recovery.is_some() && self.run.wants(CheckName::Rejoins) {
-            findings.rejoined = Some(self.rejoins(cluster, sessions, cut_for, has_recovered)?);
+            findings.rejoined = Some(self.rejoins(cluster, sessions, cuts, has_recovered)?);
         }
         if has_recovered {
             findings.replicas = replicas::check(self.run, cluster, sessions, ended)?;

@@ -76,10 +76,16 @@ impl Reachability {
     pub(super) fn new(table: &Table) -> Self {
         let rules = table.rules.iter().enumerate().map(|(place, rule)| {
             let is_harmless = |action: &Action| {
-                use Action::{Accept, Delay, Duplicate, Mark, Reorder, Trigger};
+                use Action::{Accept, Breakpoint, Delay, Duplicate, Mark, Reorder, Trigger};
                 matches!(
                     action,
-                    Accept | Delay(_) | Duplicate(_) | Mark(_) | Reorder(_) | Trigger(_)
+                    Accept
+                        | Breakpoint
+                        | Delay(_)
+                        | Duplicate(_)
+                        | Mark(_)
+                        | Reorder(_)
+                        | Trigger(_)
                 )
             };
             let accepts_all =

@@ -72,13 +72,14 @@ struct Inspection<'a> {
 }
 
 impl RunState<'_> {
-    /// Waits until all members are back. `cut_for` is the longest that links may have been cut.
+    /// Waits until all members are back. `cut_for` is the longest that links may have been cut,
+    /// and `healed_for` how long a step has already waited for them.
     /// Unless the cluster `has_recovered`, only nodes that have exited are reported.
     pub(super) fn rejoins(
         &self,
         cluster: &Cluster,
         sessions: &Sessions,
-        cut_for: Nanos,
+        (cut_for, healed_for): (Nanos, Nanos),
         has_recovered: bool,
     ) -> Result<Rejoined, Error> {
         // After a cut, TCP may stay silent for as long again.
@@ -88,6 +89,8 @@ impl RunState<'_> {
         let mut nodes =
             Inspection { cluster, sessions, since: clock::now_ns().into(), is_written: false };
         let (mut began, mut is_announced) = (since(self.epoch), false);
+        // That step may have waited for a restart first, so only a part of its time counts.
+        began -= healed_for.min(self.recovery_limit()).0 * 3 / 4;
         let absences = loop {
             if let Some(now) = self.mend(cluster)? {
                 (began, nodes.since) = (now, clock::now_ns().into());

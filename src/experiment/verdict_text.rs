@@ -19,6 +19,9 @@ const DONE_MAX: usize = 12;
 /// The shortest time without a write, ns, that is recorded in summaries that have no limit.
 const FORMER_LIMIT: u64 = 150_000_000;
 
+/// The most optional rules that are listed.
+const OPTIONAL_MAX: usize = 12;
+
 /// The whole text; its last lines are the verdict.
 #[must_use]
 pub fn text(summary: &Summary, color: bool) -> String {
@@ -40,12 +43,23 @@ fn disturbed(text: &mut String, summary: &Summary) {
     let took = seconds(to.saturating_sub(from));
     let Summary { nodes, adapter, network, done, .. } = summary;
     let _ = writeln!(text, "\nDone to {nodes} nodes of {adapter} in {took:.1} s:");
-    for rule in &network.rules {
+    // Steps may have hundreds of rules.
+    let skipped =
+        network.rules.iter().filter(|it| it.optional).count().saturating_sub(OPTIONAL_MAX);
+    let mut optional = 0;
+    let shown = network.rules.iter().filter(|rule| {
+        optional += usize::from(rule.optional);
+        !rule.optional || optional <= OPTIONAL_MAX
+    });
+    for rule in shown {
         let _ = writeln!(
             text,
             "  \"{}\": active {}x, {} packets matched, {} acted on",
             rule.name, rule.activations, rule.matched, rule.acted
         );
+    }
+    if skipped > 0 {
+        let _ = writeln!(text, "  and {skipped} more rules, in summary.json");
     }
     for one in done.iter().take(DONE_MAX) {
         let _ = writeln!(text, "  {:.1} s  {one}", one.t.as_secs_f64());

@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(said, "the pattern of rule 1");
         let said = refused(|t| {
             t.rules[0].actions =
-                vec![Action::Hold(Hold { until: Until::Rule(1), reversed: false })];
+                vec![Action::Hold(Hold { until: Until::Rule(1), reversed: false, is_late: false })];
         });
         assert_eq!(said, "an action of rule 1");
         let silence =

@@ -36,10 +36,10 @@ pub enum State {
 }
 
 impl Disturb<'_> {
-    /// The faults that are not triggered by a packet, with their indices.
+    /// The faults that are triggered neither by a packet nor by a step, with their indices.
     pub fn faults(&self) -> impl Iterator<Item = (usize, &Fault)> {
-        let by_packet = |i: usize| self.under_way[i].by_packet;
-        self.faults.iter().enumerate().filter(move |(i, _)| !by_packet(*i))
+        let is_own = |i: usize| !self.under_way[i].by_packet && !self.under_way[i].of_step;
+        self.faults.iter().enumerate().filter(move |(i, _)| is_own(*i))
     }
 
     /// The leader, as far as it is known, and its term if that was read on the wire.

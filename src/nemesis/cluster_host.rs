@@ -2,7 +2,7 @@
 //! what its system offers for them, and records deaths that no rule ordered.
 
 use super::calls::Calls;
-use super::host::{Done, Host, RoleReport};
+use super::host::{Done, Host, Judge, RoleReport};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
 use crate::kernel::process::capabilities::Capability;
@@ -17,12 +17,14 @@ use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The cluster that the experiment started.
 pub(crate) struct ClusterHost {
     cluster: Arc<Cluster>,
     pub(crate) calls: Calls,
+    /// Set once the clients run.
+    pub(crate) judge: OnceLock<Arc<dyn Judge>>,
 }
 
 impl ClusterHost {
@@ -40,7 +42,7 @@ impl ClusterHost {
         let changes = Arc::clone(recorder);
         cluster.on_change(move |change| changed(&changes, &names[change.node], change));
         let calls = Calls::new().map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
-        Ok(Self { cluster: Arc::clone(cluster), calls })
+        Ok(Self { cluster: Arc::clone(cluster), calls, judge: OnceLock::new() })
     }
 }
 
@@ -135,6 +137,15 @@ impl Host for ClusterHost {
         done.map_err(|e| e.to_string())
     }
 
+    fn request(&self, action: ProcessAction, node: usize, via: usize) -> Done {
+        let call = if action == ProcessAction::Remove { Admin::Remove } else { Admin::Transfer };
+        self.cluster.request(call, node, via).map(Some).map_err(|e| e.to_string())
+    }
+
+    fn judge(&self) -> Option<Arc<dyn Judge>> {
+        self.judge.get().cloned()
+    }
+
     fn give_up(&self) {
         self.cluster.give_up();
     }
@@ -155,7 +166,9 @@ impl Host for ClusterHost {
 fn needs(fault: &Fault) -> &'static [Admin] {
     match fault.action {
         ProcessAction::Add => &[Admin::Add],
-        ProcessAction::Remove if !fault.window.is_bounded() => &[Admin::Remove],
+        ProcessAction::Remove if !fault.window.is_bounded() && !fault.window.by_switch() => {
+            &[Admin::Remove]
+        }
         ProcessAction::Remove | ProcessAction::Replace => &[Admin::Remove, Admin::Add],
         ProcessAction::Transfer => &[Admin::Transfer],
         ProcessAction::Compact => &[Admin::Compact],

@@ -9,6 +9,7 @@ use crate::kernel::process::capabilities::{self, Capability, limit_thread};
 use crate::kernel::recovery::record;
 use crate::rules::host_faults::{Activation, HostAction};
 use crate::rules::table::ProcessAction;
+use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use raftq_harness::system::NodeStatus;
 use std::io;
@@ -31,6 +32,16 @@ impl From<NodeStatus> for RoleReport {
     }
 }
 
+/// Judges a cluster while its steps are taken.
+pub trait Judge: Send + Sync {
+    /// Whether a write was acknowledged that was sent at this time of the host's clock, or later.
+    fn has_committed(&self, since: Nanos) -> bool;
+
+    /// Waits until all members are back, and looks for violations. Returns why the steps should not
+    /// go on, if so. Gives up soon after `stop` is set.
+    fn heal(&self, stop: &AtomicBool) -> Result<(), String>;
+}
+
 /// A cluster that raftq can ask and act on. Nodes are indexed as in the table.
 pub trait Host: Send + Sync {
     /// The leader, as last reported. Must not wait.
@@ -51,6 +62,16 @@ pub trait Host: Send + Sync {
     fn inject(&self, _fault: &Activation, _node: usize, _undo: bool) -> Done {
         Err("raftq did not start it".into())
     }
+    /// Asks the node `via` once for an action on `node`, and does not wait for its effect.
+    fn request(&self, _action: ProcessAction, _node: usize, _via: usize) -> Done {
+        Err("raftq did not start it".into())
+    }
+
+    /// What judges the cluster between steps, if raftq drives its clients.
+    fn judge(&self) -> Option<Arc<dyn Judge>> {
+        None
+    }
+
     /// Gives up everything that is still under way.
     fn give_up(&self) {}
     /// The calls of the clients, if raftq drives them.
@@ -100,6 +121,8 @@ pub struct Job {
     pub node: usize,
     /// Whether the action is to be undone.
     pub undo: bool,
+    /// The node that is only asked for it, once.
+    pub via: Option<usize>,
 }
 
 impl Job {
@@ -111,7 +134,7 @@ impl Job {
     }
 
     /// Whether it waits for the cluster, or for a node that may be slow.
-    fn is_slow(&self) -> bool {
+    pub(super) fn is_slow(&self) -> bool {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
         if self.host.is_some() {
             return self.action == ProcessAction::Host(HostAction::Command);
@@ -120,6 +143,9 @@ impl Job {
     }
 
     fn perform(&self, host: &dyn Host) -> Done {
+        if let Some(via) = self.via {
+            return host.request(self.action, self.node, via);
+        }
         match (&self.host, self.undo) {
             (Some(fault), undo) => host.inject(fault, self.node, undo),
             (None, false) => host.act(self.action, self.node),
@@ -134,6 +160,7 @@ impl Job {
 pub struct Worker {
     quick: Lane,
     slow: Lane,
+    requests: Lane,
     host: Arc<dyn Host>,
     over: Arc<AtomicBool>,
     done: Receiver<(Job, Done)>,
@@ -147,15 +174,20 @@ impl Worker {
         let over = Arc::new(AtomicBool::new(false));
         let lane = |name, sender| Lane::start(name, host, &over, sender);
         let quick = lane("raftq-faults", sender.clone())?;
-        let slow = lane("raftq-slow", sender)?;
-        Ok(Self { quick, slow, host: Arc::clone(host), over, done, open: 0 })
+        let slow = lane("raftq-slow", sender.clone())?;
+        let requests = lane("raftq-requests", sender)?;
+        Ok(Self { quick, slow, requests, host: Arc::clone(host), over, done, open: 0 })
     }
 
     /// Hands over the jobs of one fault. Those of hosts are done at the same time, others one after
     /// the other. The number of jobs is bounded by that of the table's faults and nodes.
     pub fn order(&mut self, jobs: &[Job]) {
         for batch in jobs.chunk_by(|one, _| one.host.is_some()) {
-            let lane = if batch[0].is_slow() { &self.slow } else { &self.quick };
+            let lane = match &batch[0] {
+                Job { via: Some(_), .. } => &self.requests,
+                job if job.is_slow() => &self.slow,
+                _ => &self.quick,
+            };
             let taken = lane.jobs.as_ref().is_some_and(|jobs| jobs.send(batch.to_vec()).is_ok());
             self.open += if taken { batch.len() } else { 0 };
         }
@@ -283,7 +315,7 @@ mod tests {
     }
 
     fn job(action: ProcessAction) -> Job {
-        Job { fault: 0, action, host: None, node: 0, undo: false }
+        Job { via: None, fault: 0, action, host: None, node: 0, undo: false }
     }
 
     #[test]

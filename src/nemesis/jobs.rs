@@ -22,13 +22,15 @@ impl Disturb<'_> {
             let (rule, seed) = (name.clone(), binding::choice(&self.names[node], choice, 0));
             let host =
                 host.clone().map(|fault| Activation { rule, fault, seed, optional: *optional });
-            Job { fault: i, action: *action, host, node, undo }
+            Job { fault: i, action: *action, host, node, undo, via: self.under_way[i].via }
         };
         let jobs: Vec<Job> = nodes.iter().map(job).collect();
         // A node that is back by another action than the end of its crash is not silent any more.
         for job in jobs.iter().filter(|job| job.revives()) {
             (0..self.faults.len()).for_each(|fault| self.end_silence(fault, job.node));
         }
+        let slow = jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
+        self.slow_jobs.extend(slow.map(|job| (job.fault, job.node)));
         if let Some(worker) = &mut self.worker {
             worker.order(&jobs);
         }
@@ -40,6 +42,9 @@ impl Disturb<'_> {
             // A node that crashed is silent until it is started again.
             let lasts = job.action.takes_host_down() && !job.undo && result.is_ok();
             let done = result.is_ok();
+            if let Some(at) = self.slow_jobs.iter().position(|it| *it == (job.fault, job.node)) {
+                self.slow_jobs.swap_remove(at);
+            }
             self.note_done(t, &job, result);
             if done {
                 self.forget_leader(&job);
@@ -55,6 +60,7 @@ impl Disturb<'_> {
         use ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
         let goes_on = matches!(job.action, Pause | Resume | Start | Transfer | Defragment)
             || job.undo
+            || job.via.is_some()
             || job.action.impairs_host();
         self.seen.take_if(|(node, _)| *node == job.node && !goes_on);
     }
@@ -65,6 +71,7 @@ impl Disturb<'_> {
         let undone = job.action.undone_by().unwrap_or("undone");
         let what = match (&result, job.undo) {
             (Err(why), _) => format!("{node}: {why}"),
+            (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
             (Ok(Some(remark)), true) if job.host.is_some() => format!("{node} {undone}: {remark}"),
             (Ok(_), true) => format!("{node} {undone}"),
             (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),

@@ -22,6 +22,7 @@ pub mod host;
 mod jobs;
 mod reload;
 pub mod schedule;
+mod steps;
 pub mod switches;
 
 use crate::datapath::mailbox::Order;
@@ -33,6 +34,7 @@ use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::Table;
 use crate::rules::table::binding::Draws;
+use crate::rules::table::steps::Step;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
 use allowed_faults::Reach;
@@ -74,6 +76,12 @@ struct UnderWay {
     silent: Vec<usize>,
     /// Whether a client has switched it on by name.
     by_name: bool,
+    /// Whether it belongs to a step, which may never come.
+    of_step: bool,
+    /// The nodes that a step has ordered it for, until the step ends it.
+    ordered: NodeBits,
+    /// The node that is only asked for it.
+    via: Option<usize>,
 }
 
 /// What has to be done to the cluster, and what was done.
@@ -101,6 +109,8 @@ pub struct Disturb<'a> {
     /// The leader and its term, as read on the wire.
     seen: Option<(usize, u64)>,
     draws: Draws,
+    /// The fault and the node of each slow job that is not done yet.
+    slow_jobs: Vec<(usize, usize)>,
 }
 
 /// The leader, and how it is known.
@@ -150,7 +160,7 @@ impl<'a> Disturb<'a> {
         }
         let is_heard = table.protocol.is_some();
         let is_known = is_heard || hosted.is_some_and(|hosted| hosted.host.knows_leader());
-        if !is_known && schedule.needs_roles() {
+        if !is_known && (schedule.needs_roles() || table.steps.all.iter().any(Step::needs_leader)) {
             return Err(Error::with_hint(
                 "raftq cannot find out which node is the leader",
                 "set the protocol of its nodes: `protocol: etcd` in `cluster`; or let raftq ask \
@@ -176,6 +186,7 @@ impl<'a> Disturb<'a> {
             next_look: Nanos::ZERO,
             seen: None,
             draws: Draws::default(),
+            slow_jobs: Vec::new(),
         })
     }
 
@@ -355,7 +366,7 @@ impl<'a> Disturb<'a> {
         self.note_fact(t, &fault.name, &what, names, fact);
         self.under_way[i].times += 1;
         self.order(i, &nodes, false);
-        if fault.action.undone_by().is_some() {
+        if fault.action.undone_by().is_some() && self.under_way[i].via.is_none() {
             self.under_way[i].victims = nodes;
         } else {
             self.under_way[i].by_name = false;
@@ -410,9 +421,11 @@ impl<'a> Disturb<'a> {
         self.wait_for_jobs(t);
         for (i, fault) in self.faults.iter().enumerate() {
             // If a packet triggers the fault, the result reports its rule as never matched instead.
-            let UnderWay { by_packet, awaits_silence, .. } = &self.under_way[i];
-            let missed =
-                !by_packet && !fault.optional && !self.schedule.has_started(Scheduled::Fault(i));
+            let UnderWay { by_packet, awaits_silence, of_step, .. } = &self.under_way[i];
+            let missed = !by_packet
+                && !of_step
+                && !fault.optional
+                && !self.schedule.has_started(Scheduled::Fault(i));
             if missed || *awaits_silence {
                 let cause = format!("`{}` was never done: its time did not come", fault.name);
                 self.failures.push(Gap::new(Missing::Fault, cause, (0.0, t.as_secs_f64())));
@@ -484,7 +497,8 @@ impl UnderWay {
     fn new(table: &Table, fault: usize) -> Self {
         let rule = table.rule_that_triggers(fault);
         let awaited = rule.is_some_and(|rule| !rule.optional);
-        Self { by_packet: rule.is_some(), awaited, ..Self::default() }
+        let of_step = fault >= table.own_faults().len();
+        Self { by_packet: rule.is_some(), awaited, of_step, ..Self::default() }
     }
 }
 

@@ -74,6 +74,18 @@ pub enum Fact {
         #[serde(default, skip_serializing_if = "is_false")]
         failed: bool,
     },
+    /// A step has ended its wait.
+    Waited {
+        /// For what: an event, `message`, `commit`, `time` or `heal`.
+        what: String,
+        /// For how long.
+        took_ns: u64,
+        /// Whether it has come within the time limit.
+        came: bool,
+        /// Whether it had to.
+        #[serde(default, skip_serializing_if = "is_false")]
+        expected: bool,
+    },
     /// The state of a node's process has changed.
     State {
         /// The new state.

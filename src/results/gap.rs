@@ -37,6 +37,8 @@ pub enum Missing {
     Events,
     /// A fault was not applied, or did not reach the program.
     Fault,
+    /// The remaining steps were left out.
+    Steps,
     /// A fault was not undone, or did more than its rule says.
     Healing,
     /// It is unknown whether a fault caused the exit of a node.
@@ -75,6 +77,7 @@ impl Missing {
             | Self::Packets
             | Self::Events
             | Self::Fault
+            | Self::Steps
             | Self::Healing
             | Self::ExitCause
             | Self::History

@@ -98,6 +98,8 @@ impl RunRecord {
             .or_else(undecided)
             .unwrap_or((RunVerdict::Holds, None));
         let gaps = preventing()
+            // A violation ends the steps.
+            .filter(|gap| gap.missing != Missing::Steps || verdict != RunVerdict::Violated)
             .filter(|gap| !matches!(gap.missing, Missing::Control | Missing::Match))
             .map(|gap| Finding {
                 check: RUN.into(),

@@ -155,7 +155,7 @@ pub fn schema() -> String {
             "skew": { "type": "number", "minimum": 0 },
             "mix": { "type": "object", "additionalProperties": whole(0) },
             "value_size": { "type": ["string", "integer"], "examples": ["64KiB"] },
-            "think": duration, "timeout": duration, "sticky": { "type": "boolean" },
+            "think": duration, "timeout": duration, "sticky": { "enum": [true, false, "half"] },
         },
     });
     for setting in workloads::ALL.iter().flat_map(|workload| workload.description().settings) {
@@ -201,6 +201,8 @@ pub fn schema() -> String {
             "nodes": { "$ref": "../../rules/schema.json#/properties/nodes" },
             "phases": { "$ref": "../../rules/schema.json#/properties/phases" },
             "rules": { "oneOf": [{ "type": "string" }, rules] },
+            "steps": { "$ref": "../../rules/schema.json#/properties/steps" },
+            "rounds": whole(1),
             "checks": { "type": "array", "items": check }, "progress": progress,
             "elections": elections,
             "recovers_within": duration, "available_within": duration,

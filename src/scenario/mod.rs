@@ -25,6 +25,7 @@ use crate::yaml::document;
 use file::{CheckWord, RulesAt, ScenarioFile};
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
+use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{Settings, Workload};
 use std::fmt::Write;
@@ -114,8 +115,8 @@ pub struct Load {
     pub think: Nanos,
     /// The time after which a client gives up an operation.
     pub timeout: Nanos,
-    /// Whether a client stays with its node, whatever the node answers.
-    pub sticky: bool,
+    /// Which clients stay with their node after a failure.
+    pub sticky: Sticky,
     /// The number of operations after which a new key replaces a key; limits the cost of checks.
     pub per_key: u32,
     /// Values are filled up to this many bytes.

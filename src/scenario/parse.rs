@@ -13,6 +13,7 @@ use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
+use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{self, Settings, Unit, Workload};
 
@@ -28,6 +29,8 @@ const KEYS: &[&str] = &[
     "nodes",
     "phases",
     "rules",
+    "steps",
+    "rounds",
     "checks",
     "recovers_within",
     "available_within",
@@ -74,7 +77,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
     let cluster = reader.field(&object, "cluster", cluster);
     let loads = reader.field(&object, "load", loads);
     let rules = rules_at(reader, &object);
-    for key in ["groups", "nodes", "phases"] {
+    for key in ["groups", "nodes", "phases", "steps", "rounds"] {
         let beside = matches!(rules, RulesAt::File(_));
         if let Some(at) = object.key(key).filter(|_| beside) {
             let message = format!("`{key}` cannot be combined with rules in another file");
@@ -264,7 +267,7 @@ fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {
         let message = "without any time every operation fails";
         reader.report(Diagnostic::error(message).at(at).help("write `timeout: 1s`"));
     }
-    let sticky = reader.field(&object, "sticky", Reader::boolean).is_some_and(|flag| flag.value);
+    let sticky = reader.field(&object, "sticky", sticky).unwrap_or_default();
     let at = workload.as_ref().map(|word| word.span);
     let workload = workload?.value;
     let mix = reader.field(&object, "mix", |r, node| mix(r, node, workload)).unwrap_or_default();
@@ -305,6 +308,13 @@ fn settings(reader: &mut Reader<'_>, load: &Object<'_>, workload: &dyn Workload)
         (setting.key, value.unwrap_or(setting.default))
     });
     values.collect()
+}
+
+fn sticky(reader: &mut Reader<'_>, node: &Node) -> Option<Sticky> {
+    match &node.value {
+        Value::Scalar { text, .. } if is_word(text, "half") => Some(Sticky::Half),
+        _ => Some(if reader.boolean(node)?.value { Sticky::All } else { Sticky::None }),
+    }
 }
 
 fn value_size(reader: &mut Reader<'_>, node: &Node) -> Option<At<u32>> {

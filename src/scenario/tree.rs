@@ -14,7 +14,7 @@ impl Scenario {
     pub fn tree(&self) -> Value {
         let mut tree = read(&self.source);
         if let Some(mut file) = self.rule_file.as_ref().map(read) {
-            for key in ["groups", "nodes", "phases", "rules"] {
+            for key in ["groups", "nodes", "phases", "rules", "steps", "rounds"] {
                 tree[key] = file[key].take();
             }
         }
@@ -63,7 +63,7 @@ fn convert(node: &Node, has_names: bool) -> Value {
         document::Value::Map(all) => {
             let entry = |(key, value): &(document::Key, Node)| {
                 let word = key.text.to_lowercase().replace(['-', ' '], "_");
-                let value = convert(value, matches!(word.as_str(), "groups" | "nodes"));
+                let value = convert(value, matches!(word.as_str(), "groups" | "nodes" | "let"));
                 (if has_names { key.text.clone() } else { word }, value)
             };
             all.iter().map(entry).collect()

@@ -32,6 +32,7 @@ macro_rules! fixtures {
 }
 
 fixtures! {
+    steps,
     payloads_that_are_too_short,
     a_bottleneck_that_nothing_passes,
     rules_that_come_back_at_once,

@@ -26,6 +26,7 @@ mod site_doctor;
 mod site_find;
 mod site_once;
 mod site_record;
+mod steps;
 mod switch;
 mod switch_api;
 mod times;

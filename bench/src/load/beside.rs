@@ -96,7 +96,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         timeout: Duration::from_secs(1),
         earlier: 0,
         settings: [].into(),
-        sticky: false,
+        sticky: raftq_harness::clients::Sticky::None,
         per_key: 200,
         seed: 1,
         epoch: now(),

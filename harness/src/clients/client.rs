@@ -1,7 +1,7 @@
 //! One client: when it calls, what it records, and how it continues after failures.
 
 use super::counts::Tally;
-use super::plan::{Shared, nanos};
+use super::plan::{Shared, Sticky, nanos};
 use crate::clock::now;
 use crate::history::{Event, Kind};
 use crate::number::to_u32;
@@ -16,6 +16,9 @@ use std::time::Duration;
 /// without a pause the client would loop over nodes that are down.
 const REST: Duration = Duration::from_millis(10);
 
+/// After this many successes a client of [`Sticky::Half`] tries the next node.
+const SPREAD: u64 = 50;
+
 /// One client.
 pub(super) struct Client<'s> {
     shared: &'s Shared,
@@ -24,6 +27,9 @@ pub(super) struct Client<'s> {
     number: u64,
     process: u64,
     node: usize,
+    successes: u64,
+    /// Whether it has tried the node of another client since its last success.
+    was_sent: bool,
     session: Option<Box<dyn Session>>,
     tally: Tally,
 }
@@ -41,6 +47,8 @@ impl<'s> Client<'s> {
             number: i as u64,
             process: i as u64,
             node: i % plan.nodes.len().max(1),
+            successes: 0,
+            was_sent: false,
             session: None,
             tally: Tally::new(),
         }
@@ -95,7 +103,7 @@ impl<'s> Client<'s> {
             }
         }
         let Some(mut session) = self.session.take() else {
-            self.move_on();
+            self.move_on(false);
             return false;
         };
         let begin = now();
@@ -134,7 +142,14 @@ impl<'s> Client<'s> {
             self.process = shared.processes.fetch_add(1, Ordering::Relaxed);
         }
         if kind != Kind::Ok || observes {
-            self.move_on();
+            self.move_on(!observes && end.saturating_sub(begin) >= limit * 9 / 10);
+        } else if plan.sticky == Sticky::Half {
+            shared.serving.store(self.node, Ordering::Relaxed);
+            (self.successes, self.was_sent) = (self.successes + 1, false);
+            // Where every node takes calls, the clients would otherwise gather at one.
+            if self.successes.is_multiple_of(SPREAD) {
+                self.move_on(false);
+            }
         }
         kind == Kind::Ok
     }
@@ -145,11 +160,19 @@ impl<'s> Client<'s> {
         }
     }
 
-    /// Closes the connection, and switches to the next node unless the plan is `sticky`.
-    fn move_on(&mut self) {
+    /// Closes the connection, and chooses the node of the next call.
+    fn move_on(&mut self, has_timed_out: bool) {
         self.session = None;
-        if !self.shared.plan.sticky {
-            self.node = (self.node + 1) % self.shared.plan.nodes.len().max(1);
-        }
+        let (plan, serving) = (&self.shared.plan, self.shared.serving.load(Ordering::Relaxed));
+        self.node = match plan.sticky {
+            Sticky::All => self.node,
+            Sticky::Half if has_timed_out && self.number.is_multiple_of(2) => self.node,
+            Sticky::Half if serving != self.node && !self.choices.observes && !self.was_sent => {
+                self.was_sent = true;
+                self.node = serving;
+                return;
+            }
+            Sticky::Half | Sticky::None => (self.node + 1) % plan.nodes.len().max(1),
+        };
     }
 }

@@ -8,7 +8,7 @@ use crate::number::to_usize;
 use crate::system::Session;
 use crate::workloads::{Keys, Settings, Workload};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -34,8 +34,8 @@ pub struct Plan {
     pub think: Duration,
     /// The time limit of an operation.
     pub timeout: Duration,
-    /// Whether a client always uses the same node, whatever that answers.
-    pub sticky: bool,
+    /// Which clients stay with their node after a failure.
+    pub sticky: Sticky,
     /// The number of operations after which a key is replaced.
     pub per_key: u64,
     /// The values of the workload's own keys.
@@ -48,6 +48,19 @@ pub struct Plan {
     pub netns: Option<PathBuf>,
     /// The nodes' names.
     pub nodes: Vec<String>,
+}
+
+/// Which clients stay with their node after a failure.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Sticky {
+    /// Each goes on at the next node.
+    #[default]
+    None,
+    /// Each goes where another client has just succeeded. But every second one stays with a node
+    /// that does not respond, such as a leader that is cut off.
+    Half,
+    /// Each always uses the same node.
+    All,
 }
 
 impl Plan {
@@ -73,6 +86,8 @@ pub(super) struct Shared {
     /// The number of process numbers in use.
     pub(super) processes: AtomicU64,
     pub(super) answered: AtomicU64,
+    /// The node at which a call has succeeded last.
+    pub(super) serving: AtomicUsize,
     pub(super) unrecorded: AtomicU64,
     pub(super) tally: Mutex<Tally>,
 }

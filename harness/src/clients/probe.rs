@@ -76,6 +76,22 @@ pub struct Probe {
     timer: Option<JoinHandle<()>>,
 }
 
+/// The acknowledged writes of a probe.
+#[derive(Debug)]
+pub struct Successes(Arc<Mutex<Seen>>);
+
+impl Successes {
+    /// As [`Probe::first_success_since`].
+    #[must_use]
+    pub fn first_since(&self, t: u64) -> Option<u64> {
+        let seen = lock(&self.0);
+        // Samples are sorted by the time they ended, except for small differences between threads.
+        let slack = nanos(ANSWER_MAX);
+        let late = seen.samples.iter().rev().take_while(|s| s.known.saturating_add(slack) >= t);
+        late.filter(|s| s.ok && s.sent >= t).map(|s| s.known).min()
+    }
+}
+
 /// The schedule of writes.
 #[derive(Debug)]
 struct Pace {
@@ -146,11 +162,13 @@ impl Probe {
     /// Times are in nanoseconds of the run's clock.
     #[must_use]
     pub fn first_success_since(&self, t: u64) -> Option<u64> {
-        let seen = lock(&self.seen);
-        // Samples are sorted by the time they ended, except for small differences between threads.
-        let slack = nanos(ANSWER_MAX);
-        let late = seen.samples.iter().rev().take_while(|s| s.known.saturating_add(slack) >= t);
-        late.filter(|s| s.ok && s.sent >= t).map(|s| s.known).min()
+        self.successes().first_since(t)
+    }
+
+    /// Its acknowledged writes, for other threads.
+    #[must_use]
+    pub fn successes(&self) -> Successes {
+        Successes(Arc::clone(&self.seen))
     }
 
     /// Whether the writes that were sent at `from` or later go on succeeding, and one of them was

@@ -18,8 +18,11 @@ const DONE_MAX: Duration = Duration::from_secs(20);
 /// The time limit of one attempt.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
+/// The time limit of a request whose result does not matter.
+const REQUEST_MAX: Duration = Duration::from_millis(100);
+
 /// The pause between two attempts.
-const AGAIN: Duration = Duration::from_millis(200);
+const AGAIN: Duration = Duration::from_millis(50);
 
 /// How long a node may take to become leader after the call that transfers leadership was answered.
 const LEADS_WITHIN: Duration = Duration::from_secs(2);
@@ -66,13 +69,29 @@ impl Cluster {
             return Err(Error::new(format!("{} already belongs to the cluster", self.name(i))));
         }
         self.wipe(i)?;
-        self.administer(call, i)?;
-        {
+        let has_started = std::cell::Cell::new(false);
+        let mut start = || {
+            if !has_started.replace(true) {
+                let mut node = self.node(i);
+                (node.member, node.joined) = (true, true);
+                drop(node);
+                self.restart(i)?;
+            }
+            Ok(())
+        };
+        // A single member may need the new one to commit the change.
+        let added = if self.members().len() == 1 {
+            self.repeat(call, i, REQUEST_MAX * 3, &mut start)
+        } else {
+            self.administer(call, i)
+        };
+        if let Err(error) = added {
             let mut node = self.node(i);
-            (node.member, node.joined) = (true, true);
-            node.note("added to the cluster")?;
+            (node.member, node.leaving) = (false, has_started.get());
+            return Err(error);
         }
-        self.restart(i)?;
+        self.node(i).note("added to the cluster")?;
+        start()?;
         let since = format!("the start of {}", self.name(i));
         self.wait_until_agreed(self.adapter.start_within(), &since).map(drop)
     }
@@ -113,8 +132,70 @@ impl Cluster {
         self.administer(Admin::Compact, i)
     }
 
+    /// Makes a call about node `target` once, at the node `asked`, and describes its result. A
+    /// removal may take effect at any later time, so [`Cluster::restore_members`] has to follow.
+    pub fn request(&self, what: Admin, target: usize, asked: usize) -> Result<String> {
+        let call = format!("{} was asked for `{what}` of {}", self.name(asked), self.name(target));
+        if what == Admin::Remove {
+            let stays = |i: &usize| *i != target && !self.node(*i).leaving;
+            if !self.members().iter().any(stays) {
+                return Ok(format!(
+                    "{} is not removed: it may be the last member",
+                    self.name(target)
+                ));
+            }
+            self.node(target).leaving = true;
+        }
+        let member = self.roles.member(target);
+        let subject = Subject { asked, target, member: member.as_deref() };
+        let ask = || self.adapter.administer(what, &self.places, subject, REQUEST_MAX);
+        Ok(match self.net.clients().inside(ask)?.context(|| call.clone())? {
+            Ok(Response::Refused) => format!("{call}: rejected"),
+            Ok(_) => format!("{call}: done"),
+            Err(Failure::NotDone(why)) => format!("{call}: not done ({why})"),
+            Err(Failure::Unknown(why)) => format!("{call}: unknown ({why})"),
+        })
+    }
+
+    /// The members whose removal was requested.
+    fn leaving(&self) -> Vec<usize> {
+        self.members().into_iter().filter(|&i| self.node(i).leaving).collect()
+    }
+
+    /// Whether there are such members.
+    #[must_use]
+    pub fn has_leaving(&self) -> bool {
+        !self.leaving().is_empty()
+    }
+
+    /// Replaces them. They are stopped only when `has_settled` has returned, since the others may
+    /// need them to learn that the removal is committed.
+    pub fn restore_members(&self, has_settled: impl FnOnce() -> Result<()>) -> Result<()> {
+        let leaving = self.leaving();
+        leaving.iter().try_for_each(|&i| self.administer(Admin::Remove, i))?;
+        has_settled()?;
+        leaving.iter().try_for_each(|&i| self.node(i).leave().map(drop))?;
+        leaving.into_iter().try_for_each(|i| self.add(i))
+    }
+
+    /// Lets them run on, but does not count on them: it is unknown whether they are members.
+    pub fn give_up_leaving(&self) {
+        self.leaving().into_iter().for_each(|i| self.node(i).member = false);
+    }
+
     /// Repeats a call about node `target` until it succeeds.
     pub fn administer(&self, what: Admin, target: usize) -> Result<()> {
+        self.repeat(what, target, CALL_MAX, &mut || Ok(()))
+    }
+
+    /// The same with this time limit for each attempt. Calls `in_doubt` after one without a result.
+    fn repeat(
+        &self,
+        what: Admin,
+        target: usize,
+        limit: Duration,
+        in_doubt: &mut dyn FnMut() -> Result<()>,
+    ) -> Result<()> {
         let deadline = Deadline::after(DONE_MAX);
         let name = self.name(target);
         let mut last = "there is no leader to ask".to_owned();
@@ -122,7 +203,7 @@ impl Cluster {
             if let Some(asked) = self.asked(what, target) {
                 let member = self.roles.member(target);
                 let subject = Subject { asked, target, member: member.as_deref() };
-                let call = || self.adapter.administer(what, &self.places, subject, CALL_MAX);
+                let call = || self.adapter.administer(what, &self.places, subject, limit);
                 let answer = self.net.clients().inside(call)?;
                 let said = |why: &str| format!("{} answered: {why}", self.name(asked));
                 last = match answer.context(|| format!("`{what}` of {name}"))? {
@@ -132,7 +213,8 @@ impl Cluster {
                         return Err(Error::new(why));
                     }
                     Ok(_) => return Ok(()),
-                    Err(Failure::NotDone(why) | Failure::Unknown(why)) => said(&why),
+                    Err(Failure::NotDone(why)) => said(&why),
+                    Err(Failure::Unknown(why)) => in_doubt().map(|()| said(&why))?,
                 };
             }
             if self.has_given_up() {

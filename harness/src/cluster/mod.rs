@@ -383,7 +383,9 @@ impl Cluster {
                     done.push(format!("resumed {}", self.name(i)));
                 }
                 NodeState::Died(_) if !self.is_excused(i) => {}
-                NodeState::Down | NodeState::Died(_) if self.is_member(i) => {
+                NodeState::Down | NodeState::Died(_)
+                    if self.is_member(i) && !self.node(i).leaving =>
+                {
                     self.restart(i)?;
                     done.push(format!("restarted {}", self.name(i)));
                 }

@@ -49,6 +49,19 @@ pub struct Judged {
     pub unread: Option<String>,
 }
 
+/// A commit that a step has expected.
+#[derive(Debug)]
+pub struct Expected {
+    /// The name of the step.
+    pub step: String,
+    /// When its wait ended, on the rules' clock.
+    pub to: Nanos,
+    /// How long it waited.
+    pub took: Nanos,
+    /// Whether the commit came.
+    pub came: bool,
+}
+
 /// All findings, from which the verdict is derived. Times are on the run's clock.
 #[derive(Debug, Default)]
 pub struct Findings {
@@ -82,6 +95,8 @@ pub struct Findings {
     pub lost: Option<String>,
     /// The times in which links were cut or nodes were out, if `progress` is checked.
     pub partitions: Vec<Partition>,
+    /// The commits that steps have expected.
+    pub expected: Vec<Expected>,
     /// Whether even the first write of the run is lost.
     pub is_gone: bool,
     /// Whether all nodes had exited by themselves at the end.
@@ -230,6 +245,9 @@ impl Recording<'_> {
             let progress = liveness::progress(found, within.0, found.faults_ns.1);
             all.push(Checked::new(CheckName::Progress, progress));
         }
+        all.extend(
+            liveness::expected(found, *start).map(|it| Checked::new(CheckName::Progress, it)),
+        );
         if let Some(limits) = scenario.elections {
             let elections = elections::check(limits, found, network.wire.as_ref(), *start);
             all.push(Checked::new(CheckName::Elections, elections));

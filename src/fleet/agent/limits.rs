@@ -131,6 +131,7 @@ impl Allowed {
             | Action::Rate(_)
             | Action::Slot(_)
             | Action::Reject(_)
+            | Action::Breakpoint
             | Action::Hold(_) => self.kind(Kind::Network),
         })
     }

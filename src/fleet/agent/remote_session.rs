@@ -201,6 +201,7 @@ impl Controller for AgentSession<'_> {
             | Report::Started(_)
             | Report::Warned(_)
             | Report::Unseen(_)
+            | Report::Reached(_)
             | Report::Noted(..) => return,
             Report::Drained(_) => HostEvent::Observes,
             Report::Edge(edge) => HostEvent::Edge(*edge),

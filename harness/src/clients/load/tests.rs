@@ -30,7 +30,7 @@ fn plan(workload: &'static dyn Workload) -> Plan {
         timeout: Duration::from_millis(200),
         earlier: 0,
         settings: [].into(),
-        sticky: false,
+        sticky: Sticky::None,
         per_key: 60,
         seed: 7,
         epoch: now(),
@@ -269,7 +269,7 @@ fn stamps_of_a_client_never_go_back() {
 #[test]
 fn a_client_that_is_to_stay_stays_with_its_node() {
     let refusing = always(|| Err(Failure::NotDone("refused".into())));
-    for (sticky, nodes) in [(true, 1), (false, 2)] {
+    for (sticky, nodes) in [(Sticky::All, 1), (Sticky::None, 2)] {
         let plan = Plan { sticky, clients: 1, ..plan(REGISTER) };
         let made = |load: &Load| load.shared.keys.used().len() > 1;
         let ran = run(Plan { per_key: 10, ..plan }, &refusing, made);

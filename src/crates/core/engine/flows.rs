@@ -87,6 +87,8 @@ pub struct Flow {
     /// Whether a RST was sent into it; packets in flight after that may cause another one, which is
     /// not counted.
     pub is_reset: bool,
+    /// The direction whose sender was reset, while its data is held.
+    pub late: Option<u8>,
     isn: u32,
     seen: Nanos,
 }
@@ -104,6 +106,7 @@ impl Flow {
             waiting: 0,
             track: [Track::default(); 2],
             is_reset: false,
+            late: None,
             isn,
             seen: now,
         }

@@ -146,6 +146,15 @@ impl Engine {
         }
     }
 
+    /// Sends a RST to the end of a packet's connection that sends in this direction.
+    pub(super) fn reset_end(&mut self, facts: &Facts, direction: u8, seq: Option<u32>) {
+        let rst = facts.flow.and_then(|id| rst(&self.flows, id, usize::from(direction)));
+        // Otherwise that end is reset with its next segment.
+        if let Some(rst) = rst.filter(|_| self.resets.waiting.len() < RESETS_MAX) {
+            self.resets.waiting.push(Rst { seq: seq.unwrap_or(rst.seq), ..rst });
+        }
+    }
+
     /// Whether there are resets to be sent.
     #[inline]
     #[must_use]

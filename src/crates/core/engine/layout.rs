@@ -13,7 +13,7 @@ mod index;
 use super::Facts;
 use super::memory::Cells;
 use super::random::rule_key;
-use super::rare_state::Special;
+use super::rare_state::{Special, held_by};
 use crate::packet::{LinkId, Proto};
 use crate::rules::table::{
     Action, Dropped, Event, FlowAge, Hold, Needs, OpenSides, ResolvedSides, Rule, State, Table,
@@ -212,7 +212,10 @@ impl Layout {
         let draws = rule.is_random();
         let narrow = &rule.filter.narrow;
         self.looks_closely |= !narrow.is_nothing();
+        // A RST that replaces no packet needs the sequence numbers of its connection.
         self.tracks_bytes |= narrow.offset.is_some() || rule.heals_by_reset;
+        self.tracks_bytes |=
+            rule.is_breakpoint() || held_by(&rule.actions).is_some_and(|it| it.is_late);
         self.tracks_flows |= draws || self.tracks_bytes || rule.filter.flow.is_some();
         self.tracks_flows |= rule.filter.message.is_some();
         let special = Special::of(rule, nodes);

@@ -12,7 +12,8 @@
 //! held.rs       packets held until they are due;  silence.rs  nodes whose packets are dropped
 //! holds.rs      packets that rules hold;  heal.rs  cuts that end with resets
 //! leadership.rs effects of decoded messages on rules;  rare_state.rs  state that few rules need
-//! stalls.rs     connections that were stalled or reset
+//! stalls.rs     connections that were stalled or reset;  late.rs  those reset for their sender
+//! breakpoint.rs packets that wait for the rules of the next step
 //! shared.rs     packets whose sender has to be looked up;  sender_lookup.rs  packets that wait for
 //!               it
 //! observing.rs  packets before the rules start, and after they were lifted
@@ -29,6 +30,7 @@
     reason = "rules, links and packets have small numbers here, whose limits the table keeps"
 )]
 
+mod breakpoint;
 mod count;
 pub mod counters;
 mod divert;
@@ -38,6 +40,7 @@ pub mod held;
 mod holds;
 pub mod identity;
 mod impair;
+mod late;
 pub mod lateness;
 mod layout;
 mod leadership;
@@ -56,6 +59,7 @@ mod stalls;
 mod verdict;
 mod walk;
 
+pub use breakpoint::Reached;
 pub use heal::Rst;
 pub use impair::{Copies, Damage};
 pub use layout::Edge;
@@ -71,6 +75,7 @@ pub use verdict::{
 
 use crate::packet::{LinkId, PacketView, Proto};
 use crate::time::Nanos;
+use breakpoint::{STOPPED, Stop};
 use counters::Counters;
 use divert::Diverted;
 use flows::{Dialler, FLOWS_MAX, Flow, FlowKey, Flows, Touched};
@@ -95,6 +100,7 @@ pub struct Engine {
     silence: Silence,
     stalls: Stalls,
     resets: Resets,
+    stop: Stop,
     diverted: Diverted,
     leadership: Leadership,
     start: Option<Nanos>,
@@ -142,6 +148,7 @@ impl Engine {
             silence: Silence::new(),
             stalls: Stalls::new(flows),
             resets: Resets::new(),
+            stop: Stop::new(),
             diverted: Diverted::new(),
             leadership,
             start: None,
@@ -197,6 +204,7 @@ impl Engine {
         plan.keep_draws(&mut self.plan, self.flows.len());
         std::mem::swap(&mut self.plan, &mut plan);
         self.tables += 1;
+        self.stop.until = self.stop.until.map(|_| now);
         self.stalls.renumber(|old| self.plan.heir(old));
         if self.held.has_rules() || !same_patterns {
             // A removed rule holds nothing; its packets are released when rules are next checked.
@@ -327,6 +335,10 @@ impl Engine {
     /// Holds a packet until it is due. Fails at the limit of held packets; the caller then has to
     /// drop the packet, which is already counted as dropped.
     pub fn hold(&mut self, token: Token, keep: Keep, changes: Changes) -> Result<(), Full> {
+        if keep.by == Some(STOPPED) {
+            let kept = self.stop.keep(token, keep.facts);
+            return kept.inspect_err(|_| self.plan.counters.totals.overflow.add(1));
+        }
         self.seq += 1;
         let (Keep { facts, .. }, Changes { slot, mark }) = (keep, changes);
         // A trimmed packet is a bare acknowledgement, which passes a new drop of data.
@@ -403,6 +415,11 @@ impl Engine {
             }
             self.note_held();
         }
+        if let (Some(until), Some(start)) = (self.stop.until, self.start)
+            && until <= now
+        {
+            self.go_on(now, start, out);
+        }
         if !self.waiting.is_empty() {
             self.give_up_waiting(now, out);
         }
@@ -418,7 +435,7 @@ impl Engine {
     /// When the engine has to be called next; `None`: not before the next packet.
     #[must_use]
     pub fn poll_at(&self) -> Option<Nanos> {
-        if self.plan.just_adopted && self.start.is_some() {
+        if (self.plan.just_adopted || self.has_resets()) && self.start.is_some() {
             // A message or a new table made rules active: their effect on held packets must not
             // wait for another packet.
             return Some(Nanos::ZERO);
@@ -428,7 +445,7 @@ impl Engine {
             (Some(start), edge) => Some(start + edge),
         };
         let timeout = self.waiting.first().map(|w| w.since + TIMEOUT);
-        [self.held.next_due(), edge, timeout].into_iter().flatten().min()
+        [self.held.next_due(), edge, timeout, self.stop.until].into_iter().flatten().min()
     }
 
     /// Releases everything in flow order, for detaching; rules no longer apply.
@@ -438,6 +455,7 @@ impl Engine {
             let_go(&mut self.flows, &held);
             out.leave(Release::of(&held));
         }
+        self.stop.drain(out);
         for waiting in self.waiting.drain(..) {
             self.flows.get_mut(waiting.flow).waiting = 0;
             out.leave(Release::pass(waiting.token));

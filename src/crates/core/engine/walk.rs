@@ -6,12 +6,13 @@
 //! rules, a stall that an earlier packet has started may still drop what they let pass.
 
 use super::impair::{self, Copies, Damage};
+use super::late::Late;
 use super::matching::{chance, matches};
 use super::prepared::Prepared;
 use super::random::{self, Draw};
 use super::silence::Silence;
 use super::stalls::Stalled;
-use super::{Decision, Engine, Extras, Facts, Keep, Verdict};
+use super::{Decision, Engine, Extras, Facts, Keep, Reached, Verdict};
 use crate::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Dropped, LossModel, Order, Part, Reject, Trigger,
 };
@@ -29,6 +30,8 @@ enum End {
     Stall,
     Reject(Reject),
     Hold,
+    Late,
+    Breakpoint,
 }
 
 /// What a walk collected.
@@ -46,6 +49,22 @@ struct Walk {
     extras: Extras,
 }
 
+impl Walk {
+    #[inline]
+    fn to(end: End) -> Self {
+        Self {
+            end,
+            delay: Nanos::ZERO,
+            free_order: false,
+            rule: None,
+            seq: None,
+            reset_after: None,
+            overtakes: false,
+            extras: Extras::default(),
+        }
+    }
+}
+
 impl Engine {
     /// Applies the active rules of the packet's link, in file order, and counts.
     #[inline]
@@ -61,15 +80,49 @@ impl Engine {
         link.packets.add(segments);
         link.bytes.add(u64::from(facts.len));
         self.plan.number_connection(&facts, &mut self.flows);
+        if self.stop.until.is_none()
+            && let Some(decision) = self.judge(now, start, facts, messages, true)
+        {
+            return decision;
+        }
+        self.stop.verdict(facts, messages)
+    }
+
+    /// The same without counting the packet. `None` if it has reached a breakpoint.
+    #[inline]
+    pub(super) fn judge(
+        &mut self,
+        now: Nanos,
+        start: Nanos,
+        facts: Facts,
+        messages: &[Message],
+        may_stop: bool,
+    ) -> Option<Decision> {
+        let segments = u64::from(facts.segments);
         if self.silence.covers(facts.link, self.plan.table.nodes.len()) {
             self.plan.counters.link(facts.link).dropped.add(segments);
             self.plan.counters.totals.silenced.add(segments);
-            return Decision { verdict: Verdict::Drop, facts: Some(facts), ..Decision::foreign() };
+            return Some(Decision {
+                verdict: Verdict::Drop,
+                facts: Some(facts),
+                ..Decision::foreign()
+            });
         }
-        let mut walk = self.walk(now, start, &facts, messages);
-        if matches!(walk.end, End::Stall) {
-            let reset_at = walk.reset_after.map(|after| now + after);
-            self.stalls.begin(&facts, walk.rule.unwrap_or_default(), reset_at);
+        let mut walk = match self.held.has_rules().then(|| self.meet_late(&facts)).flatten() {
+            None => self.walk(now, start, &facts, messages, may_stop),
+            Some(Late::Joins) => Walk::to(End::Through),
+            Some(Late::Dropped) => Walk::to(End::Drop),
+        };
+        let rule = walk.rule.unwrap_or_default();
+        match walk.end {
+            End::Stall => self.stalls.begin(&facts, rule, walk.reset_after.map(|it| now + it)),
+            End::Late => self.make_late(&facts),
+            End::Breakpoint => {
+                let at = now.saturating_sub(start);
+                self.stop.begin(now, Reached { rule, link: facts.link, at });
+                return None;
+            }
+            _ => {}
         }
         if self.stalls.is_any() && !matches!(walk.end, End::Drop | End::Reset | End::Reject(_)) {
             self.pass_stall(now, &mut walk, &facts);
@@ -95,14 +148,16 @@ impl Engine {
                     (None, End::Reject(with)) => Verdict::Reject(with),
                     _ => Verdict::Drop,
                 };
-                return decide(verdict, Extras::default());
+                return Some(decide(verdict, Extras::default()));
             }
             End::Trim => {
                 link.trimmed.add(segments);
                 true
             }
             // `Stall` is left only if it could not begin, since the flow is not known.
-            End::Through | End::Accept | End::Stall | End::Hold => false,
+            End::Through | End::Accept | End::Stall | End::Hold | End::Late | End::Breakpoint => {
+                false
+            }
         };
         let verdict = match self.keep(now, &walk, &facts) {
             Some(keep) => Verdict::Hold(Keep { trim, ..keep }),
@@ -114,7 +169,7 @@ impl Engine {
         if trim {
             (extras.damage, extras.copies) = (None, None);
         }
-        decide(verdict, extras)
+        Some(decide(verdict, extras))
     }
 
     /// Applies a stall of the packet's direction to a packet that the rules let pass.
@@ -138,18 +193,16 @@ impl Engine {
         }
     }
 
-    fn walk(&mut self, now: Nanos, start: Nanos, facts: &Facts, messages: &[Message]) -> Walk {
+    fn walk(
+        &mut self,
+        now: Nanos,
+        start: Nanos,
+        facts: &Facts,
+        messages: &[Message],
+        may_stop: bool,
+    ) -> Walk {
         let t = now.saturating_sub(start);
-        let mut walk = Walk {
-            end: End::Through,
-            delay: Nanos::ZERO,
-            free_order: false,
-            rule: None,
-            seq: None,
-            reset_after: None,
-            overtakes: false,
-            extras: Extras::default(),
-        };
+        let mut walk = Walk::to(End::Through);
         let (plan, flows, silence) = (&mut *self.plan, &self.flows, &mut self.silence);
         let mut at = plan.layout.begin(facts);
         while let Some(rule) = plan.layout.next_open(facts, &mut at) {
@@ -157,6 +210,9 @@ impl Engine {
                 continue;
             }
             let mut units = u64::from(facts.segments);
+            if !may_stop && plan.table.rules[usize::from(rule)].is_breakpoint() {
+                continue;
+            }
             if plan.layout.steps[usize::from(rule)].special.is_some() {
                 units = plan.hits(rule, facts, messages, Some(&self.leadership.leaders));
                 if plan.layout.steps[usize::from(rule)].fired {
@@ -189,7 +245,7 @@ impl Engine {
     /// overtakes.
     fn keep(&mut self, now: Nanos, walk: &Walk, facts: &Facts) -> Option<Keep> {
         let own = now + walk.delay;
-        let by = walk.rule.filter(|_| matches!(walk.end, End::Hold));
+        let by = walk.rule.filter(|_| matches!(walk.end, End::Hold | End::Late));
         let (facts, rule) = (*facts, walk.rule);
         let keep = |due| Keep { facts, due, own, by, rule, trim: false, ordered: true };
         if by.is_some() {
@@ -255,7 +311,11 @@ fn apply(
                 walk.end = End::Drop;
             }
             Action::Reject(with) => walk.end = End::Reject(with),
-            Action::Hold(_) => walk.end = End::Hold,
+            Action::Hold(hold) => walk.end = if hold.is_late { End::Late } else { End::Hold },
+            Action::Breakpoint => {
+                plan.layout.fire(rule);
+                walk.end = End::Breakpoint;
+            }
             Action::Mark(mark) => {
                 let former = walk.extras.mark;
                 walk.extras.mark = Some(former.map_or(mark, |former| former.and(mark)));
@@ -381,6 +441,7 @@ fn inject(
         | Action::Reset
         | Action::Stall { .. }
         | Action::Trigger(_)
+        | Action::Breakpoint
         | Action::Reject(_)
         | Action::Hold(_)
         | Action::Mark(_) => false,

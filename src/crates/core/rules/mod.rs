@@ -35,7 +35,8 @@ pub use load::SIZE_MAX;
 pub use model::distribution::{DistError, DistTable, VALUES_MAX};
 pub use model::random::{TABLE_SCALE, scaled};
 pub use output::json::table_json;
-pub use output::matrix::{deeds, matrix, open_sides};
+pub use output::matrix::{deeds, open_sides};
+pub use output::text::matrix;
 pub use table::Table;
 pub use values::At;
 
@@ -98,17 +99,17 @@ impl Inputs {
 
     /// Compiles. Returns either a whole table, or a report with every error.
     pub fn compile(self) -> Result<Compiled, Report> {
-        self.compile_with(None, file::parse::rule_file)
+        self.compile_with(None, file::top_level::rule_file)
     }
 
     /// Compiles the rule file of an experiment, in which rules may name the clients.
     pub fn compile_with_clients(self, clients: &Clients) -> Result<Compiled, Report> {
-        self.compile_with(Some(clients), file::parse::rule_file)
+        self.compile_with(Some(clients), file::top_level::rule_file)
     }
 
     /// The same if `rules` is a scenario, whose other keys are read elsewhere.
     pub fn compile_scenario(self, clients: &Clients) -> Result<Compiled, Report> {
-        self.compile_with(Some(clients), file::parse::rules_among_other_keys)
+        self.compile_with(Some(clients), file::top_level::rules_among_other_keys)
     }
 
     fn compile_with(self, clients: Option<&Clients>, parse: Parse) -> Result<Compiled, Report> {

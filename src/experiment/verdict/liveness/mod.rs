@@ -105,6 +105,20 @@ pub(super) fn available(
     }
 }
 
+/// Whether each commit came that a step has expected. The rules' clock began at `start`.
+pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, String)> {
+    let slowest = found.expected.iter().max_by_key(|it| (!it.came, it.took))?;
+    let (took, to) = (slowest.took.0, (start + slowest.to).0);
+    if slowest.came {
+        let (count, longest) = (found.expected.len(), seconds(took));
+        let detail = format!("{count} expected commits came, the slowest after {longest:.2} s");
+        return Some((CheckVerdict::Holds, detail));
+    }
+    let sentence = format!("no write succeeded for {:.2} s in `{}`", seconds(took), slowest.step);
+    // A correct cluster needs far less than the limit, unless its host delays it.
+    Some(weigh(sentence, took, took / 2, &found.host.within(to.saturating_sub(took), to)))
+}
+
 /// Whether, in each partition, one of the nodes that reach a majority took a write at least every
 /// `within` ns. Not each of them has to: one may be cut off from a leader that has its majority.
 pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict, String) {

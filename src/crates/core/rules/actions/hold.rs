@@ -1,7 +1,9 @@
 //! `hold`: the packet waits for a common end, and so does everything after it in its direction of
-//! the connection.
+//! the connection. `late` also resets the connection for its sender.
 
-use super::{Describe, Grammar, Properties, RuleNames, ValueForm, WithoutValue, Written, is_short};
+use super::{
+    Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written, is_short,
+};
 use crate::rules::model::raft_conditions::Event;
 use crate::rules::values::At;
 use crate::rules::values::fields::Reader;
@@ -20,12 +22,26 @@ const KEYS: &[&str] = &["until", "release"];
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "hold",
     alone: WithoutValue::Means(
-        || Written::Hold(HoldFields { until: None, release: None }),
+        || Written::Hold(HoldFields { until: None, release: None, is_late: false }),
         "`hold`: the packet waits until the rule ends, and all packets behind it in its direction \
          of the connection.",
     ),
     value: Some(ValueForm {
-        read,
+        read: |reader, node| fields(reader, node, false),
+        schema: |generator| generator.subschema_for::<HoldFields>(),
+        keys: &[KEYS, &["end_of"]],
+    }),
+};
+
+pub(super) const LATE: Grammar = Grammar {
+    word: "late",
+    alone: WithoutValue::Means(
+        || Written::Hold(HoldFields { until: None, release: None, is_late: true }),
+        "`late`: as `hold`, but the connection is reset for the sender, which dials again and goes \
+         on. When the rule ends, the receiver reads the old data after newer data.",
+    ),
+    value: Some(ValueForm {
+        read: |reader, node| fields(reader, node, true),
         schema: |generator| generator.subschema_for::<HoldFields>(),
         keys: &[KEYS, &["end_of"]],
     }),
@@ -43,6 +59,8 @@ pub(in crate::rules) struct HoldFields {
     /// `in_order`: packets are released in order of arrival. `reversed`: the last one first.
     #[schemars(with = "Option<ReleaseOrder>")]
     release: Option<At<ReleaseOrder>>,
+    #[schemars(skip)]
+    pub(in crate::rules) is_late: bool,
 }
 
 /// What ends a hold.
@@ -87,6 +105,9 @@ pub struct Hold {
     pub until: Until,
     /// Whether the last packet leaves first.
     pub reversed: bool,
+    /// Whether the connection is reset for the sender.
+    #[serde(default)]
+    pub is_late: bool,
 }
 
 /// What ends a hold, in addition to the end of its rule, which always does.
@@ -102,11 +123,11 @@ pub enum Until {
     Rule(u16),
 }
 
-fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
-    let object = reader.object(node, "`hold`", KEYS)?;
+fn fields(reader: &mut Reader<'_>, node: &Node, is_late: bool) -> Option<Written> {
+    let object = reader.object(node, if is_late { "`late`" } else { "`hold`" }, KEYS)?;
     let until = reader.field(&object, "until", until);
     let release = reader.field(&object, "release", Reader::word);
-    Some(Written::Hold(HoldFields { until, release }))
+    Some(Written::Hold(HoldFields { until, release, is_late }))
 }
 
 fn until(reader: &mut Reader<'_>, node: &Node) -> Option<At<WrittenUntil>> {
@@ -147,17 +168,20 @@ pub(super) fn compile(fields: &HoldFields) -> Hold {
             Some(WrittenUntil::Event(event)) => Until::Event(*event),
         },
         reversed: fields.release.is_some_and(|at| at.value == ReleaseOrder::Reversed),
+        is_late: fields.is_late,
     }
 }
 
 impl Describe for Hold {
     fn properties(&self) -> Properties {
         // The length of a hold does not determine how many packets wait: TCP soon stops.
-        Properties { ends: true, needs_flow: true, ..Properties::default() }
+        let needs = Needs { injects: self.is_late, ..Needs::default() };
+        let only_tcp = self.is_late;
+        Properties { ends: true, only_tcp, needs_flow: true, needs, ..Properties::default() }
     }
 
     fn short(&self) -> String {
-        "hold".to_owned()
+        if self.is_late { "late" } else { "hold" }.to_owned()
     }
 
     fn long(&self, name: RuleNames<'_>) -> String {
@@ -168,11 +192,11 @@ impl Describe for Hold {
             Until::Rule(rule) => format!("the end of {}", name(rule)),
         };
         let order = if self.reversed { ", the last leaves first" } else { "" };
-        format!("hold until {until}{order}")
+        format!("{} until {until}{order}", self.short())
     }
 
     fn json(&self, name: RuleNames<'_>) -> Value {
-        json!({ "hold": {
+        json!({ self.short(): {
             "until": match self.until {
                 Until::End => Value::Null,
                 Until::Time(time) => json!({ "at_ns": time.0 }),

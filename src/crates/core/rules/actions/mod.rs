@@ -5,8 +5,10 @@
 //! and its effect on a packet in `engine/walk.rs`.
 
 mod accept;
+mod breakpoint;
 mod chance;
 mod corrupt;
+mod cut;
 mod delay;
 mod drop;
 mod duplicate;
@@ -95,6 +97,9 @@ pub enum Action {
     /// Triggers a fault, once per activation: drops the packet, and from then on everything to and
     /// from the nodes of the fault, until the fault is over. The only action of its rule.
     Trigger(Trigger),
+    /// Ends a step, once: this packet and all later ones wait for the next table, which judges
+    /// them. The only action of its rule.
+    Breakpoint,
 }
 
 /// How each action on packets is written, in the order of messages.
@@ -113,6 +118,8 @@ const OF_PACKETS: &[Grammar] = &[
     mark::GRAMMAR,
     reject::GRAMMAR,
     hold::GRAMMAR,
+    hold::LATE,
+    cut::GRAMMAR,
 ];
 
 fn grammars() -> impl Iterator<Item = &'static Grammar> {
@@ -137,6 +144,7 @@ impl Action {
             Self::Hold(hold) => of(hold),
             Self::Mark(mark) => of(mark),
             Self::Trigger(trigger) => of(trigger),
+            Self::Breakpoint => of(&breakpoint::Breakpoint),
         }
     }
 
@@ -248,6 +256,7 @@ pub(super) enum Written {
     /// Its meaning depends on nothing else in the file.
     Done(Action),
     Drop(DropFields),
+    Cut,
     Delay(delay::DelayFields),
     Hold(hold::HoldFields),
     Process(ProcessAction),
@@ -366,6 +375,7 @@ fn map(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
 /// Checks the actions of a rule against each other, and compiles them.
 pub(super) fn compile(
     steps: &[At<Written>],
+    is_both_ways: bool,
     collected: &mut Collected<'_>,
     push: &mut impl FnMut(Diagnostic),
 ) -> Vec<Action> {
@@ -390,6 +400,8 @@ pub(super) fn compile(
             Written::Drop(fields) => {
                 Action::Drop(fields.what.map_or(Dropped::Packets, |what| what.value))
             }
+            Written::Cut if is_both_ways => Action::Drop(Dropped::Packets),
+            Written::Cut => Action::Drop(Dropped::Data),
             Written::Delay(fields) => Action::Delay(delay::compile(fields, collected, push)),
             Written::Hold(fields) => Action::Hold(hold::compile(fields)),
             // `processes.rs` compiles such rules.

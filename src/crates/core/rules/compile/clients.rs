@@ -3,7 +3,7 @@
 
 use super::compiled::Compiled;
 use super::groups::SetArg;
-use crate::rules::file::{Group, RuleFile};
+use crate::rules::file::{Group, NodeSet, RuleFile};
 use crate::rules::table::{CLIENTS, Node};
 use crate::yaml::diagnostic::{Diagnostic, Sink};
 
@@ -17,17 +17,11 @@ pub struct Clients {
 }
 
 /// Whether a rule, a group or an argument names the clients.
-pub(crate) fn are_named(file: &RuleFile, args: &[SetArg]) -> bool {
-    let of_rules = file.rules.iter().flat_map(|rule| {
-        let sides = rule.between.iter().flat_map(|between| &between.sides);
-        [&rule.from, &rule.to, &rule.node].into_iter().flatten().chain(sides)
-    });
-    let of_groups = file.groups.iter().filter_map(|(_, group)| match group {
-        Group::Nodes(set) => Some(set),
-        Group::Asked | Group::Broken => None,
-    });
-    let names = of_rules.chain(of_groups).flat_map(|set| &set.names).map(|name| &name.value);
-    names.chain(args.iter().flat_map(|arg| &arg.nodes)).any(|name| name == CLIENTS)
+pub(crate) fn are_named(file: &mut RuleFile, args: &[SetArg]) -> bool {
+    let has = |set: &NodeSet| set.names.iter().any(|name| name.value == CLIENTS);
+    file.sets().into_iter().any(|set| has(set))
+        || file.groups.iter().any(|(_, group)| matches!(group, Group::Nodes(set) if has(set)))
+        || args.iter().flat_map(|arg| &arg.nodes).any(|name| name == CLIENTS)
 }
 
 /// Refuses rules that need a node where their packets come from clients, and rules about Raft

@@ -22,11 +22,7 @@ pub(crate) fn settle(
         declared.settle_groups(&mut cluster_file.groups);
     }
     declared.settle_groups(&mut file.groups);
-    for rule in &mut file.rules {
-        let sides = rule.between.iter_mut().flat_map(|between| &mut between.sides);
-        let sets = [&mut rule.from, &mut rule.to, &mut rule.node].into_iter().flatten();
-        sets.chain(sides).for_each(|set| declared.settle_set(set));
-    }
+    file.sets().into_iter().for_each(|set| declared.settle_set(set));
 }
 
 /// The names of nodes and groups.

@@ -181,6 +181,7 @@ pub(crate) fn on(
 pub(crate) fn only_tcp(entry: &RuleEntry, push: &mut impl FnMut(Diagnostic)) -> bool {
     let of_tcp = |step: &&At<Written>| match &step.value {
         Written::Done(action) => action.properties().only_tcp,
+        Written::Hold(fields) => fields.is_late,
         _ => false,
     };
     let heals =

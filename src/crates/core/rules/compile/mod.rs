@@ -18,14 +18,15 @@ pub(crate) mod processes;
 pub(crate) mod protocol;
 pub(crate) mod queue;
 pub(crate) mod sets;
+mod steps;
 pub(crate) mod times;
 
 use super::actions::{self, DropFields, Written};
 use super::file::{At, NodeSet, RuleEntry, RuleFile};
 use super::model::links::{Bits, Reach};
 use super::table::{
-    Fault, Filter, Masks, OpenSides, RANDOM_RULES_MAX, RULE_LINKS_MAX, RULES_MAX, ResolvedSides,
-    Rule, TRIGGERS_MAX, Table,
+    Action, Bounds, Fault, Filter, Hold, Masks, OpenSides, RANDOM_RULES_MAX, RULE_LINKS_MAX,
+    RULES_MAX, ResolvedSides, Rule, TRIGGERS_MAX, Table,
 };
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
@@ -66,6 +67,7 @@ pub(super) fn table(
     let &Given { sets: args, knows_leader, seed, load, clients } = given;
     let mut args = args.to_vec();
     declared_names::settle(&mut file, cluster_file.as_mut(), &mut args);
+    let clients = clients.filter(|it| it.always || clients::are_named(&mut file, &args));
     let (file, cluster_file, args) = (&file, cluster_file.as_ref(), args.as_slice());
     let seed = seed.unwrap_or(file.seed.as_ref().map_or(0, |seed| seed.value));
     let cluster = cluster_file.unwrap_or(file).cluster.as_ref();
@@ -76,7 +78,6 @@ pub(super) fn table(
         );
     }
     let mut nodes = cluster.and_then(|cluster| cluster::nodes(cluster, sink));
-    let clients = clients.filter(|clients| clients.always || clients::are_named(file, args));
     if let Some((nodes, clients)) = nodes.as_mut().zip(clients) {
         nodes.push(clients.node.clone());
     }
@@ -94,9 +95,15 @@ pub(super) fn table(
     let phases = Phases::new(&file.phases, seed, sink);
     let clock = Clock { seed, phases: &phases };
     let mut collected = Collected::new(load);
-    let (mut compiled, faults) = rules(file, sets.as_mut(), spoken, clock, &mut collected, sink);
+    let (mut compiled, mut faults) =
+        rules(file, sets.as_mut(), spoken, clock, &mut collected, sink);
     holds::link(&mut compiled, spoken, sink);
-    let (cluster, sets) = (cluster?, sets?);
+    let (cluster, mut sets) = (cluster?, sets?);
+    let first = (compiled.len(), faults.len());
+    let mut of_steps = steps::Compiler::new(&mut sets, spoken, clock, &mut collected, first);
+    of_steps.all(file, sink);
+    let (steps, rules_of_steps, faults_of_steps) = of_steps.finish();
+    faults.extend(faults_of_steps);
     sets.warn_unused(args, sink);
     let nodes = nodes.as_ref()?;
     let max_rate = cluster.max_rate.map_or(MAX_RATE, |rate| rate.value);
@@ -116,7 +123,9 @@ pub(super) fn table(
     for Compiled { reach, rule, .. } in compiled {
         table.push(Rule { links: reach.links(nodes.len()), ..rule });
     }
+    table.extend(rules_of_steps);
     Some(Table {
+        steps,
         nodes: nodes.clone(),
         seed,
         max_rate,
@@ -236,8 +245,13 @@ fn rule<'f>(
         times::window(entry, &name, clock, &mut push)
     };
     let on = messages::on(entry, spoken, &mut push);
-    let filter = filters::filter(entry, spoken, collected, &mut push);
-    let actions = actions::compile(&entry.r#do, collected, &mut push);
+    let mut filter = filters::filter(entry, spoken, collected, &mut push);
+    let actions = actions::compile(&entry.r#do, entry.between.is_some(), collected, &mut push);
+    // Only data can be late, and a count must not be used up by an acknowledgement.
+    if actions.iter().any(|action| matches!(action, Action::Hold(Hold { is_late: true, .. }))) {
+        filter.narrow.payload.get_or_insert(Bounds { least: 1, most: u64::MAX });
+    }
+    let cuts = entry.r#do.iter().any(|step| matches!(step.value, Written::Cut));
     if filter.message.is_some() {
         messages::warn_of_drop(entry, &mut push);
     } else if let Some(reached) = &reached {
@@ -251,8 +265,8 @@ fn rule<'f>(
         window,
         on,
         sides: reached.as_ref().and_then(|reached| reached.sides.clone()),
-        keeps_held: drops(entry).any(|drop| drop.keep.is_some()),
-        heals_by_reset: drops(entry).any(|drop| drop.heal.is_some()),
+        keeps_held: cuts || drops(entry).any(|drop| drop.keep.is_some()),
+        heals_by_reset: cuts || drops(entry).any(|drop| drop.heal.is_some()),
         optional: entry.optional.is_some_and(|optional| optional.value),
         words: reached.as_ref().and_then(|reached| reached.words.clone()),
     };

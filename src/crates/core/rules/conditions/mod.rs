@@ -6,7 +6,7 @@
 pub(super) mod packet;
 
 use super::model::raft_conditions::{Bounds, MessageFilter, Role};
-use super::values::fields::Reader;
+use super::values::fields::{Object, Reader};
 use super::values::schema_forms::Kinds;
 use super::values::{At, Chance};
 use crate::packet::Proto;
@@ -127,32 +127,37 @@ pub(in crate::rules) struct Where {
 
 pub(in crate::rules) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Where> {
     let object = reader.object(node, "`where`", KEYS)?;
-    Some(Where {
-        proto: reader.field(&object, "proto", Reader::word),
-        port: reader.field(&object, "port", Reader::port),
-        flow: reader.field(&object, "flow", Reader::word),
-        dialled_by: reader.field(&object, "dialled_by", Reader::word),
-        size: reader.field(&object, "size", Reader::bounds),
-        payload: reader.field(&object, "payload", Reader::bounds),
-        offset: reader.field(&object, "offset", Reader::bounds),
-        flags: reader.field(&object, "flags", packet::flags),
-        dscp: reader.field(&object, "dscp", |reader, node| {
+    Some(fields(reader, &object))
+}
+
+/// Reads the conditions among the keys of `object`.
+pub(in crate::rules) fn fields(reader: &mut Reader<'_>, object: &Object<'_>) -> Where {
+    Where {
+        proto: reader.field(object, "proto", Reader::word),
+        port: reader.field(object, "port", Reader::port),
+        flow: reader.field(object, "flow", Reader::word),
+        dialled_by: reader.field(object, "dialled_by", Reader::word),
+        size: reader.field(object, "size", Reader::bounds),
+        payload: reader.field(object, "payload", Reader::bounds),
+        offset: reader.field(object, "offset", Reader::bounds),
+        flags: reader.field(object, "flags", packet::flags),
+        dscp: reader.field(object, "dscp", |reader, node| {
             let dscp = reader.whole(node, 0, 63)?;
             Some(At { value: to_u8(dscp.value), span: dscp.span })
         }),
-        ecn: reader.field(&object, "ecn", packet::ecn),
-        contains: reader.field(&object, "contains", packet::contains),
-        message: reader.field(&object, "message", |r, node| r.one_or_list(node, Reader::word)),
-        term: reader.field(&object, "term", Reader::bounds),
-        entries: reader.field(&object, "entries", Reader::bounds),
-        from_role: reader.field(&object, "from_role", Reader::word),
-        granted: reader.field(&object, "granted", Reader::boolean),
-        for_read: reader.field(&object, "for_read", Reader::boolean),
-        group: reader.field(&object, "group", Reader::text),
-        every_nth: reader.field(&object, "every_nth", Reader::count),
-        first: reader.field(&object, "first", Reader::count),
-        chance: reader.field(&object, "chance", Reader::chance),
-    })
+        ecn: reader.field(object, "ecn", packet::ecn),
+        contains: reader.field(object, "contains", packet::contains),
+        message: reader.field(object, "message", |r, node| r.one_or_list(node, Reader::word)),
+        term: reader.field(object, "term", Reader::bounds),
+        entries: reader.field(object, "entries", Reader::bounds),
+        from_role: reader.field(object, "from_role", Reader::word),
+        granted: reader.field(object, "granted", Reader::boolean),
+        for_read: reader.field(object, "for_read", Reader::boolean),
+        group: reader.field(object, "group", Reader::text),
+        every_nth: reader.field(object, "every_nth", Reader::count),
+        first: reader.field(object, "first", Reader::count),
+        chance: reader.field(object, "chance", Reader::chance),
+    }
 }
 
 /// The conditions of `where`; each `None` matches everything.

@@ -7,6 +7,8 @@
 pub(crate) mod parse;
 pub(super) mod protocol;
 pub(crate) mod schema;
+pub(crate) mod steps;
+pub(crate) mod top_level;
 
 use super::actions::{Actions, Written};
 use super::conditions::Where;
@@ -47,8 +49,14 @@ pub(super) struct RuleFile {
     #[schemars(with = "Option<Vec<PhaseEntry>>")]
     pub(super) phases: Vec<PhaseEntry>,
     /// The rules, applied in this order.
-    #[schemars(required)]
+    #[schemars(with = "Option<Vec<RuleEntry>>")]
     pub(super) rules: Vec<RuleEntry>,
+    /// Rules and faults that begin and end one after the other, as events happen.
+    #[schemars(with = "Option<Vec<steps::StepEntry>>")]
+    pub(super) steps: Vec<steps::StepEntry>,
+    /// How often the steps are taken. Default: 1.
+    #[schemars(with = "Option<u32>", range(min = 1))]
+    pub(super) rounds: Option<At<u32>>,
 }
 
 /// A period of time.
@@ -206,6 +214,52 @@ pub(super) struct RuleEntry {
     /// is skipped if the system does not support its action. Default: `false`.
     #[schemars(with = "Option<bool>")]
     pub(super) optional: Option<At<bool>>,
+}
+
+impl RuleEntry {
+    /// A rule without any key.
+    pub(super) fn empty(span: Span) -> Self {
+        Self {
+            span,
+            broken: false,
+            name: None,
+            from: None,
+            to: None,
+            between: None,
+            node: None,
+            r#where: None,
+            r#do: Vec::new(),
+            r#in: None,
+            at: None,
+            on: None,
+            after: None,
+            r#for: None,
+            every: None,
+            times: None,
+            optional: None,
+        }
+    }
+
+    /// All its sets of nodes.
+    pub(super) fn sets(&mut self) -> impl Iterator<Item = &mut NodeSet> {
+        let sides = self.between.iter_mut().flat_map(|between| &mut between.sides);
+        [&mut self.from, &mut self.to, &mut self.node].into_iter().flatten().chain(sides)
+    }
+}
+
+impl RuleFile {
+    /// The sets of nodes in all rules and steps.
+    pub(super) fn sets(&mut self) -> Vec<&mut NodeSet> {
+        let mut all: Vec<_> = self.rules.iter_mut().flat_map(RuleEntry::sets).collect();
+        for step in &mut self.steps {
+            all.extend(step.rule.sets().chain(&mut step.via));
+            all.extend(step.names.iter_mut().map(|(_, set)| set));
+            if let Some(At { value: steps::Awaited::Packet(rule), .. }) = &mut step.until {
+                all.extend(rule.sets());
+            }
+        }
+        all
+    }
 }
 
 /// The values of `at`, for the schema only: [`Window::SWITCH`] represents the word `switch`.

@@ -1,4 +1,4 @@
-//! Reads a [`RuleFile`] from the tree of a text.
+//! Reads the parts of a [`RuleFile`] from the tree of a text.
 //!
 //! Checks each value by itself: keys, types, words, durations. `compile/` checks values in
 //! combination. A wrong value is reported and left out, and reading continues.
@@ -16,7 +16,8 @@ use crate::yaml::document::{Node, Value};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-pub(crate) const FILE_KEYS: &[&str] = &["cluster", "groups", "nodes", "seed", "phases", "rules"];
+pub(crate) const FILE_KEYS: &[&str] =
+    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds"];
 pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
 pub(crate) const CLUSTER_KEYS: &[&str] =
     &["nodes", "max_rate", "unattributed", "protocol", "group"];
@@ -26,32 +27,6 @@ pub(crate) const RULE_KEYS: &[&str] = &[
     "every", "times", "optional",
 ];
 pub(crate) const PHASE_KEYS: &[&str] = &["name", "for", "at", "overlap"];
-/// Reads a whole rule file. `None` if the text is not even a map.
-pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
-    let object = reader.object(root, "a rule file", FILE_KEYS)?;
-    let help = "write `rules: []` to observe without rules";
-    reader.require(&object, "rules", "a rule file", help);
-    Some(RuleFile {
-        cluster: reader.field(&object, "cluster", cluster),
-        has_no_cluster: object.get("cluster").is_none(),
-        groups: named_sets(reader, &object),
-        _nodes: (),
-        seed: reader.field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX)),
-        phases: reader.field(&object, "phases", phases).unwrap_or_default(),
-        rules: reader.field(&object, "rules", rules).unwrap_or_default(),
-    })
-}
-
-/// Reads the rules of a file that also has other keys.
-pub(crate) fn rules_among_other_keys(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
-    let object = Object::with_any_keys(root)?;
-    Some(RuleFile {
-        groups: named_sets(reader, &object),
-        phases: reader.field(&object, "phases", phases).unwrap_or_default(),
-        rules: reader.field(&object, "rules", rules).unwrap_or_default(),
-        ..RuleFile::default()
-    })
-}
 
 /// Reads a cluster file: `cluster`, and optionally `groups`.
 pub(crate) fn cluster_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
@@ -64,7 +39,7 @@ pub(crate) fn cluster_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleF
     })
 }
 
-fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
+pub(super) fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
     let object = reader.object(node, "`cluster`", CLUSTER_KEYS)?;
     reader.require(&object, "nodes", "`cluster`", "write `nodes: { n1: 10.77.0.1:2380 }`");
     Some(Cluster {
@@ -178,7 +153,11 @@ fn groups(reader: &mut Reader<'_>, node: &Node) -> Option<Named<Group>> {
 }
 
 /// The name of a node or group, which must be valid in a set and in `--set`.
-fn name_of(reader: &mut Reader<'_>, key: &crate::yaml::document::Key, what: &str) -> At<String> {
+pub(super) fn name_of(
+    reader: &mut Reader<'_>,
+    key: &crate::yaml::document::Key,
+    what: &str,
+) -> At<String> {
     if let Some(why) = unfit_name(&key.text) {
         let message = format!("{} cannot be the name of {what}: {why}", quote(&key.text));
         let help = "use up to 64 letters, digits, `-`, `_` and `.`";
@@ -229,27 +208,33 @@ fn rule(reader: &mut Reader<'_>, node: &Node, index: usize) -> Option<RuleEntry>
     let before = reader.sink.errors();
     let object = reader.object(node, "a rule", RULE_KEYS)?;
     reader.require(&object, "do", "a rule", "write `do: drop`, or `do: { delay: 20ms }`");
+    let entry = rule_fields(reader, &object, node);
+    Some(RuleEntry { broken: reader.sink.errors() > before, ..entry })
+}
+
+/// Reads the keys that `object` has.
+pub(super) fn rule_fields(reader: &mut Reader<'_>, object: &Object<'_>, node: &Node) -> RuleEntry {
     let entry = RuleEntry {
         span: node.span,
         broken: false,
-        name: reader.field(&object, "name", |r, node| checked_name(r, node, "a rule")),
-        from: reader.field(&object, "from", Reader::node_set),
-        to: reader.field(&object, "to", Reader::node_set),
-        between: reader.field(&object, "between", between),
-        node: reader.field(&object, "node", Reader::node_set),
-        r#where: reader.field(&object, "where", conditions::read),
-        r#do: reader.field(&object, "do", actions::read).unwrap_or_default(),
-        r#in: reader.field(&object, "in", Reader::text),
-        at: reader.field(&object, "at", start),
-        on: reader.field(&object, "on", Reader::word),
-        after: reader.field(&object, "after", Reader::duration),
-        r#for: reader.field(&object, "for", Reader::range),
-        every: reader.field(&object, "every", Reader::range),
-        times: reader.field(&object, "times", Reader::times),
-        optional: reader.field(&object, "optional", Reader::boolean),
+        name: reader.field(object, "name", |r, node| checked_name(r, node, "a rule")),
+        from: reader.field(object, "from", Reader::node_set),
+        to: reader.field(object, "to", Reader::node_set),
+        between: reader.field(object, "between", between),
+        node: reader.field(object, "node", Reader::node_set),
+        r#where: reader.field(object, "where", conditions::read),
+        r#do: reader.field(object, "do", actions::read).unwrap_or_default(),
+        r#in: reader.field(object, "in", Reader::text),
+        at: reader.field(object, "at", start),
+        on: reader.field(object, "on", Reader::word),
+        after: reader.field(object, "after", Reader::duration),
+        r#for: reader.field(object, "for", Reader::range),
+        every: reader.field(object, "every", Reader::range),
+        times: reader.field(object, "times", Reader::times),
+        optional: reader.field(object, "optional", Reader::boolean),
     };
-    directions(reader, &object);
-    Some(RuleEntry { broken: reader.sink.errors() > before, ..entry })
+    directions(reader, object);
+    entry
 }
 
 /// A time, or the word for a rule that waits to be switched on.
@@ -285,7 +270,7 @@ fn checked_name(reader: &mut Reader<'_>, node: &Node, what: &str) -> Option<At<S
 }
 
 /// Reports `between` together with `from` or `to`.
-fn directions(reader: &mut Reader<'_>, object: &Object<'_>) {
+pub(super) fn directions(reader: &mut Reader<'_>, object: &Object<'_>) {
     let Some(between) = object.key("between") else { return };
     if let Some(other) = object.key("from").or(object.key("to")) {
         let (first, second) = (between.min(other), between.max(other));
@@ -299,7 +284,7 @@ fn directions(reader: &mut Reader<'_>, object: &Object<'_>) {
     }
 }
 
-fn between(reader: &mut Reader<'_>, node: &Node) -> Option<Between> {
+pub(super) fn between(reader: &mut Reader<'_>, node: &Node) -> Option<Between> {
     let two = match &node.value {
         Value::List(items) => <&[Node; 2]>::try_from(items.as_slice()).ok(),
         _ => None,

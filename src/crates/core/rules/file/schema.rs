@@ -16,6 +16,7 @@ pub fn schema() -> String {
 mod tests {
     use super::super::parse;
     use super::*;
+    use crate::rules::file::steps;
     use crate::rules::values::scalar;
     use crate::rules::{actions, conditions};
     use serde_json::{Value, json};
@@ -54,6 +55,7 @@ mod tests {
             keys.sort();
             keys
         };
+        let until = [steps::SIDES, conditions::KEYS].concat();
         let known = [
             parse::FILE_KEYS,
             parse::CLUSTER_KEYS,
@@ -63,6 +65,8 @@ mod tests {
             conditions::KEYS,
             conditions::packet::CONTAINS_KEYS,
             &["leader"],
+            steps::KEYS,
+            &until,
         ];
         let known = known.into_iter().map(<[_]>::to_vec).chain(actions::tests::keys());
         assert_eq!(found, known.map(|keys| sorted(&keys)).collect());

@@ -62,6 +62,11 @@ impl RoleWord {
         })
     }
 
+    /// Whether any nodes will do.
+    pub(crate) fn is_drawn(self) -> bool {
+        matches!(self, Self::Random(_) | Self::RandomFollowers(_))
+    }
+
     /// Reads a word of rule files; `None` if it is not about roles.
     pub(crate) fn parse(word: &str) -> Option<Self> {
         Some(match word {

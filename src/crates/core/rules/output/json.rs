@@ -4,6 +4,7 @@ use crate::packet::Proto;
 use crate::rules::conditions::packet;
 use crate::rules::file::SWITCH;
 use crate::rules::model::format::share;
+use crate::rules::table::steps::Step;
 use crate::rules::table::{
     Action, Bounds, FlowAge, MessageFilter, OpenSet, Place, Role, Rule, Table, Unattributed,
 };
@@ -31,7 +32,7 @@ pub fn table_json(table: &Table) -> Value {
         }
         object
     });
-    json!({
+    let mut all = json!({
         "nodes": nodes.collect::<Value>(),
         "seed": table.seed,
         "max_rate": table.max_rate,
@@ -44,8 +45,14 @@ pub fn table_json(table: &Table) -> Value {
         "phases": table.phases.iter().map(|phase| json!({
             "name": phase.name, "start_ns": phase.start.0, "end_ns": phase.end.0,
         })).collect::<Value>(),
-        "rules": table.rules.iter().map(|rule| rule_json(table, rule)).collect::<Value>(),
-    })
+        "rules": table.own_rules().iter().map(|rule| rule_json(table, rule)).collect::<Value>(),
+    });
+    if !table.steps.is_empty() {
+        let one =
+            |step: &Step| json!({ "name": step.name, "does": super::steps::describe(table, step) });
+        all["steps"] = table.steps.all.iter().map(one).collect();
+    }
+    all
 }
 
 fn rule_json(table: &Table, rule: &Rule) -> Value {

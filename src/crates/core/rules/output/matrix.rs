@@ -38,12 +38,12 @@ const WIDTH: usize = 80;
 /// Limit of nodes for which a grid is tried; more never fit.
 const GRID_NODES_MAX: usize = 26;
 
-/// The table as text, ending with a newline.
-#[must_use]
-pub fn matrix(table: &Table) -> String {
+/// A table without steps as text, ending with a newline.
+pub(super) fn without_steps(table: &Table) -> String {
     let mut out = String::new();
     let rate = table.max_rate;
-    let (nodes, rules) = (plural(table.nodes.len(), "node"), plural(table.rules.len(), "rule"));
+    let (nodes, rules) =
+        (plural(table.nodes.len(), "node"), plural(table.own_rules().len(), "rule"));
     let _ = writeln!(out, "{nodes}, {rules}, seed {}, at most {rate} packets/s", table.seed);
     if let Some(protocol) = table.protocol {
         let group = table.group.as_ref().map(|group| format!(", group {group}"));
@@ -386,7 +386,7 @@ fn sides(table: &Table, sides: &OpenSides) -> String {
     format!("{} {arrow} {}", open_set(table, &sides.from), open_set(table, &sides.to))
 }
 
-fn open_set(table: &Table, set: &OpenSet) -> String {
+pub(super) fn open_set(table: &Table, set: &OpenSet) -> String {
     let nodes = table.nodes.iter().enumerate();
     let named = nodes.filter(|(i, _)| set.named & (1 << i) != 0).map(|(_, node)| node.name.clone());
     let mut words: Vec<String> = match set.named.count_ones() as usize {
@@ -427,7 +427,7 @@ fn links(table: &Table, rule: &Rule) -> String {
     out
 }
 
-fn conditions(table: &Table, rule: &Rule) -> String {
+pub(super) fn conditions(table: &Table, rule: &Rule) -> String {
     let filter = &rule.filter;
     let mut words = Vec::new();
     words.extend(filter.proto.map(|proto| match proto {

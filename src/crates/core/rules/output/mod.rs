@@ -1,4 +1,6 @@
-//! A compiled table for `raftq lint`: as text (`matrix.rs`), and as JSON.
+//! A compiled table for `raftq lint`: as text (`text.rs`), and as JSON.
 
 pub(crate) mod json;
 pub(crate) mod matrix;
+mod steps;
+pub(crate) mod text;

@@ -123,7 +123,9 @@ impl Rule {
             return Some(Always::Messages);
         }
         let of_action = self.actions.iter().find_map(|action| match action {
-            Action::Hold(Hold { until: Until::Event(_), .. }) => Some(Always::Messages),
+            Action::Hold(Hold { until: Until::Event(_), .. }) | Action::Breakpoint => {
+                Some(Always::Messages)
+            }
             Action::Trigger(_) => Some(Always::Process),
             Action::Stall { .. } => Some(Always::Stall),
             Action::Accept
@@ -153,7 +155,8 @@ impl Table {
         let mut rules = self.rules.iter();
         let by_rule = rules.find_map(|rule| Some((rule.name.as_str(), everywhere(rule)?)));
         let by_fault = || Some((self.faults.first()?.name.as_str(), Always::Process));
-        by_rule.or_else(by_fault)
+        let by_step = || Some((self.steps.all.first()?.name.as_str(), Always::Messages));
+        by_rule.or_else(by_fault).or_else(by_step)
     }
 
     /// The links that rules affected since `from`, or may affect until `ahead` after `now`. Also

@@ -6,6 +6,7 @@
 
 pub mod affected;
 pub mod binding;
+pub mod steps;
 pub(crate) mod window;
 
 use super::actions::host_faults::HostFault;
@@ -73,6 +74,9 @@ pub struct Table {
     pub distributions: Vec<DistTable>,
     /// The phases that rules are in, in file order.
     pub phases: Vec<Phase>,
+    /// What is done one after the other.
+    #[serde(default)]
+    pub steps: steps::Steps,
 }
 
 /// One member of the cluster.
@@ -182,6 +186,12 @@ impl Rule {
         })
     }
 
+    /// Whether it only marks what a step waits for.
+    #[must_use]
+    pub fn is_breakpoint(&self) -> bool {
+        self.actions == [Action::Breakpoint]
+    }
+
     /// Whether it ends the walk for every packet that it matches.
     #[must_use]
     pub fn ends(&self) -> bool {
@@ -212,7 +222,8 @@ impl Rule {
 
 impl Table {
     /// The names of these nodes.
-    pub(super) fn names(&self, nodes: NodeBits) -> Vec<&str> {
+    #[must_use]
+    pub fn names(&self, nodes: NodeBits) -> Vec<&str> {
         let meant = self.nodes.iter().enumerate().filter(|(i, _)| nodes & (1 << i) != 0);
         meant.map(|(_, node)| node.name.as_str()).collect()
     }
@@ -268,6 +279,21 @@ impl Table {
             rule.filter.message.is_some() || rule.on.is_some_and(|on| !on.event.is_of_client())
         };
         self.rules.iter().any(|rule| needs_messages(rule) || follows(rule))
+            || self
+                .steps
+                .wait_for(|it| matches!(it, steps::Wait::Event(_, on) if !on.is_of_client()))
+    }
+
+    /// The rules that belong to no step.
+    #[must_use]
+    pub fn own_rules(&self) -> &[Rule] {
+        &self.rules[..self.rules.len().saturating_sub(self.steps.rules)]
+    }
+
+    /// The faults that belong to no step.
+    #[must_use]
+    pub fn own_faults(&self) -> &[Fault] {
+        &self.faults[..self.faults.len().saturating_sub(self.steps.faults)]
     }
 
     /// What the rules together require of packets.

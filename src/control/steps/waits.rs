@@ -1,0 +1,268 @@
+//! What steps wait for, and what follows if it does not come.
+
+use super::super::{Control, WAITING_MAX};
+use crate::engine::{Edge, Reached};
+use crate::nemesis::host::Judge;
+use crate::nemesis::{Happened, Hosted};
+use crate::packet::LinkId;
+use crate::results::facts::Fact;
+use crate::rules::Table;
+use crate::rules::table::steps::Wait;
+use crate::rules::table::{NodeBits, On, OpenSet, OpenSides, Window};
+use crate::time::Nanos;
+use raftq_common::Error;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+
+/// How often conditions are checked that send no event.
+pub(super) const POLL: Nanos = Nanos::from_millis(4);
+
+/// A step that waits.
+pub(super) struct Waiting {
+    /// Its index; `None` for the healing after the last one.
+    step: Option<usize>,
+    wait: Wait,
+    since: Nanos,
+    pub(super) until: Nanos,
+    /// The sender and the receiver of the packet that has ended it.
+    reached: Option<[NodeBits; 2]>,
+    /// When that came.
+    reached_at: Option<Nanos>,
+    healer: Option<Healer>,
+}
+
+/// The thread that waits for the members. Dropping this ends it.
+struct Healer {
+    thread: Option<JoinHandle<Result<(), String>>>,
+    stop: Arc<AtomicBool>,
+}
+
+/// Refuses steps that need the clients of an experiment, if there are none.
+pub(in crate::control) fn check(table: &Table, hosted: Option<&Hosted>) -> Result<(), Error> {
+    let needs_clients = |wait: &Wait| match wait {
+        Wait::Commit { .. } => true,
+        Wait::Event(_, event) => event.is_of_client(),
+        Wait::Time | Wait::Packet(..) | Wait::Healed => false,
+    };
+    let step = table.steps.all.iter().find(|step| step.wait.as_ref().is_some_and(needs_clients));
+    match step.filter(|_| hosted.and_then(|it| it.host.judge()).is_none()) {
+        Some(step) => Err(Error::with_hint(
+            format!("`{}` waits for a client, and raftq sees only its own", step.name),
+            "write a scenario, and let `raftq run` drive the clients",
+        )),
+        None => Ok(()),
+    }
+}
+
+impl Waiting {
+    fn new(t: Nanos, step: Option<usize>, wait: Wait, limit: Nanos) -> Self {
+        Self {
+            step,
+            wait,
+            since: t,
+            until: t + limit,
+            reached: None,
+            reached_at: None,
+            healer: None,
+        }
+    }
+
+    pub(super) fn for_healing(t: Nanos) -> Self {
+        Self::new(t, None, Wait::Healed, Nanos::MAX)
+    }
+
+    fn breakpoint(&self) -> Option<usize> {
+        match self.wait {
+            Wait::Packet(rule, _) | Wait::Event(rule, _) => Some(rule),
+            Wait::Time | Wait::Commit { .. } | Wait::Healed => None,
+        }
+    }
+
+    fn word(&self) -> &'static str {
+        match self.wait {
+            Wait::Time => "time",
+            Wait::Packet(..) => "message",
+            Wait::Event(_, event) => event.word(),
+            Wait::Commit { .. } => "commit",
+            Wait::Healed => "heal",
+        }
+    }
+}
+
+impl Healer {
+    fn start(judge: Arc<dyn Judge>, is_stopped: bool) -> Result<Self, String> {
+        let stop = Arc::new(AtomicBool::new(is_stopped));
+        let stopped = Arc::clone(&stop);
+        let thread = std::thread::Builder::new().name("raftq-heal".into());
+        let thread = thread.spawn(move || judge.heal(&stopped));
+        Ok(Self { thread: Some(thread.map_err(|e| format!("cannot start a thread ({e})"))?), stop })
+    }
+
+    fn result(&mut self) -> Option<Result<(), String>> {
+        let thread = self.thread.take_if(|thread| thread.is_finished())?;
+        Some(thread.join().unwrap_or_else(|_| Err("a thread panicked".into())))
+    }
+}
+
+impl Drop for Healer {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Control<'_> {
+    pub(super) fn begin_waiting(&mut self, t: Nanos, index: usize, file: &Table) {
+        let step = &file.steps.all[index];
+        let Some(wait) = step.wait.clone() else { return };
+        let mut limit = step.within.unwrap_or(WAITING_MAX);
+        match &wait {
+            Wait::Packet(rule, sides) => {
+                let links = sides.links(&self.cast(step, u64::MAX, file));
+                limit = if links.is_empty() { Nanos::ZERO } else { limit };
+                let rule = &mut self.table_of_steps(file).rules[*rule];
+                (rule.links, rule.window) = (links, Window::ALWAYS);
+            }
+            &Wait::Event(rule, event) => {
+                let members = file.members().len();
+                let all = OpenSet { named: (1 << members) - 1, ..OpenSet::default() };
+                let sides = OpenSides { from: all.clone(), to: all, ..OpenSides::default() };
+                let on =
+                    On { event, after: Nanos::ZERO, lasts: None, times: Some(1), fires: false };
+                let links = (0..file.links()).map(LinkId::at).filter(|link| {
+                    let (from, to) = link.ends(file.nodes.len());
+                    from != to
+                });
+                let rule = &mut self.table_of_steps(file).rules[rule];
+                (rule.links, rule.window) = (links.collect(), Window::ALWAYS);
+                (rule.on, rule.sides) = (Some(on), Some(sides));
+            }
+            // It has a limit of its own.
+            Wait::Healed => limit = Nanos::MAX,
+            Wait::Time | Wait::Commit { .. } => {}
+        }
+        self.sequence.waiting = Some(Waiting::new(t, Some(index), wait, limit));
+    }
+
+    /// A packet has reached a breakpoint.
+    pub(in crate::control) fn reached(&mut self, reached: Reached) {
+        let (from, to) = reached.link.ends(self.attached.table.nodes.len());
+        if let Some(waiting) = &mut self.sequence.waiting
+            && matches!(waiting.wait, Wait::Packet(rule, _) if rule == usize::from(reached.rule))
+        {
+            (waiting.reached, waiting.reached_at) =
+                (Some([1 << from.0, 1 << to.0]), Some(reached.at));
+        }
+    }
+
+    /// An event has activated a breakpoint. No packet may reach it, so the event itself counts.
+    pub(in crate::control) fn activated(&mut self, edge: Edge) {
+        if let Some(waiting) = self.sequence.waiting.as_mut().filter(|_| edge.active)
+            && let Wait::Event(rule, event) = waiting.wait
+            && rule == usize::from(edge.rule)
+        {
+            let sender = self.sequence.turned.filter(|_| !event.is_of_client());
+            waiting.reached = Some([sender.map_or(0, |node| 1 << node.0), 0]);
+            waiting.reached_at = Some(edge.at);
+        }
+    }
+
+    /// Whether no step waits any more. Ends the one that has waited long enough.
+    pub(super) fn has_waited(&mut self, t: Nanos, file: &Table) -> bool {
+        let Some(mut waiting) = self.sequence.waiting.take() else { return true };
+        let Some(came) = self.has_come(t, &mut waiting) else {
+            self.sequence.waiting = Some(waiting);
+            return false;
+        };
+        if let Some(rule) = waiting.breakpoint() {
+            let rule = &mut self.table_of_steps(file).rules[rule];
+            (rule.window, rule.on, rule.sides) = (Window::NEVER, None, None);
+            self.sequence.named[..2].copy_from_slice(&waiting.reached.unwrap_or_default());
+        }
+        let Some(index) = waiting.step else { return true };
+        self.end_step(t, index, file);
+        let t = waiting.reached_at.unwrap_or(t).max(waiting.since);
+        let (step, took) = (&file.steps.all[index], t.saturating_sub(waiting.since));
+        let [from, to] = waiting.reached.unwrap_or_default().map(|it| file.names(it).concat());
+        let (word, seconds) = (waiting.word(), took.as_secs_f64());
+        let what = match (&waiting.wait, came) {
+            (Wait::Time, _) => format!("over after {seconds:.3} s"),
+            (Wait::Healed, true) => format!("healed after {seconds:.3} s"),
+            (Wait::Healed, false) => format!("not yet healed after {seconds:.3} s"),
+            (Wait::Packet(..), true) => format!("a packet {from}>{to} came after {seconds:.3} s"),
+            (_, true) => format!("{word} came after {seconds:.3} s"),
+            (_, false) => format!("no {word} within {seconds:.3} s"),
+        };
+        let expected = waiting.wait == Wait::Commit { is_expected: true };
+        let is_judged = !self.sequence.is_stopped;
+        let fact = Fact::Waited {
+            what: word.into(),
+            took_ns: took.0,
+            came,
+            expected: expected && is_judged,
+        };
+        let nodes = [from, to].into_iter().filter(|name| !name.is_empty()).collect();
+        self.report_step(&Happened {
+            nodes,
+            ..Happened::rule(t, &step.name, &what).with(Some(fact))
+        });
+        if !came && (expected || step.within.is_none()) {
+            self.stop_steps(&what);
+        }
+        true
+    }
+
+    /// Whether what a step waits for has come; `None` while it may still come.
+    fn has_come(&mut self, t: Nanos, waiting: &mut Waiting) -> Option<bool> {
+        let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
+        let came = match waiting.wait {
+            Wait::Healed => {
+                let healed = self.has_healed(waiting, judge)?;
+                return Some(healed.inspect_err(|why| self.stop_steps(why)).is_ok());
+            }
+            Wait::Time => t >= waiting.until,
+            Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
+            Wait::Commit { .. } => {
+                judge.is_some_and(|judge| judge.has_committed(self.attached.start + waiting.since))
+            }
+        };
+        (came || t >= waiting.until || self.sequence.is_stopped).then_some(came)
+    }
+
+    fn has_healed(
+        &self,
+        waiting: &mut Waiting,
+        judge: Option<Arc<dyn Judge>>,
+    ) -> Option<Result<(), String>> {
+        let is_in_force = self.sequence.changed.is_none() && self.tables.pending.is_empty();
+        if !is_in_force || !self.sequence.ending.is_empty() || !self.disturb.is_idle() {
+            return None;
+        }
+        let Some(judge) = judge else { return Some(Ok(())) };
+        if waiting.healer.is_none() {
+            match Healer::start(judge, self.sequence.is_stopped) {
+                Ok(healer) => waiting.healer = Some(healer),
+                Err(why) => return Some(Err(why)),
+            }
+        }
+        let healer = waiting.healer.as_mut()?;
+        healer.stop.store(self.sequence.is_stopped, Ordering::Relaxed);
+        healer.result()
+    }
+
+    /// The run ends, whether or not all steps were taken.
+    pub(in crate::control) fn abandon_steps(&mut self) {
+        if !self.end.interrupted {
+            self.stop_steps("the time of the run is over");
+        }
+        if let Some(hosted) = &self.run.host
+            && self.sequence.waiting.as_ref().is_some_and(|it| it.healer.is_some())
+        {
+            hosted.host.give_up();
+        }
+        self.sequence.waiting = None;
+    }
+}

@@ -1,0 +1,37 @@
+//! Reads a [`RuleFile`] as a whole: its rules, its steps, and what both refer to.
+
+use super::parse::{FILE_KEYS, cluster, named_sets, phases, rules};
+use super::{RuleFile, steps};
+use crate::rules::values::fields::{Object, Reader};
+use crate::yaml::document::Node;
+
+/// Reads a whole rule file. `None` if the text is not even a map.
+pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let object = reader.object(root, "a rule file", FILE_KEYS)?;
+    let help = "write `rules: []` to observe without rules";
+    if object.key("steps").is_none() {
+        reader.require(&object, "rules", "a rule file", help);
+    }
+    Some(RuleFile {
+        cluster: reader.field(&object, "cluster", cluster),
+        has_no_cluster: object.get("cluster").is_none(),
+        seed: reader.field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX)),
+        ..rules_and_steps(reader, &object)
+    })
+}
+
+/// Reads the rules of a file that also has other keys.
+pub(crate) fn rules_among_other_keys(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    Some(rules_and_steps(reader, &Object::with_any_keys(root)?))
+}
+
+fn rules_and_steps(reader: &mut Reader<'_>, object: &Object<'_>) -> RuleFile {
+    RuleFile {
+        groups: named_sets(reader, object),
+        phases: reader.field(object, "phases", phases).unwrap_or_default(),
+        rules: reader.field(object, "rules", rules).unwrap_or_default(),
+        steps: reader.field(object, "steps", steps::read).unwrap_or_default(),
+        rounds: reader.field(object, "rounds", Reader::whole_u32),
+        ..RuleFile::default()
+    }
+}

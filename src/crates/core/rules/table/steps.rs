@@ -1,0 +1,178 @@
+//! Steps: rules and faults that begin and end one after the other, as events happen.
+//!
+//! Their rules and faults are the last ones of the table, without nodes and without times. The main
+//! thread gives them both when their step has come (`control/steps/`).
+
+use super::{Event, NodeBits, OpenSet, ResolvedSides};
+use crate::packet::{LinkId, NodeId};
+use crate::time::Nanos;
+use serde::{Deserialize, Serialize};
+
+/// Limit of steps: each of them puts a new table in force.
+pub const STEPS_MAX: usize = 1_000;
+
+/// The names that stand for the ends of the last packet that a step has waited for.
+pub const ENDS: [&str; 2] = ["sender", "receiver"];
+
+/// The steps of a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Steps {
+    /// In their order.
+    pub all: Vec<Step>,
+    /// [`ENDS`], and the names of `let`.
+    pub names: Vec<String>,
+    /// How many of the table's rules belong to steps.
+    pub rules: usize,
+    /// How many of its faults do.
+    pub faults: usize,
+}
+
+/// One step. Its parts take effect in this order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// Its name, which is also that of its rule or fault.
+    pub name: String,
+    /// The earlier steps whose rules and faults end now, by index.
+    pub ends: Vec<usize>,
+    /// The nodes that get a name, by its index.
+    pub names: Vec<(usize, Who)>,
+    /// What begins.
+    pub act: Option<Act>,
+    /// What the next step waits for. With it, the act ends with this step.
+    pub wait: Option<Wait>,
+    /// How long it waits at most.
+    pub within: Option<Nanos>,
+}
+
+/// What a step does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Act {
+    /// Activates the rule with this index.
+    Rule(usize, Sides),
+    /// Does a fault.
+    Fault {
+        /// Its index.
+        fault: usize,
+        /// Its nodes.
+        nodes: Who,
+        /// The node that is asked for it, once.
+        via: Option<Who>,
+    },
+}
+
+/// What a step waits for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wait {
+    /// Only its time limit.
+    Time,
+    /// A packet that the breakpoint with this index matches.
+    Packet(usize, Box<Sides>),
+    /// An event, which activates the breakpoint with this index.
+    Event(usize, Event),
+    /// The acknowledgement of a write that was sent after the step began.
+    Commit {
+        /// Whether the cluster is at fault if none comes.
+        is_expected: bool,
+    },
+    /// All members are back, and have the same data.
+    Healed,
+}
+
+/// The links of a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sides {
+    /// The senders.
+    pub from: Who,
+    /// The receivers.
+    pub to: Who,
+    /// Whether the opposite direction is included.
+    pub both: bool,
+}
+
+/// Nodes that are known when a step begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Who {
+    /// Nodes, groups and roles.
+    pub set: OpenSet,
+    /// Indexes of [`Steps::names`].
+    pub names: Vec<usize>,
+}
+
+/// What words and names mean when a step begins.
+#[derive(Clone, Copy, Debug)]
+pub struct Cast<'a> {
+    /// The leader, and the number that selects among nodes.
+    pub roles: ResolvedSides,
+    /// The nodes of each name.
+    pub named: &'a [NodeBits],
+    /// The number of nodes in the table.
+    pub nodes: usize,
+}
+
+impl Cast<'_> {
+    fn all(&self) -> NodeBits {
+        (0..self.nodes).fold(0, |all, node| all | 1 << node)
+    }
+}
+
+impl Who {
+    /// Its nodes. Those that are `taken` are not drawn, and are not among `rest`.
+    #[must_use]
+    pub fn bits(&self, cast: &Cast<'_>, taken: NodeBits) -> NodeBits {
+        let mut bits = self.names.iter().fold(0, |bits, name| bits | cast.named[*name]);
+        bits |= self.set.named;
+        for word in &self.set.words {
+            let among = if word.word.is_drawn() { cast.all() & !taken & !bits } else { cast.all() };
+            let one = OpenSet { named: 0, words: vec![*word], ..self.set.clone() };
+            bits |= one.bits(&cast.roles, among);
+        }
+        if self.set.rest { bits | (cast.all() & !self.set.clients & !taken) } else { bits }
+    }
+}
+
+impl Sides {
+    /// The links; none if a side has no nodes.
+    #[must_use]
+    pub fn links(&self, cast: &Cast<'_>) -> Vec<LinkId> {
+        let (first, second) =
+            if self.from.set.rest { (&self.to, &self.from) } else { (&self.from, &self.to) };
+        let one = first.bits(cast, 0);
+        let other = second.bits(cast, one);
+        let (from, to) = if self.from.set.rest { (other, one) } else { (one, other) };
+        let masks = super::Masks { from, to, both: self.both };
+        let ids = || (0..cast.nodes).map(NodeId::at);
+        let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
+        let covered = pairs.filter(|(from, to)| from != to && masks.cover(*from, *to));
+        covered.map(|(from, to)| LinkId::new(from, to, cast.nodes)).collect()
+    }
+}
+
+impl Step {
+    /// Whether its nodes depend on which node leads.
+    #[must_use]
+    pub fn needs_leader(&self) -> bool {
+        let mut all: Vec<&Who> = self.names.iter().map(|(_, who)| who).collect();
+        match &self.act {
+            Some(Act::Rule(_, sides)) => all.extend([&sides.from, &sides.to]),
+            Some(Act::Fault { nodes, via, .. }) => all.extend(via.iter().chain([nodes])),
+            None => {}
+        }
+        if let Some(Wait::Packet(_, sides)) = &self.wait {
+            all.extend([&sides.from, &sides.to]);
+        }
+        all.iter().any(|who| who.set.needs_leader())
+    }
+}
+
+impl Steps {
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Whether one of them waits for something like this.
+    pub fn wait_for(&self, is: impl Fn(&Wait) -> bool) -> bool {
+        self.all.iter().filter_map(|step| step.wait.as_ref()).any(is)
+    }
+}

@@ -1,0 +1,216 @@
+//! Judges the cluster between the episodes of a run, whenever a step heals it.
+//!
+//! What is found here only ends the steps. The checks at the end of the run then find it again,
+//! with their evidence.
+
+use super::{Experiment, loads, replicas};
+use crate::nemesis::host::Judge;
+use crate::time::Nanos;
+use raftq_common::Error;
+use raftq_common::check::CheckName;
+use raftq_harness::check::{Budget, Verdict};
+use raftq_harness::clients::{Sessions, Successes, layered};
+use raftq_harness::clock::{Deadline, now, pause, since};
+use raftq_harness::cluster::{Cluster, NodeState};
+use raftq_harness::system::{Extra, Request, Response};
+use raftq_harness::workloads::judge_watched;
+use serde_json::Value;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+/// The key that is written after each episode.
+const KEY: &str = "probe/episode";
+
+/// The time limit of a request, and the pause between two looks.
+const CALL: Duration = Duration::from_millis(500);
+const STEP: Duration = Duration::from_millis(5);
+
+/// How long a difference between replicas has to last.
+const LASTING: Duration = Duration::from_secs(2);
+
+/// Judging takes at most about one part in so many of the run, and at most so long at a time.
+const SHARE: u32 = 10;
+const JUDGING_MAX: Duration = Duration::from_secs(2);
+
+/// Holds back the calls of clients while replicas are compared.
+#[derive(Clone, Default)]
+pub(super) struct Gate(Arc<AtomicBool>);
+
+impl Gate {
+    /// The same sessions, whose calls wait while the gate is closed.
+    pub(super) fn before(&self, sessions: &Sessions) -> Sessions {
+        let is_closed = Arc::clone(&self.0);
+        layered(sessions, move |_, request, call| {
+            while is_closed.load(Ordering::Relaxed) {
+                pause(STEP);
+            }
+            call(request)
+        })
+    }
+}
+
+pub(super) struct Episodes {
+    cluster: Arc<Cluster>,
+    /// Sessions that read from the called node, if the adapter can.
+    sessions: Sessions,
+    successes: Successes,
+    /// `None` if a time without writes would be held against the cluster.
+    gate: Option<Gate>,
+    histories: Vec<PathBuf>,
+    budget: Budget,
+    epoch: Duration,
+    /// How long the cluster may take for each part of its recovery.
+    limit: Duration,
+    /// The histories are not judged again before this time.
+    next_judging: Mutex<Duration>,
+}
+
+impl Episodes {
+    pub(super) fn new(
+        run: &Experiment,
+        cluster: &Arc<Cluster>,
+        (successes, gate): (Successes, Gate),
+        epoch: Duration,
+    ) -> Self {
+        let is_timed = run.wants(CheckName::Available) || run.scenario.progress_within.is_some();
+        Self {
+            sessions: replicas::local(cluster.adapter(), &loads::sessions(cluster)),
+            cluster: Arc::clone(cluster),
+            successes,
+            gate: (!is_timed && run.wants(CheckName::Replicas)).then_some(gate),
+            histories: (0..run.scenario.loads.len()).map(|i| loads::path(run, i)).collect(),
+            budget: run.budget,
+            epoch,
+            limit: run.adapter.recovers_within().max(run.scenario.recovers_within.into()),
+            next_judging: Mutex::default(),
+        }
+    }
+
+    /// Waits until `missing` returns nothing, but not if a node has exited.
+    fn wait(
+        &self,
+        stop: &AtomicBool,
+        limit: Duration,
+        mut missing: impl FnMut() -> Option<String>,
+    ) -> Result<(), Error> {
+        let (cluster, began, deadline) = (&self.cluster, now(), Deadline::after(limit));
+        loop {
+            cluster.mend()?;
+            let has_exited = |i: &usize| matches!(cluster.state(*i), NodeState::Died(_));
+            if let Some(node) = self.members().into_iter().find(has_exited) {
+                return Err(Error::new(format!("{} has exited", cluster.name(node))));
+            }
+            let Some(why) = missing() else { return Ok(()) };
+            if deadline.passed() || stop.load(Ordering::Relaxed) {
+                return Err(Error::new(format!("{why} after {limit:?}")));
+            }
+            pause(STEP.max(since(began) / 10));
+        }
+    }
+
+    fn members(&self) -> Vec<usize> {
+        (0..self.cluster.size()).filter(|i| self.cluster.is_member(*i)).collect()
+    }
+
+    fn call(&self, node: usize, request: &Request) -> Option<Response> {
+        (self.sessions)(node).ok()?.call(request, CALL).ok()
+    }
+
+    fn await_commit(&self, stop: &AtomicBool) -> Result<(), Error> {
+        let began = now().into();
+        let missing = || (!self.has_committed(began)).then(|| "no write succeeded".into());
+        self.wait(stop, self.limit, missing)
+    }
+
+    /// Waits until all members have caught up, and compares them. The clients wait meanwhile.
+    fn await_members(&self, stop: &AtomicBool) -> Result<(), Error> {
+        self.await_commit(stop)?;
+        let has_digest = self.cluster.adapter().has(Extra::Digest);
+        let Some(Gate(is_closed)) = self.gate.as_ref().filter(|_| has_digest) else {
+            return self.await_catching_up(stop);
+        };
+        is_closed.store(true, Ordering::Relaxed);
+        let same = self.await_catching_up(stop).and_then(|()| self.compare_replicas(stop));
+        is_closed.store(false, Ordering::Relaxed);
+        same
+    }
+
+    /// Waits until each member has a new write, or without local reads until all have one leader.
+    fn await_catching_up(&self, stop: &AtomicBool) -> Result<(), Error> {
+        let (cluster, members) = (&self.cluster, self.members());
+        let limit = self.limit.max(cluster.adapter().start_within());
+        if !cluster.adapter().has(Extra::LocalRead) {
+            let missing = || cluster.roles().agreed(&members).is_none();
+            return self
+                .wait(stop, limit, || missing().then(|| "not all follow one leader".into()));
+        }
+        let value = since(self.epoch).as_micros().to_string();
+        let write = Request::Write { key: KEY.into(), value: value.clone() };
+        let takes = |node: &usize| self.call(*node, &write) == Some(Response::Done);
+        let (read, value) = (Request::Read { key: KEY.into() }, Response::Value(Some(value)));
+        let mut behind = members.clone();
+        self.wait(stop, limit, || {
+            // It is written again each time, since some leaders pass a commit on only with the
+            // next.
+            let leader = cluster.roles().leader().map(|(node, _)| node);
+            leader.iter().chain(&members).any(takes);
+            behind.retain(|node| self.call(*node, &read).as_ref() != Some(&value));
+            behind.first().map(|node| format!("{} has not caught up", cluster.name(*node)))
+        })
+    }
+
+    fn compare_replicas(&self, stop: &AtomicBool) -> Result<(), Error> {
+        let (members, digest) = (self.members(), Request::Extra(Extra::Digest, Value::Null));
+        // Only a local read has shown that all have caught up.
+        let limit = if self.cluster.adapter().has(Extra::LocalRead) { LASTING } else { self.limit };
+        self.wait(stop, limit, || {
+            let all: Vec<_> = members.iter().filter_map(|node| self.call(*node, &digest)).collect();
+            all.iter().any(|one| *one != all[0]).then(|| "the replicas differ".into())
+        })
+    }
+
+    /// Judges what the histories have so far.
+    fn judge_histories(&self, stop: &AtomicBool) -> Result<(), Error> {
+        let mut next = self.next_judging.lock().unwrap_or_else(PoisonError::into_inner);
+        let began = now();
+        if began < *next {
+            return Ok(());
+        }
+        let mut watch = |_: &_| {
+            let is_over = stop.load(Ordering::Relaxed) || since(began) > JUDGING_MAX;
+            if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        // A history may end in the middle of a line, and is then judged the next time.
+        let judged = self.histories.iter().map(|path| judge_watched(path, self.budget, &mut watch));
+        let violated = (judged.flatten().flat_map(|it| it.checks))
+            .find(|check| matches!(check.verdict, Verdict::Violated { .. }));
+        *next = now() + since(began) * SHARE;
+        violated.map_or(Ok(()), |it| Err(Error::new(format!("`{}` is violated", it.name))))
+    }
+}
+
+impl Judge for Episodes {
+    fn has_committed(&self, since: Nanos) -> bool {
+        self.successes.first_since(since.saturating_sub(self.epoch.into()).0).is_some()
+    }
+
+    fn heal(&self, stop: &AtomicBool) -> Result<(), String> {
+        let cluster = &self.cluster;
+        let heal = || {
+            cluster.mend()?;
+            if cluster.has_leaving() {
+                // A cluster that has gone wrong may not get its members back.
+                self.judge_histories(stop)?;
+                cluster.restore_members(|| self.await_commit(stop))?;
+            }
+            cluster.clients().inside(|| self.await_members(stop))??;
+            self.judge_histories(stop)
+        };
+        let healed = if stop.load(Ordering::Relaxed) { Ok(()) } else { heal() };
+        cluster.give_up_leaving();
+        healed.map_err(|e| e.to_string())
+    }
+}
