@@ -1,6 +1,8 @@
 //! `raftq hunt` and `raftq shrink`.
 
+use super::fleet::FleetArgs;
 use crate::control::status::Status;
+use crate::fleet::agent::hunting::default_jobs;
 use crate::hunt::campaign::Hunt;
 use crate::hunt::fault_names;
 use crate::hunt::shrink::Shrink;
@@ -27,7 +29,7 @@ pub(super) struct HuntArgs {
     /// End with the first violation
     #[arg(long)]
     first: bool,
-    /// Choose the faults of every run at random, for comparison
+    /// Choose each move at random instead of giving all their share, for comparison
     #[arg(long)]
     random: bool,
     /// Seed of random decisions
@@ -38,6 +40,9 @@ pub(super) struct HuntArgs {
     out: Option<PathBuf>,
     #[command(flatten)]
     effort: Effort,
+
+    #[command(flatten)]
+    fleet: FleetArgs,
 }
 
 /// Arguments of `raftq shrink`.
@@ -48,7 +53,7 @@ pub(super) struct ShrinkArgs {
     /// The check that has to stay violated [default: the first that is]
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
-    /// Judge each scenario by up to N runs; rare violations need more
+    /// Measure rates by N runs, and judge each step by up to N; rare violations need more
     #[arg(long, value_name = "N", default_value_t = 5,
         value_parser = clap::value_parser!(u64).range(1..=1000))]
     runs: u64,
@@ -64,7 +69,7 @@ struct Effort {
     /// Try new scenarios for this long
     #[arg(long = "for", value_name = "TIME", default_value = "15m", value_parser = duration)]
     lasts: Nanos,
-    /// Number of clusters at a time [default: two for each CPU, at most 16]
+    /// Number of clusters at a time, on each host [default: one for each CPU, at most 16]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// End a run that takes longer [default: twice what its scenario and adapter allow]
@@ -73,13 +78,6 @@ struct Effort {
     /// Print only the result
     #[arg(long, short)]
     quiet: bool,
-}
-
-impl Effort {
-    fn jobs(&self) -> usize {
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        self.jobs.map_or((2 * cpus).min(16), usize::from)
-    }
 }
 
 pub(super) fn hunt(args: HuntArgs) -> ExitCode {
@@ -93,7 +91,8 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         args: args.node_args,
         without: args.without,
         lasts: args.effort.lasts.into(),
-        jobs: args.effort.jobs(),
+        jobs: args.effort.jobs,
+        fleet: args.fleet.settings(),
         run_timeout: args.effort.run_timeout.map(Into::into),
         seed: args.seed,
         wants_one: args.first,
@@ -104,7 +103,7 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
 
 pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -> ExitCode {
     let out = out.unwrap_or_else(|| run.join("shrunk"));
-    let (jobs, lasts) = (effort.jobs(), effort.lasts.into());
+    let (jobs, lasts) = (effort.jobs.map_or_else(default_jobs, usize::from), effort.lasts.into());
     let run_timeout = effort.run_timeout.map(Into::into);
     let shrink = Shrink { run, check, runs, jobs, lasts, run_timeout, out };
     end(shrink.run(&mut Status::new(effort.quiet)))

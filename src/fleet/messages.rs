@@ -6,9 +6,10 @@
 //! PREFIX.run.RUN       to all agents of a run
 //! PREFIX.control.RUN   to its controller
 //! PREFIX.wire.RUN.ID   the Raft messages that an agent has read (`wire.rs`)
+//! PREFIX.work.RUN      the runs of a hunt, each for the first agent that has room
 //! ```
 //!
-//! What goes to `agent` and `run` is signed (`signed.rs`).
+//! What goes to `agent`, `run` and `work` is signed (`signed.rs`).
 
 use super::counters::Counted;
 use crate::engine::{Edge, Silenced, Turned};
@@ -121,6 +122,33 @@ pub(super) enum RequestBody {
     Prepare { adapter: Box<Portable>, places: Vec<NodePlace>, node: usize },
     /// Do something for that experiment.
     Experiment(Step),
+    /// Take runs from the work queue, so many at a time. Returns that number.
+    Hunt { jobs: Option<u8> },
+    /// Which of them have ended? Returns a [`Finished`] for each.
+    Finished,
+    /// Send a file of such a run, from this byte on. Returns a [`Part`].
+    Fetch { number: u64, file: String, from: u64 },
+    /// Remove it, also from the queue.
+    Forget(u64),
+}
+
+/// A run of a hunt, in the work queue.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Work {
+    pub(super) number: u64,
+    pub(super) scenario: String,
+    pub(super) timeout: Duration,
+}
+
+/// A run of a hunt that has ended on an agent's host.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Finished {
+    pub(super) number: u64,
+    /// `None` if it was ended after its time limit.
+    pub(super) code: Option<i32>,
+    pub(super) errors: String,
+    /// The files in its directory, and in `nodes/`.
+    pub(super) files: Vec<String>,
 }
 
 /// What an experiment needs of a host.

@@ -56,6 +56,7 @@ pub(super) fn request(asked: &RequestBody) -> Valid {
                 directory(&place.data)
             })
         }
+        RequestBody::Fetch { file, .. } => file_of_run(file),
         RequestBody::Experiment(Step::Inject(fault)) => host_fault(&fault.fault),
         RequestBody::Experiment(Step::Call { limit, .. }) => {
             must(*limit <= TIME_MAX, "the timeout")
@@ -139,6 +140,13 @@ pub(super) fn directory(path: &Path) -> Valid {
     let is_plain = path.to_str().is_some_and(|text| is_text(text) && text.chars().all(is_plain));
     let goes_up = path.components().any(|part| part == Component::ParentDir);
     must(is_plain && path.is_absolute() && !goes_up, "the directory of a node")
+}
+
+/// The name of a file in the directory of a run, or in its `nodes/`.
+pub(super) fn file_of_run(name: &str) -> Valid {
+    let name = name.strip_prefix("nodes/").unwrap_or(name);
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    must(is_plain && (1..=64).contains(&name.len()) && !name.starts_with('.'), "the name of a file")
 }
 
 pub(super) fn node(id: NodeId, count: usize) -> Valid {

@@ -1,9 +1,9 @@
 //! A sequence diagram in text: the faults, the messages that changed roles or logs, and the
 //! operations that prove a violation.
 
-use super::behaviour::{Happening, happenings, wire, wire_lead_ns};
 use super::runs::violated;
 use crate::observe::Event;
+use crate::report::cause::records::{Happening, happenings, wire, wire_lead_ns};
 use crate::results::facts::Fact;
 use crate::results::verdict_stored::Summary;
 use crate::wire::Kind;
@@ -76,7 +76,8 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
     let mut before = messages(run, start.saturating_sub(wire_lead_ns(run)));
     before.retain(|row| row.at <= end);
     rows.extend(before.drain(before.len().saturating_sub(MESSAGES_MAX)..));
-    for Happening { run_ns: at, rule, nodes, fact } in happenings(run).filter(|it| it.run_ns <= end)
+    for Happening { run_ns: at, rule, nodes, fact, .. } in
+        happenings(run).filter(|it| it.run_ns <= end)
     {
         let own = Some(lane(nodes.first())).map(|lane| (lane, lane));
         let (lanes, text) = match fact {

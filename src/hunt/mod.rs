@@ -4,30 +4,37 @@
 //! found here can be repeated without this code.
 //!
 //! ```text
-//! campaign.rs     runs plans, and keeps the violations
-//! corpus.rs       chooses the next plan by what earlier ones led to
-//! first_plans.rs  the first plans
-//! plan.rs         a sequence of faults, and its scenario
-//! faults.rs       the faults, and their rules
-//! shrink.rs       tries smaller scenarios (reductions.rs: which ones)
-//! survivable.rs   which smaller ones a correct system still survives
-//! diagram.rs      the messages and calls that led to a violation
-//! behaviour.rs    what the nodes did in a run
-//! runs.rs         runs in parallel
-//! yaml.rs         writes scenarios
+//! campaign.rs    makes one run after the other, and keeps the violations
+//! state.rs       what it has done and learnt;  page.rs  the same as a page
+//! space.rs       the clusters and clients of runs
+//! deck.rs        chooses the moves of episodes
+//! moves/         what each move does;  aims.rs  how it gets to a message
+//! script.rs      writes their steps
+//! situations.rs  what a run has shown
+//! shrink.rs      tries smaller scenarios (reductions.rs, episodes.rs: which ones)
+//! sequential.rs  whether one of them is as good as the last
+//! survivable.rs  which smaller ones a correct system still survives
+//! diagram.rs     the messages and calls that led to a violation
+//! runs.rs        runs in parallel
+//! yaml.rs        writes scenarios
 //! ```
 
-mod behaviour;
+mod aims;
 pub mod campaign;
-mod corpus;
+mod deck;
 mod diagram;
-mod faults;
-mod first_plans;
-mod plan;
+mod episodes;
+mod moves;
+mod page;
 mod reductions;
 mod runs;
+mod script;
+mod sequential;
 pub mod shrink;
+mod situations;
+mod space;
+mod state;
 mod survivable;
 mod yaml;
 
-pub use faults::names as fault_names;
+pub use moves::names as fault_names;

@@ -1,7 +1,7 @@
 //! The scenarios that are one step smaller than another, those that save most first.
 
-use super::survivable;
 use super::yaml::{self, millis};
+use super::{episodes, survivable};
 use crate::rules::{Table, duration};
 use raftq_harness::history::shape::text;
 use serde_json::{Value, json};
@@ -11,11 +11,17 @@ use serde_json::{Value, json};
 pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
     let Some(table) = table_of(scenario) else { return Vec::new() };
     let mut all = Reductions { scenario, table, check, found: Vec::new() };
+    all.fewer_episodes();
     all.without("rules", "name");
+    all.fewer_steps();
     all.without("load", "workload");
-    all.earlier();
+    // Steps have no times of their own, and those around them cost nothing.
+    let has_steps = !all.table.steps.is_empty();
+    if !has_steps {
+        all.earlier();
+    }
     let nodes = number(&scenario["cluster"]["nodes"]).unwrap_or(0);
-    for fewer in [1, 3, 5].into_iter().filter(|fewer| *fewer < nodes) {
+    for fewer in [1, 3, 5].into_iter().filter(|it| *it < nodes && !(has_steps && *it == 1)) {
         all.add(format!("with {fewer} of {nodes} nodes"), |it| {
             it["cluster"]["nodes"] = fewer.into();
             let gone: Vec<Value> = (fewer + 1..=nodes).map(|i| format!("n{i}").into()).collect();
@@ -23,6 +29,9 @@ pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
         });
     }
     all.fewer("rules", "name", "times");
+    if has_steps {
+        return all.found;
+    }
     all.fewer("load", "workload", "keys");
     all.fewer("load", "workload", "clients");
     all.shorter();
@@ -94,6 +103,35 @@ impl Reductions<'_> {
         }
     }
 
+    fn fewer_episodes(&mut self) {
+        let all = episodes::split(self.scenario);
+        for (i, one) in all.iter().enumerate().filter(|_| all.len() > 1) {
+            let rest = [&all[..i], &all[i + 1..]].concat().concat();
+            self.add(format!("without the episode {}", outline(one)), |it| {
+                it["steps"] = rest.into();
+            });
+        }
+    }
+
+    /// Leaves out halves, quarters and so on of the steps.
+    fn fewer_steps(&mut self) {
+        let all = list(&self.scenario["steps"]);
+        let halve = |size: &usize| (*size > 1).then(|| size / 2);
+        for size in std::iter::successors(Some((all.len() / 2).max(1)), halve) {
+            for first in (0..all.len()).step_by(size).rev() {
+                let gone = first..all.len().min(first + size);
+                let rest = episodes::without(all, &gone);
+                // A step can only be expected to commit in the very state that it was written for.
+                let expects = rest.iter().any(|step| step.get("expect").is_some());
+                if rest.len() < all.len() && !expects {
+                    self.add(format!("without {}", outline(&all[gone])), |it| {
+                        it["steps"] = rest.into();
+                    });
+                }
+            }
+        }
+    }
+
     fn fewer(&mut self, part: &str, name: &str, key: &str) {
         for (i, one) in list(&self.scenario[part]).iter().enumerate() {
             let Some(now) = number(&one[key]) else { continue };
@@ -159,6 +197,15 @@ impl Reductions<'_> {
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Some steps in a few words.
+fn outline(steps: &[Value]) -> String {
+    let word = |step: &Value| {
+        let key = ["name", "do", "until", "for"].into_iter().find_map(|key| step.get(key));
+        format!("`{}`", yaml::flow(key.unwrap_or(step)))
+    };
+    steps.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
 fn label(one: &Value, name: &str) -> String {

@@ -1,23 +1,31 @@
 //! Several runs at a time, each a `raftq run` of its own.
 
-use super::{behaviour, yaml};
+use super::yaml;
 use crate::control::end_of;
 use crate::experiment::signal_watch::Listening;
+use crate::fleet::agent::hunting::launch;
+use crate::fleet::controller::Settings;
+use crate::fleet::controller::hunting::{Hunters, Returned};
 use crate::kernel::process::signals::Signals;
+use crate::report;
+use crate::report::cause::records::happenings;
 use crate::results::facts::Fact;
-use crate::results::outcome::BAD_INPUT;
+use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use crate::results::recipe::{RECIPE, Recipe};
 use crate::results::verdict_stored::{Finding, Summary};
 use crate::results::verdicts::CheckVerdict;
 use crate::rules::table::ProcessAction;
+use crate::rules::table::steps::{Step, Wait};
 use crate::scenario::Load;
 use nix::sys::signal::Signal;
 use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::{interrupted, now, pause, since};
 use raftq_harness::error::Context;
-use raftq_harness::process::{Launch, Process};
+use raftq_harness::process::Process;
 use raftq_harness::text::shown;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -50,6 +58,9 @@ pub(super) struct Runs<T> {
     /// The time limit of every run; by default each has its own.
     timeout: Option<Duration>,
     started: u64,
+    /// The hosts that make the runs, if not this one, and the runs that they have not returned.
+    hunters: Option<Hunters>,
+    ordered: BTreeMap<u64, T>,
     _lock: File,
     _listening: Listening,
 }
@@ -67,6 +78,8 @@ struct Run {
 /// A run that has ended. Dropping this removes its files.
 pub(super) struct Ended {
     directory: PathBuf,
+    /// The host that has made it, if not this one.
+    pub(super) host: Option<String>,
     /// Its result, or why it has none.
     pub(super) result: Result<Summary, Error>,
 }
@@ -94,13 +107,27 @@ impl<T> Runs<T> {
             running: Vec::new(),
             timeout,
             started: 0,
+            hunters: None,
+            ordered: BTreeMap::new(),
             _lock: lock,
             _listening: listening,
         })
     }
 
     pub(super) fn count(&self) -> usize {
-        self.running.len()
+        self.running.len() + self.ordered.len()
+    }
+
+    /// From now on the agents of a fleet make the runs, so many at a time each.
+    pub(super) fn spread(&mut self, fleet: Settings, jobs: Option<u8>) -> Result<(), Error> {
+        let unreached = |error| Error { code: ENVIRONMENT, ..error };
+        self.hunters = Some(Hunters::connect(fleet, jobs).map_err(unreached)?);
+        Ok(())
+    }
+
+    /// How many runs the hosts of a fleet make at a time.
+    pub(super) fn capacity(&self) -> Option<usize> {
+        self.hunters.as_ref().map(Hunters::capacity)
     }
 
     pub(super) fn start(&mut self, tag: T, scenario: &Value) -> Result<(), Error> {
@@ -111,34 +138,47 @@ impl<T> Runs<T> {
         let file = directory.join(SCENARIO);
         write(&file, &yaml::text(scenario))?;
         let timeout = self.timeout.map_or_else(|| time_limit(scenario), Ok)?;
-        let words = ["run", "--quiet", "--capture=none", "--out"].map(Into::into);
-        let process = Process::spawn(Launch {
-            name: "raftq run".into(),
-            program: std::env::current_exe().context(|| "cannot find raftq itself".into())?,
-            args: words.into_iter().chain([directory.join("run").into(), file.into()]).collect(),
-            env: Vec::new(),
-            netns: None,
-            stdout: "/dev/null".into(),
-            stderr: directory.join("errors"),
-            ended_by: Signal::SIGTERM,
-        })?;
+        if let Some(hunters) = &self.hunters {
+            self.ordered.insert(self.started, tag);
+            return hunters.order(self.started, yaml::text(scenario), timeout);
+        }
+        let process = Process::spawn(launch(&file, &directory)?)?;
         self.running
             .push((tag, Run { process, directory, began: now(), timeout, overdue_in: None }));
         Ok(())
     }
 
     /// Waits for the next run to end, at the latest by its time limit. `None` if there is none, or
-    /// after Ctrl-C.
-    pub(super) fn wait(&mut self) -> Option<(T, Ended)> {
-        while !interrupted() && !self.running.is_empty() {
+    /// after Ctrl-C, or if all hosts are lost. Calls `meanwhile` many times a second.
+    pub(super) fn wait(&mut self, mut meanwhile: impl FnMut()) -> Option<(T, Ended)> {
+        while !interrupted() && self.count() > 0 && self.capacity() != Some(0) {
+            meanwhile();
+            if let Some(returned) = self.hunters.as_mut().and_then(|it| it.fetch(&self.directory))
+                && let Some(tag) = self.ordered.remove(&returned.number)
+            {
+                return Some((tag, self.returned(returned)));
+            }
             if let Some(i) = self.running.iter_mut().position(|(_, run)| run.is_over()) {
                 let (tag, mut run) = self.running.swap_remove(i);
                 let result = run.result(&self.directory.with_file_name(REFUSED));
-                return Some((tag, Ended { directory: run.directory, result }));
+                return Some((tag, Ended { directory: run.directory, host: None, result }));
             }
             pause(Duration::from_millis(50));
         }
         None
+    }
+
+    fn returned(&self, Returned { number, host, code, errors }: Returned) -> Ended {
+        let directory = self.directory.join(number.to_string());
+        let summary = Summary::read(&directory.join("run")).ok();
+        let why = if code.is_some() {
+            errors.trim_start_matches("raftq: ")
+        } else {
+            "it was ended after its time limit"
+        };
+        let result = summary.filter(|it| code.is_some() || violated(it).next().is_some());
+        let result = result.ok_or_else(|| Error::new(format!("{host}: {}", shown(why.trim_end()))));
+        Ended { directory, host: Some(host), result }
     }
 
     /// Ends all runs.
@@ -163,11 +203,10 @@ impl Run {
         }
         let Some(late) = since(self.began).checked_sub(self.timeout) else { return false };
         if self.overdue_in.is_none() {
-            let phases =
-                behaviour::happenings(&self.directory.join("run")).filter_map(|it| match it.fact {
-                    Fact::Phase { phase } => Some(phase),
-                    _ => None,
-                });
+            let phases = happenings(&self.directory.join("run")).filter_map(|it| match it.fact {
+                Fact::Phase { phase } => Some(phase),
+                _ => None,
+            });
             self.overdue_in = Some(phases.last().unwrap_or_else(|| "starting".into()));
             self.ask_to_end();
             return false;
@@ -242,7 +281,13 @@ fn time_limit(scenario: &Value) -> Result<Duration, Error> {
         starts.map(|it| it.nodes.len() as f64 * f64::from(it.window.times.unwrap_or(1))).sum();
     let recovery = Duration::from(scenario.recovers_within).max(adapter.recovers_within());
     let reads = |load: &Load| JUDGING + Duration::from(load.timeout).saturating_mul(scenario.nodes);
+    let of_step = |step: &Step| match step.wait {
+        Some(Wait::Healed) => recovery,
+        Some(_) => step.within.map_or(ENDLESS * 3, Duration::from),
+        None => Duration::ZERO,
+    };
     let steps = [
+        table.steps.all.iter().map(|step| of_step(step).as_secs_f64()).sum(),
         adapter.start_within().as_secs_f64() * (1.0 + starts),
         Duration::from(scenario.warm_up).as_secs_f64(),
         faults.max(last.unwrap_or_default() + ENDLESS).as_secs_f64(),
@@ -270,7 +315,18 @@ impl Ended {
     /// Moves that directory to where it stays.
     pub(super) fn keep(&self, to: &Path) -> Result<(), Error> {
         let _ = fs::remove_dir_all(to);
-        fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))
+        fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))?;
+        // Another host must not decide what `raftq shrink` runs here, or what a browser does.
+        if self.host.is_some() {
+            let recipe = Recipe::read(to).map_err(Error::new)?;
+            let recipe = Recipe { adapter: None, args: Vec::new(), sets: Vec::new(), ..recipe };
+            write(&to.join(RECIPE), &recipe.text())?;
+            fs::copy(self.directory.join(SCENARIO), Recipe::scenario_file(to))
+                .context(|| format!("cannot write {}", to.display()))?;
+            let page = report::read_story(to).and_then(|story| report::write(&story, to, None));
+            page.map_err(|e| Error::new(e.to_string()))?;
+        }
+        Ok(())
     }
 }
 

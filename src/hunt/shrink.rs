@@ -1,19 +1,27 @@
 //! `raftq shrink`: makes the scenario of a run smaller, as long as its violation still occurs.
 
-use super::runs::{Runs, first_line, violated, write};
-use super::{diagram, reductions, yaml};
+use super::runs::{Ended, Runs, first_line, violated, write};
+use super::sequential::{Trials, rounds_for};
+use super::{diagram, episodes, reductions, yaml};
 use crate::control::status::{self, Status};
+use crate::report::cause::figure;
+use crate::report::cause::records::happenings;
+use crate::results::facts::Fact;
 use crate::results::outcome::{HOLDS, UNDECIDED};
 use crate::results::recipe::Recipe;
 use crate::results::statistics::Rate;
 use crate::results::verdict_stored::Summary;
+use crate::rules::table::steps::STEPS_MAX;
 use crate::scenario::Scenario;
 use raftq_common::Error;
 use raftq_harness::clock::{Deadline, interrupted};
 use serde_json::Value;
-use std::collections::HashSet;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// How many episodes a run has while the guilty one is looked for.
+const SEARCHED: u64 = 10;
 
 /// What to shrink, and how.
 #[derive(Debug)]
@@ -22,7 +30,7 @@ pub struct Shrink {
     pub run: PathBuf,
     /// The check that has to stay violated; by default the first.
     pub check: Option<String>,
-    /// The number of runs by which a scenario is judged.
+    /// The number of runs that measure a rate, and the most by which a step is judged.
     pub runs: u64,
     /// The number of runs at a time.
     pub jobs: usize,
@@ -34,9 +42,11 @@ pub struct Shrink {
     pub out: PathBuf,
 }
 
-struct Trials<'s> {
+/// The runs of one `shrink`.
+struct Search<'s> {
     shrink: &'s Shrink,
-    runs: Runs<()>,
+    status: &'s mut Status,
+    runs: Runs<u64>,
     check: String,
     /// Why the last run without a result had none.
     failure: Option<Error>,
@@ -45,74 +55,32 @@ struct Trials<'s> {
 impl Shrink {
     /// Shrinks, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
-        let (mut best, check) = self.read()?;
+        let (whole, check) = self.read()?;
         let runs = Runs::new(&self.out, self.run_timeout)?;
-        let mut trials = Trials { shrink: self, runs, check, failure: None };
-        status.say(&format!(
-            "measuring in {} runs how often `{}` is violated",
-            self.runs, trials.check
-        ));
-        let before = trials.measure(&best, None, status)?;
-        if before.0 == 0 {
-            let why = format!(
-                "the violation did not occur again in {} runs; try more with --runs",
-                before.1
-            );
-            return Err(trials
-                .failure
-                .take()
-                .unwrap_or(Error { code: UNDECIDED, ..Error::new(why) }));
-        }
-        // Require 2/3 of the first rate, to allow for noise.
-        let needed = (before.0 * 2).div_ceil(3);
-        status.say(&format!(
-            "{} of {}; a smaller scenario needs {needed}. Ctrl-C keeps the smallest so far",
-            before.0, before.1
-        ));
-        let (deadline, mut tried, mut after) =
-            (Deadline::after(self.lasts), HashSet::new(), before);
-        let file = self.out.join("scenario.yaml");
-        let mut is_smallest = false;
-        loop {
-            write(&file, &yaml::text(&best))?;
-            if deadline.passed() || interrupted() {
-                break;
-            }
-            let Some((what, next)) = reductions::all(&best, &trials.check)
-                .into_iter()
-                .find(|(what, _)| tried.insert(what.clone()))
-            else {
-                is_smallest = true;
-                break;
-            };
-            let rate = trials.measure(&next, Some(needed), status)?;
-            let word = if rate.0 >= needed { "kept" } else { "undone" };
-            status.say(&format!("{word:6}  {} of {}  {what}", rate.0, rate.1));
-            if rate.0 >= needed {
-                (best, after) = (next, rate);
-            }
-        }
-        // Measure again, to avoid selection bias.
-        after =
-            Some(trials.measure(&best, None, status)?).filter(|_| !interrupted()).unwrap_or(after);
-        let [was, is] = [before, after].map(|(times, of)| Rate::new(times, of).text());
-        let text = format!(
-            "# Violates `{}`.\n# before: {was}\n# after:  {is}\n{}",
-            trials.check,
-            yaml::text(&best)
-        );
-        write(&file, &text)?;
-        let diagram = diagram::draw(&self.out.join("run"), &trials.check).map_err(Error::input)?;
+        let mut search = Search { shrink: self, status, runs, check, failure: None };
+        let first = search.first(&whole)?;
+        let before = first.1;
+        let (kept, is_smallest) = search.reduce(first, Deadline::after(self.lasts))?;
+        let (best, after) = search.confirm(kept)?;
+        let [was, is] = [before, after].map(|it| Rate::new(it.violated, it.runs).text());
+        let head = format!("# Violates `{}`.\n# before: {was}\n# after:  {is}\n", search.check);
+        let text = head + &yaml::text(&best);
+        write(&self.out.join("scenario.yaml"), &text)?;
+        let run = self.out.join("run");
+        let diagram = diagram::draw(&run, &search.check).map_err(Error::input)?;
         write(&self.out.join("diagram.txt"), &diagram)?;
+        let cause = figure(&run, &Summary::read(&run).map_err(Error::input)?, Some(&search.check));
+        cause.iter().try_for_each(|cause| write(&self.out.join("cause.txt"), cause))?;
         let out = self.out.display();
         let more = if is_smallest {
             String::new()
         } else {
             format!("  go on     raftq shrink {out}/run\n")
         };
-        status::print(&format!("\n{text}\n{diagram}\n  again     raftq run {out}/scenario.yaml\n"));
+        let cause = cause.unwrap_or(diagram);
+        status::print(&format!("\n{text}\n{cause}\n  again     raftq run {out}/scenario.yaml\n"));
         status::print(&format!("  report    {out}/run/report.html\n{more}"));
-        Ok(if after.0 > 0 { HOLDS } else { UNDECIDED })
+        Ok(if after.violated > 0 { HOLDS } else { UNDECIDED })
     }
 
     /// The scenario of the run, and the check.
@@ -144,41 +112,177 @@ impl Shrink {
     }
 }
 
-impl Trials<'_> {
-    /// Returns how many runs were violated, and of how many. With `needed` it stops once it is
-    /// clear whether that many are. Keeps the directory of one violated run, if there were enough.
-    fn measure(
+impl Search<'_> {
+    /// The scenario to begin with, and its rate: the last episodes of the run that are enough, or
+    /// else all of it.
+    fn first(&mut self, whole: &Value) -> Result<(Value, Trials), Error> {
+        let all = episodes::split(whole).len();
+        let begun =
+            usize::try_from(episodes_begun(&self.shrink.run)).unwrap_or(all).clamp(1, all.max(1));
+        let counts = std::iter::successors(Some(1), |count| Some(count * 2));
+        let is_one_round = whole["rounds"].is_null() && episodes::can_repeat(whole);
+        let parts = counts.take_while(|count| is_one_round && *count < 2 * begun).map(|count| {
+            let part = episodes::only(whole, begun.saturating_sub(count)..begun);
+            let what = format!("episodes {} to {begun}", begun.saturating_sub(count) + 1);
+            (what, with_rounds(part, SEARCHED.div_ceil(count as u64)))
+        });
+        let mut runs = 0;
+        for (what, part) in parts.chain([("the whole scenario".into(), whole.clone())]) {
+            self.status.say(&format!("measuring how often `{}` is violated by {what}", self.check));
+            // An estimate needs no more than three violations.
+            let trials = self.trials(&part, self.shrink.jobs, |it| it.violated >= 3)?;
+            if trials.violated > 0 {
+                return Ok((part, trials));
+            }
+            runs += trials.runs;
+        }
+        let why = format!("the violation did not occur again in {runs} runs; try more with --runs");
+        Err(self.failure.take().unwrap_or(Error { code: UNDECIDED, ..Error::new(why) }))
+    }
+
+    /// Tries smaller scenarios. Returns all that were kept, and whether none is left to try.
+    fn reduce(
+        &mut self,
+        first: (Value, Trials),
+        deadline: Deadline,
+    ) -> Result<(Vec<Value>, bool), Error> {
+        let (mut best, mut pooled) = first;
+        let Trials { runs, violated, .. } = pooled;
+        self.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
+        // All that was kept counts for the rate, so one lucky or unlucky test changes little.
+        let (mut tried, mut kept) = (HashSet::new(), vec![best.clone()]);
+        while !deadline.passed() && !interrupted() {
+            write(&self.shrink.out.join("scenario.yaml"), &yaml::text(&best))?;
+            let mut smaller = reductions::all(&best, &self.check).into_iter();
+            let Some((what, next)) = smaller.find(|(what, _)| tried.insert(what.clone())) else {
+                return Ok((kept, true));
+            };
+            let rate = pooled.rate();
+            let next = with_rounds(next, rounds_for(rate));
+            // Two runs decide most tests.
+            let trials =
+                self.trials(&next, self.shrink.jobs.min(2), |it| it.decide(rate).is_some())?;
+            let is_kept = trials.violated > 0 && trials.evidence(rate) > 0.0 && !interrupted();
+            let word = if is_kept { "kept" } else { "undone" };
+            self.status.say(&format!("{word:6}  {} of {}  {what}", trials.violated, trials.runs));
+            if is_kept {
+                pooled.violated += trials.violated;
+                pooled.rounds += trials.rounds;
+                kept.push(next.clone());
+                best = next;
+            }
+        }
+        Ok((kept, false))
+    }
+
+    /// Measures the last scenario in new runs. If its rate has fallen, it gets more rounds, and if
+    /// that is not enough, earlier ones are measured.
+    fn confirm(&mut self, mut kept: Vec<Value>) -> Result<(Value, Trials), Error> {
+        let mut best: Option<(Value, Trials)> = None;
+        let mut has_more_rounds = false;
+        while let Some(scenario) = kept.last().cloned().map(finished) {
+            let trials = self.trials(&scenario, self.shrink.jobs, |_| false)?;
+            if best.as_ref().is_none_or(|(_, best)| trials.violated > best.violated) {
+                best = Some((scenario.clone(), trials));
+            }
+            if trials.is_reliable() || interrupted() {
+                break;
+            }
+            let more = with_rounds(scenario.clone(), rounds_for(trials.rate()));
+            has_more_rounds = !has_more_rounds && trials.violated > 0 && more != scenario;
+            kept.truncate(if has_more_rounds { kept.len() - 1 } else { kept.len() / 2 });
+            kept.extend(has_more_rounds.then_some(more));
+            let next = if has_more_rounds { "trying more rounds" } else { "going back" };
+            if !kept.is_empty() {
+                self.status
+                    .say(&format!("only {} of {} new runs; {next}", trials.violated, trials.runs));
+            }
+        }
+        Ok(best.expect("the first scenario is always kept"))
+    }
+
+    /// Runs a scenario until it `is_clear`, or as often as `--runs` allows. Keeps the directory of
+    /// a violated run.
+    fn trials(
         &mut self,
         scenario: &Value,
-        needed: Option<u64>,
-        status: &mut Status,
-    ) -> Result<(u64, u64), Error> {
-        let Shrink { runs, jobs, out, .. } = self.shrink;
-        let (mut started, mut ended, mut times, mut example) = (0, 0, 0, None);
-        while needed.is_none_or(|needed| times < needed && times + runs - ended >= needed)
-            && !interrupted()
-        {
-            while started < *runs && self.runs.count() < *jobs {
-                self.runs.start((), scenario)?;
+        jobs: usize,
+        is_clear: impl Fn(&Trials) -> bool,
+    ) -> Result<Trials, Error> {
+        let (mut trials, mut started, mut ended) = (Trials::default(), 0, BTreeMap::new());
+        let per_round = episodes::split(scenario).len().max(1) as u64;
+        while trials.runs < self.shrink.runs && !is_clear(&trials) {
+            // Violated runs end sooner, so results count in the order of their starts.
+            if let Some(run) = ended.remove(&trials.runs) {
+                let is_violated = self.is_violated(&run);
+                trials.add(episodes_begun(&run.run()).div_ceil(per_round), is_violated);
+                if is_violated {
+                    run.keep(&self.shrink.out.join("run"))?;
+                }
+                continue;
+            }
+            while started < self.shrink.runs && started < trials.runs + jobs as u64 {
+                let mut scenario = scenario.clone();
+                // Steps draw their nodes, and the result must not depend on one draw.
+                if !scenario["steps"].is_null() {
+                    scenario["seed"] = started.into();
+                }
+                self.runs.start(started, &scenario)?;
                 started += 1;
             }
-            let Some(((), run)) = self.runs.wait() else { break };
-            ended += 1;
-            match &run.result {
-                Err(error) => {
-                    status.say(&format!("a run has no result: {}", first_line(&error.to_string())));
-                    self.failure = Some(error.clone());
-                }
-                Ok(summary) if violated(summary).any(|finding| finding.check == self.check) => {
-                    (times, example) = (times + 1, Some(run));
-                }
-                Ok(_) => {}
-            }
+            let Some((number, run)) = self.runs.wait(|| ()) else { break };
+            ended.insert(number, run);
         }
         self.runs.cancel();
-        if let Some(run) = example.filter(|_| Some(times) >= needed) {
-            run.keep(&out.join("run"))?;
-        }
-        Ok((times, ended))
+        Ok(trials)
     }
+
+    fn is_violated(&mut self, run: &Ended) -> bool {
+        match &run.result {
+            Ok(summary) => violated(summary).any(|finding| finding.check == self.check),
+            Err(error) => {
+                self.status
+                    .say(&format!("a run has no result: {}", first_line(&error.to_string())));
+                self.failure = Some(error.clone());
+                false
+            }
+        }
+    }
+}
+
+/// How many episodes a run has begun.
+fn episodes_begun(run: &Path) -> u64 {
+    let waits = happenings(run).filter_map(|it| match it.fact {
+        Fact::Waited { what, .. } => Some(what == "heal"),
+        _ => None,
+    });
+    let count = |(begun, is_healed): (u64, bool), heals| (begun + u64::from(is_healed), heals);
+    waits.fold((0, true), count).0
+}
+
+/// The scenario with so many rounds, if its steps can be repeated.
+fn with_rounds(mut scenario: Value, rounds: u64) -> Value {
+    if episodes::can_repeat(&scenario) {
+        let steps = scenario["steps"].as_array().map_or(1, Vec::len);
+        let rounds = rounds.min((STEPS_MAX / 2 / steps).max(1) as u64);
+        scenario["rounds"] = Some(rounds).filter(|rounds| *rounds > 1).into();
+    }
+    scenario
+}
+
+/// The scenario without what only a hunt needs.
+fn finished(mut scenario: Value) -> Value {
+    if let Some(steps) = scenario["steps"].as_array_mut() {
+        episodes::tidy(steps);
+        for key in ["seed", "warm_up", "settle"] {
+            scenario[key] = Value::Null;
+        }
+        if scenario["rules"].as_array().is_some_and(Vec::is_empty) {
+            scenario["rules"] = Value::Null;
+        }
+        if let Some([only]) = scenario["load"].as_array().map(Vec::as_slice) {
+            scenario["load"] = only.clone();
+        }
+    }
+    scenario
 }

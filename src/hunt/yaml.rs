@@ -6,12 +6,13 @@ use serde_json::{Map, Value};
 use std::path::Path;
 
 /// `*` stands for all other keys.
-const ORDER: &str = "about cluster adapter seed load workload name on in node between from to \
-                     where do * phases rules at after for every times lasts settle checks optional";
+const ORDER: &str = "about cluster adapter seed load workload name end let on in node between from \
+                     to via where message do * warm_up phases rules steps rounds at after until \
+                     expect within for every times lasts settle checks optional";
 
 pub(super) fn text(scenario: &Value) -> String {
     let line = |(key, value): (&String, &Value)| match value {
-        Value::Array(all) if all.iter().any(Value::is_object) => {
+        Value::Array(all) if key == "steps" || all.iter().any(Value::is_object) => {
             format!("{key}:\n  - {}\n", all.iter().map(flow).collect::<Vec<_>>().join("\n  - "))
         }
         _ => format!("{key}: {}\n", flow(value)),
@@ -37,7 +38,7 @@ fn entries(map: &Map<String, Value>) -> Vec<(&String, &Value)> {
     all
 }
 
-fn flow(value: &Value) -> String {
+pub(super) fn flow(value: &Value) -> String {
     match value {
         Value::String(text) => scalar(text),
         Value::Array(all) => format!("[{}]", all.iter().map(flow).collect::<Vec<_>>().join(", ")),

@@ -359,7 +359,12 @@ impl<'a> Builder<'a> {
         warnings.extend(known.network().warnings.iter().cloned());
         let (word, exit_code) = known.verdict();
         let why = known.network().why.clone().unwrap_or_default();
-        VerdictInfo { word, exit_code, why, findings: known.findings(), warnings }
+        let cause = match known {
+            Known::Run(summary) => super::cause::figure(self.directory, summary, None),
+            Known::Session(_) => None,
+        };
+        let (findings, cause) = (known.findings(), cause.unwrap_or_default());
+        VerdictInfo { word, exit_code, findings, why, warnings, cause }
     }
 
     fn without_summary(&self, warnings: Vec<String>) -> VerdictInfo {
@@ -380,7 +385,7 @@ impl<'a> Builder<'a> {
             None => ("undecided", UNDECIDED),
         };
         let why = String::new();
-        VerdictInfo { word: word.into(), exit_code, why, findings, warnings }
+        VerdictInfo { word: word.into(), exit_code, why, findings, warnings, cause: String::new() }
     }
 
     /// The phases of the run, followed by the phases of its rules.

@@ -14,6 +14,7 @@
 //! downsample.rs  keeps a limited number of items of a stream
 //! page.rs        the page: the verdict as plain HTML, everything else drawn from the story
 //! html.rs        templates, which show all values from a run as text
+//! cause/         the terms, roles and logs of all nodes before a violation
 //! compare/       compares runs: did a change make the cluster better or worse?
 //! ```
 //!
@@ -21,6 +22,7 @@
 
 mod bands;
 mod builder;
+pub mod cause;
 mod claimed_roles;
 mod clocks;
 pub mod compare;

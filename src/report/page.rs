@@ -39,6 +39,7 @@ pub fn page(story: &Story) -> String {
             verdict => context! { word, class, sign, said, why },
             findings => verdict.findings.iter().map(FindingView::of).collect::<Vec<_>>(),
             warnings => verdict.warnings,
+            cause => verdict.cause,
             directory => run.directory,
             files => files.iter().map(FileView::of).collect::<Vec<_>>(),
             repeat => run.repeat,
@@ -50,6 +51,11 @@ pub fn page(story: &Story) -> String {
             story => packed(story),
         },
     )
+}
+
+/// Renders another page in the style of this one, without a script.
+pub(crate) fn plain(template: &str, view: &minijinja::Value) -> String {
+    html::render(template, context! { style => STYLE, style_hash => hash(STYLE), ..view.clone() })
 }
 
 /// The facts shown next to the run's name. Empty ones are left out.

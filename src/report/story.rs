@@ -116,6 +116,9 @@ pub struct VerdictInfo {
     pub why: String,
     /// Notes that the reader must know before relying on the results.
     pub warnings: Vec<String>,
+    /// The steps that led to a violation, as text; empty if there are none.
+    #[serde(skip)]
+    pub cause: String,
 }
 
 /// One check.

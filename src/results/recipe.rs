@@ -17,9 +17,11 @@ use std::path::{Path, PathBuf};
 /// The name of the file in a run's directory.
 pub const RECIPE: &str = "run.json";
 
-/// The files with the scenario in a run's directory, and with its rules if they are separate.
+/// The file with the scenario in a run's directory.
 const SCENARIO: &str = "scenario.yaml";
-const RULES: &str = "rules.yaml";
+
+/// The file with its rules, if they are separate.
+pub(crate) const RULES: &str = "rules.yaml";
 
 /// The version of the format. Other versions are refused.
 const VERSION: u32 = 1;

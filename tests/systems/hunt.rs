@@ -3,7 +3,7 @@
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_harness::clock::wait_for;
-use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, marked};
+use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, marked, root};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -45,9 +45,41 @@ fn a_violation_is_found_kept_and_reduced() {
     fs::write(at.join("r.yaml"), "rules: []\n").expect("a rule file");
     must_say(at, "hunt r.yaml", 4, "a scenario needs `load`");
     must_say(at, "shrink h/1-linearizable --check lock", 4, "has violated only linearizable");
-    must_say(at, "shrink h/1-linearizable --runs 1 --for 2s --out s", 0, "<== the violation");
+    must_say(at, "shrink h/1-linearizable --runs 1 --for 2s --out s", 0, "the contradiction:");
+    let diagram = fs::read_to_string(at.join("s/diagram.txt")).expect("a diagram");
+    assert!(diagram.contains("<== the violation"), "{diagram}");
     let small = fs::read_to_string(at.join("s/scenario.yaml")).expect("a scenario");
     assert!(small.contains("rules: []") && small.contains("# after:  1 of 1"), "{small}");
+}
+
+#[test]
+fn a_bug_of_a_server_that_raftq_does_not_know_is_found_explained_and_reduced() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
+    let adapter = root().join("examples/own-raft/adapter.yaml:described");
+    let others =
+        raftq::hunt::fault_names().into_iter().filter(|it| !["cut", "bridge"].contains(it));
+    let others = others.collect::<Vec<_>>().join(",");
+    let hunt = format!("hunt {} --node-arg=--bug=ignore-answer-term", adapter.display());
+    must_say(at, &format!("{hunt} --without {others} --first -j1 --out h"), 1, "  after     ");
+    let state: Value =
+        serde_json::from_slice(&fs::read(at.join("h/hunt.json")).expect("its state"))
+            .expect("JSON");
+    let name = state["found"][0]["name"].as_str().expect("a violation");
+    let read = |file: String| fs::read_to_string(at.join(file)).expect("a file");
+    assert!(read(format!("h/{name}/cause.txt")).contains("leader     term"));
+    let page = read("h/hunt.html".into());
+    assert!(
+        page.contains("Violations by cause")
+            && page.contains("<td class=\"judged undecided\">never")
+    );
+    must_say(
+        at,
+        &format!("shrink h/{name} --runs 2 --for 1s --out s"),
+        0,
+        "Each cell has the term",
+    );
+    assert!(read("s/scenario.yaml".into()).matches("- heal").count() <= 2);
 }
 
 #[test]
@@ -72,7 +104,7 @@ fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
     let unfinished = || {
         let text = fs::read_to_string(at.join("h/hunt.json")).expect("its state");
         let state: Value = serde_json::from_str(&text).expect("JSON");
-        state["unfinished"].as_array().expect("a list").clone()
+        state["planned"].as_array().expect("a list").clone()
     };
     must_say(at, "hunt s.yaml --for 0s --out h", 2, "0 of 0 runs held");
     // Three runs start, and the first violation ends the others.

@@ -30,6 +30,7 @@ mod report_page;
 mod run;
 mod shipped;
 mod shutdown;
+mod steps;
 mod switch_run;
 mod tutorial;
 mod verdict;

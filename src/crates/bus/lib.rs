@@ -4,6 +4,7 @@
 //! access.rs   where the server is, and how to log in
 //! bucket.rs   values that outlive a connection: a JetStream key-value bucket
 //! keys.rs     keys for logging in, and for signing orders
+//! queue.rs    work that one of several hosts has to do
 //! ```
 //!
 //! The client library is asynchronous, raftq's threads are not. One thread runs all of the library;
@@ -16,11 +17,13 @@
 mod access;
 mod bucket;
 mod keys;
+mod queue;
 
 pub use access::Access;
 pub use async_nats::ServerAddr;
 pub use bucket::{Bucket, Entry, Written};
 pub use keys::{PublicKey, SIGNATURE, SigningKey, new_key};
+pub use queue::{Job, Queue};
 
 use async_nats::client::RequestErrorKind;
 use async_nats::connection::State;
@@ -272,6 +275,17 @@ impl Bus {
     /// The fleet's bucket, which is created if it does not exist.
     pub fn bucket(&self) -> Result<Bucket> {
         self.handle.block_on(Bucket::open(&self.client, &self.prefix, &self.handle))
+    }
+
+    /// Creates the fleet's work queue. A job goes to another host after this much `silence`.
+    pub fn create_queue(&self, silence: Duration) -> Result<Queue> {
+        self.handle.block_on(Queue::create(&self.client, &self.prefix, silence))?;
+        self.queue()
+    }
+
+    /// The work queue that a controller has created.
+    pub fn queue(&self) -> Result<Queue> {
+        self.handle.block_on(Queue::open(&self.client, &self.prefix, &self.handle))
     }
 
     fn subject(&self, to: &str) -> String {

@@ -1,6 +1,7 @@
 //! The run that an agent takes part in: carries out its requests, and removes what it has made.
 
 use super::experiment::Experiment;
+use super::hunting::{Hunting, Worker, default_jobs};
 use super::limits::Allowed;
 use super::uplink::{Inboxes, Uplink};
 use super::{answer, busy, invalid, left, part, remote_session};
@@ -10,7 +11,7 @@ use crate::nemesis::foreign_processes::Signalled;
 use crate::nemesis::host::Host;
 use crate::results::directory::PCAP;
 use crate::time::Nanos;
-use raftq_bus::{Bus, Reply};
+use raftq_bus::{Bus, PublicKey, Reply};
 use raftq_common::{Error, clock};
 use raftq_harness::owner::{Scratch, clean_scratch};
 use std::fs::{self, Permissions};
@@ -28,6 +29,10 @@ pub(super) struct Joined {
     attachment: Mutex<Option<Inboxes>>,
     processes: Arc<Signalled>,
     experiment: OnceLock<Experiment>,
+    hunting: Mutex<Option<Arc<Hunting>>>,
+    bus: Arc<Bus>,
+    /// The key that jobs of a hunt have to be signed with.
+    key: Option<PublicKey>,
     /// Captured packets, and the data and the log of a node.
     directory: Scratch,
 }
@@ -39,6 +44,7 @@ impl Joined {
         run: String,
         timeout: Nanos,
         allowed: Allowed,
+        key: Option<PublicKey>,
     ) -> io::Result<Self> {
         for removed in clean_scratch() {
             log::info!("removed {removed} of a raftq that was killed");
@@ -51,6 +57,9 @@ impl Joined {
             attachment: Mutex::new(Some(inboxes)),
             processes: Arc::new(Signalled::new(None, &[])),
             experiment: OnceLock::new(),
+            hunting: Mutex::default(),
+            bus: Arc::clone(bus),
+            key,
             directory,
         })
     }
@@ -115,8 +124,34 @@ impl Joined {
             RequestBody::Experiment(step) => {
                 self.experiment.get().ok_or_else(left)?.step(step, reply)?;
             }
+            RequestBody::Hunt { jobs } => answer(reply, &self.hunt(jobs)),
+            RequestBody::Finished => answer(reply, &Ok(self.hunting()?.finished())),
+            RequestBody::Fetch { number, file, from } => {
+                answer(reply, &self.hunting()?.fetch(number, &file, from));
+            }
+            RequestBody::Forget(number) => {
+                answer(reply, &self.hunting().map(|it| it.forget(number)));
+            }
         }
         Ok(())
+    }
+
+    /// Begins to take runs of a hunt, and returns how many at a time.
+    fn hunt(&self, jobs: Option<u8>) -> Result<usize, Error> {
+        let mut hunting = lock(&self.hunting);
+        // After `leave` there is no directory.
+        if hunting.is_some() || !self.directory().is_dir() {
+            return Err(left());
+        }
+        let jobs = jobs.map_or_else(default_jobs, usize::from);
+        let (key, subject) = (self.key.clone(), format!("work.{}", self.uplink.run));
+        let (queue, directory) = (self.bus.queue()?, self.directory().to_owned());
+        *hunting = Some(Arc::new(Hunting::start(Worker { queue, key, subject, jobs, directory })?));
+        Ok(jobs)
+    }
+
+    fn hunting(&self) -> Result<Arc<Hunting>, Error> {
+        lock(&self.hunting).clone().ok_or_else(left)
     }
 
     /// Attaches, and returns after detaching.
@@ -136,6 +171,8 @@ impl Joined {
         if let Some(experiment) = self.experiment.get() {
             experiment.end();
         }
+        let hunting = lock(&self.hunting);
+        hunting.iter().for_each(|it| it.end());
         // A client's call may keep the rest for a while.
         let _ = fs::remove_dir_all(self.directory());
     }

@@ -88,7 +88,12 @@ impl Allowed {
             RequestBody::Inject { fault, .. } => {
                 self.action(ProcessAction::Host(fault.fault.action()))
             }
-            RequestBody::Prepare { .. } | RequestBody::Experiment(_) => self.program(),
+            RequestBody::Prepare { .. }
+            | RequestBody::Experiment(_)
+            | RequestBody::Hunt { .. }
+            | RequestBody::Finished
+            | RequestBody::Fetch { .. }
+            | RequestBody::Forget(_) => self.program(),
             RequestBody::Attach(_)
             | RequestBody::Leave
             | RequestBody::Time

@@ -10,11 +10,13 @@
 //! uplink.rs          its connection to the controller: pings, orders, news
 //! remote_session.rs  an ordinary attached raftq (`control/`) that follows these orders
 //! experiment.rs      the node and the clients of `raftq run`
+//! hunting.rs         whole runs of `raftq hunt`
 //! ```
 
 mod admission;
 mod current_run;
 mod experiment;
+pub(crate) mod hunting;
 mod limits;
 mod remote_session;
 mod replays;
@@ -226,7 +228,8 @@ impl Agent<'_> {
                 self.leave("another controller has taken over");
                 say(&format!("joining run {run}"));
                 let allowed = self.options.allowed.clone();
-                let joined = Joined::new(&self.bus, &self.id, run, timeout, allowed);
+                let joined =
+                    Joined::new(&self.bus, &self.id, run, timeout, allowed, self.gate.key.clone());
                 let directory = joined.map(|joined| {
                     lock(&self.current).insert(Arc::new(joined)).directory().to_owned()
                 });

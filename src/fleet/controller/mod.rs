@@ -12,6 +12,7 @@
 //! process_faults.rs  faults of processes that raftq did not start
 //! machine.rs         nodes of an experiment
 //! clients.rs         its clients
+//! hunting.rs         the runs of a hunt
 //! captures.rs        captured packets of all hosts (progress_bar.rs: a progress bar)
 //! ```
 
@@ -21,6 +22,7 @@ mod clients;
 mod discovery;
 mod host;
 mod hosts;
+pub mod hunting;
 mod link;
 mod machine;
 mod merged_rules;

@@ -343,6 +343,7 @@ pub fn undecided() -> Story {
     story.run.scenario = "partition.yaml".into();
     story.run.adapter = None;
     story.verdict = VerdictInfo {
+        cause: String::new(),
         word: "undecided".into(),
         exit_code: 2,
         why: String::new(),

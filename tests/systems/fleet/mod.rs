@@ -1,6 +1,7 @@
 //! One raftq controls nodes on several hosts.
 
 mod failures;
+mod hunts;
 mod limits;
 mod logins;
 mod orders;

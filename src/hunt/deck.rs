@@ -1,0 +1,142 @@
+//! Chooses the moves of the next episode: each gets its share of the effort.
+
+use super::moves::{self, Move};
+use super::script::{Script, Stage};
+use fastrand::Rng;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// How often a move is written with other random choices before it counts as impossible.
+const ATTEMPTS: usize = 12;
+
+/// How often each move was chosen, by its name and the size of the cluster.
+pub(super) type Chosen = BTreeMap<String, BTreeMap<u64, u32>>;
+
+/// The moves that a stage allows.
+pub(super) struct Deck<'s> {
+    stage: &'s Stage,
+    moves: Vec<Move>,
+    /// Whether earlier choices are ignored.
+    is_random: bool,
+}
+
+/// Moves that follow each other, and then `heal`.
+pub(super) struct Episode {
+    pub(super) moves: Vec<String>,
+    pub(super) steps: Vec<Value>,
+}
+
+impl<'s> Deck<'s> {
+    pub(super) fn new(stage: &'s Stage, is_random: bool) -> Self {
+        let is_possible =
+            |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(stage, &[one], 0, seed).is_some());
+        Self { stage, moves: moves::all().into_iter().filter(is_possible).collect(), is_random }
+    }
+
+    /// The next episode, after `first` steps of its scenario. `None` if no move is possible.
+    pub(super) fn episode(
+        &self,
+        chosen: &mut Chosen,
+        first: usize,
+        rng: &mut Rng,
+    ) -> Option<Episode> {
+        let mut moves = vec![self.draw(chosen, false, rng)?];
+        // The second move meets a cluster that has not recovered from the first.
+        if !moves[0].is_alone && rng.u8(0..3) == 0 {
+            moves.extend(self.draw(chosen, true, rng));
+        }
+        let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
+        let steps = seeds.find_map(|seed| write(self.stage, &moves, first, seed))?;
+        Some(Episode { moves: moves.iter().map(|one| one.name.clone()).collect(), steps })
+    }
+
+    /// The move that is furthest behind its share.
+    fn draw(&self, chosen: &mut Chosen, is_second: bool, rng: &mut Rng) -> Option<&Move> {
+        let nodes = self.stage.nodes;
+        let due = |one: &Move| {
+            let times = chosen.get(&one.name).and_then(|it| it.get(&nodes)).copied().unwrap_or(0);
+            let turn =
+                if self.is_random { -(1.0 - rng.f64()).ln() } else { f64::from(times) + rng.f64() };
+            turn / one.weight
+        };
+        let possible = self.moves.iter().filter(|one| !(is_second && one.is_alone));
+        let turns: Vec<f64> = possible.clone().map(due).collect();
+        let (next, _) = possible.zip(turns).min_by(|a, b| a.1.total_cmp(&b.1))?;
+        *chosen.entry(next.name.clone()).or_default().entry(nodes).or_default() += 1;
+        Some(next)
+    }
+}
+
+fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Vec<Value>> {
+    let mut script = Script::new(stage, first, seed);
+    // On slow links more is under way at any time.
+    if stage.nodes > 1 && script.allows("delay") && !moves[0].is_alone && script.chance(0.15) {
+        let delay = json!({ "do": { "delay": script.time(0.005, 0.04) } });
+        drop(script.begin("delay", delay));
+    }
+    for one in moves {
+        one.write(&mut script);
+    }
+    script.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::yaml;
+    use super::*;
+    use crate::wire::Kind;
+    use std::collections::BTreeSet;
+
+    fn stage(nodes: u64, has_protocol: bool, faults: &[&'static str]) -> Stage {
+        let (kinds, faults) =
+            (has_protocol.then(|| Kind::ALL.into()), faults.iter().copied().collect());
+        Stage { nodes, election_ms: 400, recovery_ms: 10_000, kinds, faults }
+    }
+
+    fn episodes(stage: &Stage, count: usize) -> Vec<Episode> {
+        let (deck, mut chosen, mut rng) =
+            (Deck::new(stage, false), Chosen::new(), Rng::with_seed(1));
+        (0..count).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng)).collect()
+    }
+
+    #[test]
+    fn every_episode_is_a_scenario_that_names_no_node() {
+        for (nodes, has_protocol) in
+            [(1, true), (2, true), (3, true), (4, false), (5, true), (7, false)]
+        {
+            let all = episodes(&stage(nodes, has_protocol, &moves::names()), 150);
+            assert_eq!(all.len(), 150);
+            for Episode { moves, steps } in all {
+                let cluster = json!({ "adapter": "etcd", "nodes": nodes, "upgrade_to": "v3.5" });
+                let scenario =
+                    json!({ "cluster": cluster, "load": { "workload": "set" }, "steps": steps });
+                let (text, loaded) = (yaml::text(&scenario), yaml::load(&scenario));
+                assert!(!text.contains("n1"), "{text}");
+                loaded.unwrap_or_else(|report| panic!("{moves:?}: {}", report.render(false)));
+            }
+        }
+    }
+
+    #[test]
+    fn every_move_gets_its_share() {
+        let stage = stage(5, true, &moves::names());
+        let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
+        let total: f64 = moves::all().iter().map(|one| one.weight).sum();
+        for one in moves::all() {
+            let times = made.iter().filter(|name| **name == one.name).count() as f64;
+            assert!((times - one.weight / total * made.len() as f64).abs() < 2.0, "{}", one.name);
+        }
+    }
+
+    #[test]
+    fn faults_that_are_left_out_do_not_occur() {
+        let actions = |faults: &[&'static str]| -> BTreeSet<String> {
+            let steps = episodes(&stage(3, true, faults), 200).into_iter().flat_map(|it| it.steps);
+            steps.filter_map(|step| Some(yaml::flow(step.get("do")?))).collect()
+        };
+        assert_eq!(actions(&[]), BTreeSet::new());
+        for fault in ["cut", "kill", "pause", "late", "hold", "stop", "power_failure", "transfer"] {
+            assert_eq!(actions(&[fault]), [fault.to_owned()].into(), "{fault}");
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Moves that cut and delay links.
+
+use super::super::aims::{Aim, leave_behind};
+use super::super::script::Script;
+use super::{messages, nodes};
+use crate::wire::Kind;
+use serde_json::{Value, json};
+
+/// Separates nodes from the others in any way.
+fn separation(script: &mut Script<'_>, nodes: &Value) -> (&'static str, Value) {
+    script.require(script.stage.nodes > 2);
+    let fault = script.any_of(&["cut", "cut", "hold", "reject"]);
+    (fault, json!({ "between": [nodes, "rest"], "do": fault }))
+}
+
+pub(super) fn cut_off_leader(script: &mut Script<'_>) {
+    let (_, side) = script.side("leader");
+    let (fault, rule) = separation(script, &side);
+    let cut = script.begin(fault, rule);
+    script.wait_for("commit");
+    script.linger();
+    script.end([cut]);
+}
+
+pub(super) fn cut_off_followers(script: &mut Script<'_>) {
+    let (_, side) = script.side("random follower");
+    let (_, rule) = separation(script, &side);
+    script.lasting(rule, 0.3, 2.5);
+}
+
+/// Any set of links.
+pub(super) fn cut_some(script: &mut Script<'_>) {
+    script.require(script.stage.nodes > 2);
+    let mut all = vec![script.name("leader")];
+    all.extend((1..script.stage.nodes.min(7)).map(|_| script.name("random")));
+    let mut cuts = Vec::new();
+    for (i, one) in all.iter().enumerate() {
+        let others: Vec<_> = all[i + 1..].iter().filter(|_| script.chance(0.5)).collect();
+        if !others.is_empty() {
+            cuts.push(script.begin("bridge", json!({ "between": [one, others], "do": "cut" })));
+        }
+    }
+    script.require(!cuts.is_empty());
+    script.pause(1.2, 3.0);
+    script.end(cuts);
+}
+
+pub(super) fn one_way(script: &mut Script<'_>) {
+    script.require(script.stage.nodes > 2);
+    script.uses("one_way");
+    let (side, node) = (script.pick(&["from", "to"]), script.pick(&["leader", "leader", "random"]));
+    script.lasting(json!({ side: node, "do": "cut" }), 1.2, 2.5);
+}
+
+/// A deposed leader reaches some nodes again, but not its successor.
+pub(super) fn heal_some(script: &mut Script<'_>) {
+    let old = script.name("leader");
+    let rule = script.isolation(old.as_str());
+    script.until(rule, "commit");
+    script.uses("bridge");
+    let away = if script.stage.nodes > 3 && script.chance(0.3) { "minority" } else { "leader" };
+    script.lasting(json!({ "between": [old, away], "do": "cut" }), 0.6, 1.5);
+}
+
+pub(super) fn lose_packets(script: &mut Script<'_>) {
+    script.require(script.stage.nodes > 2);
+    script.uses("loss");
+    let node = script.pick(&["leader", "random"]);
+    script.lasting(json!({ "between": [node, "rest"], "do": { "loss": "25%" } }), 1.0, 2.5);
+}
+
+/// Nodes that have lost the leader hear each other late: a minority, or all of them.
+pub(super) fn slow_election(script: &mut Script<'_>) {
+    let (cut, slow) = if script.spare() > 1 {
+        let few = script.name(format!("random {} followers", script.spare()));
+        (script.isolate(few.as_str()), few)
+    } else {
+        (script.isolate("leader"), "any".to_owned())
+    };
+    script.uses("delay");
+    let delay = script.time(0.08, 0.3);
+    script.lasting(json!({ "between": [slow, slow], "do": { "delay": delay } }), 1.8, 3.0);
+    script.end([cut]);
+}
+
+/// Leaders follow each other, and each reaches few nodes or none.
+pub(super) fn each_new_leader(script: &mut Script<'_>) {
+    script.uses("new_leader");
+    // Nodes report late that they lead. So their messages are made later still, and then dropped.
+    let is_blind = script.stage.kinds.is_none();
+    let delay = json!({ "do": { "delay": script.time(0.15, 0.15) } });
+    let slow = (is_blind && script.allows("delay")).then(|| script.begin("delay", delay));
+    let mut former = None;
+    for _ in 0..script.rng.u8(2..=4) {
+        let (_, side) = script.side("leader");
+        let mut rule = script.isolation(side);
+        if slow.is_some() {
+            rule["do"] = json!({ "drop": { "heal": "reset" } });
+        }
+        script.end(former.take());
+        former = Some(script.begin("cut", rule));
+        script.wait_for("leader_elected");
+        match script.rng.u8(0..4) {
+            0 if is_blind => script.pause(0.1, 0.6),
+            0 => {
+                let nth = script.rng.u8(2..8);
+                script.wait_for(json!({ "from": "leader", "payload": ">0", "every_nth": nth }));
+            }
+            _ => {}
+        }
+    }
+    script.wait_for("commit");
+    script.end(former.into_iter().chain(slow));
+}
+
+/// The leader commits with as few nodes as it can. Then it is cut off, and the others come back.
+/// So a mistake in one copy is not hidden by another one.
+pub(super) fn change_majority(script: &mut Script<'_>) {
+    let leader = script.name("leader");
+    let away = script.name(format!("random {}", script.spare()));
+    let present = script.name("rest");
+    let cut = script.isolate(away);
+    let longest = if script.chance(0.3) { 2.0 } else { 0.5 };
+    script.pause(0.2, longest);
+    match script.rng.u8(0..6) {
+        0 => {}
+        1 | 2 => {
+            let nodes = if script.chance(0.5) { json!(present) } else { json!("any") };
+            nodes::restart(script, &nodes);
+        }
+        3 if script.allows("compact") => {
+            script.step(json!({ "node": [leader, present], "do": "compact" }));
+            script.pause(0.1, 0.2);
+            nodes::restart(script, &present.into());
+            script.wait_for(json!({ "from": "leader", "payload": ">0", "every_nth": 2 }));
+        }
+        _ => {
+            let stopped = Aim::Of(Kind::Append).stop_at(script);
+            let late = messages::make_late(script, &stopped);
+            script.wait_for("commit");
+            script.pause(0.1, 0.3);
+            script.end([late]);
+        }
+    }
+    script.end([cut]);
+    let cut = script.isolate(leader);
+    script.wait_for_restart();
+    script.end([cut]);
+}
+
+/// A fault stays, and the majority has to go on without the nodes that it has hit.
+pub(super) fn expect_progress(script: &mut Script<'_>) {
+    script.uses("progress");
+    script.require(script.stage.nodes > 2);
+    // The majority may need a node that has to catch up first.
+    if script.allows("cut") && script.chance(0.5) {
+        leave_behind(script);
+    }
+    let mut step = match script.any_of(&["cut", "kill", "pause", "crash"]) {
+        "cut" => script.isolation("minority"),
+        fault => json!({ "node": "minority", "do": fault }),
+    };
+    let limit = script.stage.recovery_ms.max(30 * script.stage.election_ms);
+    (step["expect"], step["within"]) = ("commit".into(), super::super::yaml::millis(limit));
+    script.step(step);
+}

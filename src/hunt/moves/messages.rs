@@ -1,0 +1,132 @@
+//! Moves that aim at a message: it comes late, it is lost, or a node ends just before or after it.
+
+use super::super::aims::{Aim, Stopped, hand_over};
+use super::super::script::{Open, Script};
+use super::{Move, nodes};
+use crate::wire::Kind;
+use serde_json::json;
+
+/// The first word of a move, its share of the effort, and its steps.
+type Aimed = (&'static str, f64, fn(&mut Script<'_>, Aim));
+
+/// The moves for one message.
+pub(super) fn aimed_at(aim: Aim) -> Vec<Move> {
+    use Kind::{Append, AppendResponse, HeartbeatResponse, Snapshot, VoteResponse};
+    // Messages that change logs or decide elections get more of the effort.
+    let matters = matches!(
+        aim,
+        Aim::Of(Append | AppendResponse | HeartbeatResponse | Snapshot | VoteResponse)
+    );
+    let weight = if matters { 1.0 } else { 0.25 };
+    let is_request = matches!(aim, Aim::Of(kind) if kind.is_leaders() || kind.response().is_some());
+    // An old request misleads a receiver that has gone on, and an old response one that has not.
+    let (late, held) = if is_request { (3.0, 0.3) } else { (1.0, 4.0) };
+    let all: [Aimed; 4] = [
+        ("late", late, come_late),
+        ("hold", held, hold),
+        ("lose", 0.5, lose),
+        ("crash at", 1.5, crash),
+    ];
+    let one = |(name, share, write): Aimed| Move {
+        name: format!("{name} {}", aim.word()),
+        weight: weight * share,
+        is_alone: false,
+        write: Box::new(move |script| write(script, aim)),
+    };
+    all.map(one).into()
+}
+
+/// Keeps the message from its receiver, while its sender goes on with a new connection.
+pub(super) fn make_late(script: &mut Script<'_>, stopped: &Stopped) -> Open {
+    let mut only = stopped.such.clone();
+    only["first"] = 1.into();
+    script.begin("late", json!({ "from": "sender", "to": "receiver", "where": only, "do": "late" }))
+}
+
+/// The message arrives after newer ones, in the same term or a later one.
+fn come_late(script: &mut Script<'_>, aim: Aim) {
+    let stopped = aim.stop_at(script);
+    let leader = script.name("leader");
+    let late = make_late(script, &stopped);
+    script.wait_for("commit");
+    script.end(stopped.cause);
+    match script.rng.u8(0..6) {
+        0 => script.change_leader(),
+        1 => {
+            script.change_leader();
+            // The first leader comes back, in a later term.
+            if script.allows("transfer") {
+                script.pause(0.3, 0.5);
+                hand_over(script, &leader);
+                script.wait_for("leader_elected");
+            } else {
+                script.change_leader();
+            }
+        }
+        _ => script.pause(0.4, 1.0),
+    }
+    script.end([late]);
+    // Otherwise the leader may repair the damage before it shows.
+    if script.chance(0.3) { script.change_leader() } else { script.pause(0.1, 0.2) }
+}
+
+/// The receiver is cut off, and gets such messages of the past when the others have gone on.
+fn hold(script: &mut Script<'_>, aim: Aim) {
+    let stopped = aim.stop_at(script);
+    let receiver = script.name("receiver");
+    let mut such = stopped.such.clone();
+    if script.stage.kinds.is_none() {
+        such["first"] = (script.stage.nodes - 1).into();
+        such["flow"] = "established".into();
+    }
+    let held = script.begin("hold", json!({ "to": receiver, "where": such, "do": "hold" }));
+    // A majority of several nodes has not responded yet.
+    if script.spare() > 1 || script.chance(0.2) {
+        script.pause(0.01, 0.02);
+    }
+    script.end(stopped.cause);
+    let cut = script.isolate(receiver);
+    if script.chance(0.2) {
+        script.pause(0.05, 0.25);
+        script.end([held]);
+        script.wait_for("commit");
+    } else {
+        script.wait_for("commit");
+        script.pause(0.3, 0.9);
+        script.end([held]);
+        script.pause(0.1, 0.2);
+    }
+    script.end([cut]);
+}
+
+/// The message is lost, and one of its ends with it.
+fn lose(script: &mut Script<'_>, aim: Aim) {
+    let stopped = aim.stop_at(script);
+    let end = script.pick(&["sender", "receiver"]);
+    let (_, side) = script.side(end);
+    script.end(stopped.cause);
+    let rule = script.isolation(side);
+    script.until(rule, "commit");
+}
+
+/// One end restarts just before or after the message, and the other one may be away then.
+fn crash(script: &mut Script<'_>, aim: Aim) {
+    if matches!(aim, Aim::Of(Kind::VoteRequest | Kind::VoteResponse)) {
+        script.uses("split_vote");
+    }
+    let stopped = aim.stop_at(script);
+    // A response promises that something is stored, and a request is about to be.
+    let is_request = matches!(aim, Aim::Of(kind) if kind.is_leaders() || kind.response().is_some());
+    let hits_sender = script.chance(if is_request { 0.3 } else { 0.8 });
+    let ends = if hits_sender { ["sender", "receiver"] } else { ["receiver", "sender"] };
+    let [victim, other] = ends.map(|end| script.name(end));
+    if is_request && script.chance(0.7) {
+        script.pause(0.0, 0.01);
+    }
+    script.end(stopped.cause);
+    let away = script.chance(0.7).then(|| script.isolate(other));
+    let victims = if script.chance(0.2) { "any" } else { &victim };
+    nodes::restart(script, &victims.into());
+    script.wait_for_restart();
+    script.end(away);
+}

@@ -1,0 +1,129 @@
+//! The moves that episodes are made of. A correct system survives each of them, and any sequence of
+//! them, so lost and damaged disks are not among them.
+//!
+//! ```text
+//! links.rs     cuts and delays
+//! messages.rs  faults that aim at a message
+//! members.rs   changes of members
+//! nodes.rs     faults of processes and hosts
+//! ```
+
+mod links;
+mod members;
+mod messages;
+mod nodes;
+
+use super::aims::Aim;
+use super::script::Script;
+use crate::wire::Kind;
+use raftq_harness::adapter::Admin;
+
+/// What a fault needs.
+#[derive(Clone, Copy)]
+pub(super) enum Needs {
+    Nothing,
+    Root,
+    Calls(&'static [Admin]),
+    SecondRelease,
+}
+
+/// The faults that `--without` can name.
+pub(super) const FAULTS: &[(&str, Needs)] = &[
+    ("cut", Needs::Nothing),
+    ("reject", Needs::Nothing),
+    ("one_way", Needs::Nothing),
+    ("bridge", Needs::Nothing),
+    ("delay", Needs::Nothing),
+    ("loss", Needs::Nothing),
+    ("hold", Needs::Nothing),
+    ("late", Needs::Nothing),
+    ("new_leader", Needs::Nothing),
+    ("split_vote", Needs::Nothing),
+    ("progress", Needs::Nothing),
+    ("kill", Needs::Nothing),
+    ("crash", Needs::Nothing),
+    ("stop", Needs::Nothing),
+    ("pause", Needs::Nothing),
+    ("kill_after_write", Needs::Nothing),
+    ("kill_often", Needs::Nothing),
+    ("power_failure", Needs::Root),
+    ("failed_sync", Needs::Root),
+    ("slow_disk", Needs::Root),
+    ("hanging_disk", Needs::Root),
+    ("clock", Needs::Root),
+    ("cpu", Needs::Root),
+    ("transfer", Needs::Calls(&[Admin::Transfer])),
+    ("compact", Needs::Calls(&[Admin::Compact])),
+    ("defragment", Needs::Calls(&[Admin::Defragment])),
+    ("replace", Needs::Calls(&[Admin::Remove, Admin::Add])),
+    ("learner", Needs::Calls(&[Admin::Remove, Admin::Add, Admin::AddLearner, Admin::Promote])),
+    ("upgrade", Needs::SecondRelease),
+];
+
+/// The names of all faults.
+#[must_use]
+pub fn names() -> Vec<&'static str> {
+    FAULTS.iter().map(|(name, _)| *name).collect()
+}
+
+/// One kind of move.
+pub(super) struct Move {
+    pub(super) name: String,
+    /// Its share of the effort. Moves with more variations have more.
+    pub(super) weight: f64,
+    /// Whether it needs a healthy cluster, and so an episode of its own.
+    pub(super) is_alone: bool,
+    write: Box<dyn Fn(&mut Script<'_>)>,
+}
+
+impl Move {
+    fn new(name: &str, weight: f64, write: fn(&mut Script<'_>)) -> Self {
+        Self { name: name.to_owned(), weight, is_alone: false, write: Box::new(write) }
+    }
+
+    fn alone(self) -> Self {
+        Self { is_alone: true, ..self }
+    }
+
+    /// Adds its steps.
+    pub(super) fn write(&self, script: &mut Script<'_>) {
+        (self.write)(script);
+    }
+}
+
+/// All moves.
+pub(super) fn all() -> Vec<Move> {
+    let mut all = vec![
+        Move::new("cut off the leader", 2.0, links::cut_off_leader),
+        Move::new("cut off followers", 0.5, links::cut_off_followers),
+        Move::new("cut some links", 1.0, links::cut_some),
+        Move::new("cut one direction", 1.0, links::one_way),
+        Move::new("heal some links", 2.0, links::heal_some),
+        Move::new("lose packets", 0.5, links::lose_packets),
+        Move::new("slow down an election", 3.0, links::slow_election),
+        Move::new("cut off each new leader", 4.0, links::each_new_leader),
+        Move::new("change the majority", 4.0, links::change_majority),
+        Move::new("expect progress", 1.0, links::expect_progress).alone(),
+        Move::new("remove members during a cut", 2.0, members::remove_during_cut),
+        Move::new("let a removed member run", 1.0, members::let_removed_run),
+        Move::new("replace a member", 2.0, members::replace),
+        Move::new("add a learner", 1.0, members::add_learner),
+        Move::new("end some nodes", 1.0, nodes::end_some),
+        Move::new("end all nodes", 2.0, nodes::end_all),
+        Move::new("end nodes after a write", 0.5, nodes::end_after_write),
+        Move::new("end nodes at a sync or rename", 2.0, nodes::end_at_disk),
+        Move::new("kill often", 0.5, nodes::kill_often),
+        Move::new("pause the leader", 1.5, nodes::pause_leader),
+        Move::new("change a clock", 1.5, nodes::change_clock),
+        Move::new("fail syncs", 1.5, nodes::fail_syncs),
+        Move::new("slow down a host", 1.0, nodes::slow_host),
+        Move::new("hand over", 1.0, nodes::hand_over),
+        Move::new("tidy a store", 0.5, nodes::tidy),
+        Move::new("upgrade", 0.5, nodes::upgrade).alone(),
+    ];
+    let aims = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Other).map(Aim::Of);
+    for aim in aims.chain([Aim::Refusal, Aim::Read]) {
+        all.extend(messages::aimed_at(aim));
+    }
+    all
+}

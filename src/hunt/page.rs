@@ -1,0 +1,79 @@
+//! The page of a hunt: what it has found, reached and tried.
+
+use super::runs::{first_line, write};
+use super::situations::GOALS;
+use super::state::{Found, State};
+use crate::results::outcome::{HOLDS, VIOLATED};
+use minijinja::context;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use raftq_common::Error;
+use raftq_harness::history::shape::text;
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::Path;
+
+/// The size of the curve.
+const WIDTH: f64 = 600.0;
+const HEIGHT: f64 = 160.0;
+
+/// Writes `hunt.html`.
+pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
+    let (class, said) = match state.exit_code() {
+        VIOLATED => ("violated", "Violated"),
+        HOLDS => ("holds", "Nothing found"),
+        _ => ("undecided", "Undecided"),
+    };
+    let mut facts = vec![("took".to_owned(), format!("{:.0} s", state.seconds))];
+    facts.extend(state.runs.iter().map(|(word, runs)| (format!("runs {word}"), runs.to_string())));
+    facts.extend(state.election_ms().map(|ms| ("an election takes".into(), format!("{ms} ms"))));
+    let unreached = state.unreached();
+    let goal = |(goal, _): &(&'static str, bool)| match state.situations.get(*goal) {
+        Some((first, runs)) => (*goal, format!("after {first:.0} s"), *runs),
+        None if unreached.contains(goal) => (*goal, "never".into(), 0),
+        None => (*goal, "cannot be seen without a protocol".into(), 0),
+    };
+    let is_state = |name: &&String| GOALS.iter().all(|(goal, _)| goal != name);
+    let causes: Vec<_> = state.causes().iter().map(|(cause, all)| row(cause, all, out)).collect();
+    let view = context! {
+        adapter => text(&state.cluster["adapter"]),
+        facts, class, said,
+        effort => state.effort(),
+        causes,
+        count => state.situations.len(),
+        seconds => format!("{:.0}", state.seconds),
+        curve => curve(state),
+        goals => GOALS.iter().map(goal).collect::<Vec<_>>(),
+        moves => state.moves,
+        states => state.situations.keys().filter(is_state).collect::<Vec<_>>(),
+    };
+    write(&out.join("hunt.html"), &crate::report::page::plain(include_str!("page.html"), &view))
+}
+
+fn row(cause: &str, all: &[&Found], out: &Path) -> minijinja::Value {
+    let moves: BTreeSet<&str> = all.iter().flat_map(|it| &it.moves).map(String::as_str).collect();
+    let kept = all.iter().filter(|it| out.join(&it.name).is_dir());
+    let link = |it: &&Found| {
+        (it.name.clone(), utf8_percent_encode(&it.name, NON_ALPHANUMERIC).to_string())
+    };
+    context! {
+        cause,
+        detail => first_line(&all[0].detail),
+        times => all.len(),
+        seconds => format!("{:.0}", all[0].seconds),
+        moves => Vec::from_iter(moves).join(", "),
+        runs => kept.map(link).collect::<Vec<_>>(),
+    }
+}
+
+/// The number of situations over time, as the path of an SVG picture.
+fn curve(state: &State) -> String {
+    let mut times: Vec<f64> = state.situations.values().map(|(first, _)| *first).collect();
+    times.sort_by(f64::total_cmp);
+    let mut path = format!("M0 {HEIGHT}");
+    for (count, at) in (1..).zip(&times) {
+        let x = WIDTH * at / state.seconds.max(1e-3);
+        let _ =
+            write!(path, "H{x:.1}V{:.1}", HEIGHT - HEIGHT * f64::from(count) / times.len() as f64);
+    }
+    path + &format!("H{WIDTH}")
+}

@@ -1,0 +1,203 @@
+//! Writes the steps of episodes.
+//!
+//! Times are multiples of how long an election takes. Nodes get names when the episode has reached
+//! them, so no step names a node of the cluster.
+
+use super::yaml::millis;
+use crate::wire::Kind;
+use fastrand::Rng;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
+
+/// How many elections a step waits for an effect.
+const PATIENCE: f64 = 4.0;
+
+/// What episodes have to know of a cluster.
+#[derive(Clone, Debug)]
+pub(super) struct Stage {
+    pub(super) nodes: u64,
+    /// From the loss of a leader to the next one, in milliseconds.
+    pub(super) election_ms: u64,
+    /// How long the system may take to recover, in milliseconds.
+    pub(super) recovery_ms: u64,
+    /// The kinds of messages that the nodes send; `None` without a protocol.
+    pub(super) kinds: Option<BTreeSet<Kind>>,
+    /// The faults that are possible and wanted.
+    pub(super) faults: BTreeSet<&'static str>,
+}
+
+/// The steps so far.
+pub(super) struct Script<'s> {
+    pub(super) stage: &'s Stage,
+    pub(super) rng: Rng,
+    steps: Vec<Value>,
+    /// What goes into the next step: the ends of earlier ones, and names.
+    ends: Vec<String>,
+    names: Map<String, Value>,
+    /// The number of the first step in its scenario, from 0.
+    first: usize,
+    named: u8,
+    /// Whether it has only faults of the stage.
+    is_possible: bool,
+}
+
+/// A step whose rule or fault is in force until it is ended.
+#[must_use]
+pub(super) struct Open(String);
+
+impl<'s> Script<'s> {
+    pub(super) fn new(stage: &'s Stage, first: usize, seed: u64) -> Self {
+        let (steps, ends, names) = Default::default();
+        let rng = Rng::with_seed(seed);
+        Self { stage, rng, steps, ends, names, first, named: 0, is_possible: true }
+    }
+
+    /// The steps, with `heal` at their end. `None` if the stage does not allow them.
+    pub(super) fn finish(mut self) -> Option<Vec<Value>> {
+        self.steps.push("heal".into());
+        self.is_possible.then_some(self.steps)
+    }
+
+    pub(super) fn chance(&mut self, share: f64) -> bool {
+        self.rng.f64() < share
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.rng.usize(..all.len())]
+    }
+
+    pub(super) fn allows(&self, fault: &str) -> bool {
+        self.stage.faults.contains(fault)
+    }
+
+    /// Notes that the episode needs this fault.
+    pub(super) fn uses(&mut self, fault: &str) {
+        self.is_possible &= self.allows(fault);
+    }
+
+    pub(super) fn require(&mut self, condition: bool) {
+        self.is_possible &= condition;
+    }
+
+    /// One of these faults that is allowed, if any is.
+    pub(super) fn any_of(&mut self, faults: &[&'static str]) -> &'static str {
+        let allowed: Vec<_> = faults.iter().copied().filter(|it| self.allows(it)).collect();
+        let fault = if allowed.is_empty() { faults[0] } else { self.pick(&allowed) };
+        self.uses(fault);
+        fault
+    }
+
+    /// A time between so many elections, rounded to two digits.
+    pub(super) fn time(&mut self, least: f64, most: f64) -> Value {
+        let elections = least + self.rng.f64() * (most - least);
+        let ms = std::time::Duration::from_millis(self.stage.election_ms).mul_f64(elections);
+        let ms = u64::try_from(ms.as_millis()).unwrap_or(u64::MAX).max(1);
+        let unit = 10_u64.pow(ms.ilog10().saturating_sub(1));
+        millis(ms / unit * unit)
+    }
+
+    /// Adds a step.
+    pub(super) fn step(&mut self, mut step: Value) {
+        match std::mem::take(&mut self.ends).as_slice() {
+            [] => {}
+            [one] => step["end"] = one.as_str().into(),
+            all => step["end"] = all.into(),
+        }
+        if !self.names.is_empty() {
+            step["let"] = std::mem::take(&mut self.names).into();
+        }
+        self.steps.push(step);
+    }
+
+    /// Adds a step that does not wait.
+    pub(super) fn begin(&mut self, fault: &str, mut step: Value) -> Open {
+        self.uses(fault);
+        let name = format!("{fault} {}", self.first + self.steps.len() + 1);
+        step["name"] = name.as_str().into();
+        self.step(step);
+        Open(name)
+    }
+
+    pub(super) fn end(&mut self, open: impl IntoIterator<Item = Open>) {
+        self.ends.extend(open.into_iter().map(|open| open.0));
+    }
+
+    /// Adds a step that ends with an event or a message.
+    pub(super) fn until(&mut self, mut step: Value, what: impl Into<Value>) {
+        (step["until"], step["within"]) = (what.into(), self.time(PATIENCE, PATIENCE));
+        self.require(self.stage.nodes > 1 || step["until"] == "commit");
+        self.step(step);
+    }
+
+    /// Waits for a commit that may need a node which is still starting.
+    pub(super) fn wait_for_restart(&mut self) {
+        self.step(json!({ "until": "commit", "within": millis(self.stage.recovery_ms / 2) }));
+    }
+
+    pub(super) fn wait_for(&mut self, what: impl Into<Value>) {
+        self.until(json!({}), what);
+    }
+
+    /// Adds a step that lasts between so many elections.
+    pub(super) fn lasting(&mut self, mut step: Value, least: f64, most: f64) {
+        step["for"] = self.time(least, most);
+        self.step(step);
+    }
+
+    pub(super) fn pause(&mut self, least: f64, most: f64) {
+        self.lasting(json!({}), least, most);
+    }
+
+    /// Gives nodes a name, from the next step on. Nodes that are drawn, and `rest`, are none of
+    /// those that were named for that step before.
+    pub(super) fn name(&mut self, nodes: impl Into<Value>) -> String {
+        let name = match self.named {
+            letter @ ..26 => char::from(b'a' + letter).to_string(),
+            number => format!("x{number}"),
+        };
+        self.named += 1;
+        self.names.insert(name.clone(), nodes.into());
+        name
+    }
+
+    /// The most nodes that a cluster can do without.
+    pub(super) fn spare(&self) -> u64 {
+        (self.stage.nodes - 1) / 2
+    }
+
+    /// Names a node, and often as many others as still make no majority. Returns the node, and all.
+    pub(super) fn side(&mut self, node: &str) -> (String, Value) {
+        let one = self.name(node);
+        if self.spare() < 2 || self.chance(0.3) {
+            return (one.clone(), one.into());
+        }
+        let others = match (node, self.spare() - 1) {
+            ("leader" | "sender" | "receiver", count) => self.name(format!("random {count}")),
+            (_, count) => self.name(format!("random {count} followers")),
+        };
+        (one.clone(), json!([one, others]))
+    }
+
+    /// The rule that cuts nodes off from the others.
+    pub(super) fn isolation(&mut self, nodes: impl Into<Value>) -> Value {
+        self.uses("cut");
+        self.require(self.stage.nodes > 2);
+        json!({ "between": [nodes.into(), "rest"], "do": "cut" })
+    }
+
+    pub(super) fn isolate(&mut self, nodes: impl Into<Value>) -> Open {
+        let rule = self.isolation(nodes);
+        self.begin("cut", rule)
+    }
+
+    /// Cuts the leader off until the others have committed something.
+    pub(super) fn change_leader(&mut self) {
+        let rule = self.isolation("minority");
+        self.until(rule, "commit");
+    }
+
+    /// Lets the clients see what has happened.
+    pub(super) fn linger(&mut self) {
+        self.pause(0.15, 0.5);
+    }
+}

@@ -1,0 +1,86 @@
+//! Wald's sequential test of whether a smaller scenario still shows a violation. Pure.
+//!
+//! A trial is one round of the steps, or a whole run without steps. The test compares two
+//! hypotheses: a trial is violated as often as before, or a quarter as often. Each trial adds to
+//! the evidence for one of them, until there is enough.
+
+/// The rate of the second hypothesis, as a share of the first.
+const FALLEN: f64 = 0.25;
+
+/// The logarithms of the odds at which a scenario is kept, about 9 to 1, and rejected, 1 to 5.
+const KEEP: f64 = 2.1;
+const REJECT: f64 = -1.6;
+
+/// The trials of one scenario.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Trials {
+    pub(super) runs: u64,
+    /// The runs that were violated. Each ends with its first violated trial.
+    pub(super) violated: u64,
+    pub(super) rounds: u64,
+}
+
+impl Trials {
+    pub(super) fn add(&mut self, rounds: u64, is_violated: bool) {
+        self.runs += 1;
+        self.violated += u64::from(is_violated);
+        self.rounds += rounds.max(1);
+    }
+
+    /// The estimated chance of a violation in one trial. It is never 0 or 1.
+    pub(super) fn rate(&self) -> f64 {
+        ((self.violated as f64 + 0.5) / (self.rounds as f64 + 1.0)).min(0.8)
+    }
+
+    /// The logarithm of the odds that their chance is `rate`, and not much less.
+    pub(super) fn evidence(&self, rate: f64) -> f64 {
+        let clean = (self.rounds - self.violated) as f64;
+        clean * ((1.0 - rate) / (1.0 - rate * FALLEN)).ln() - self.violated as f64 * FALLEN.ln()
+    }
+
+    /// Whether their chance is still `rate`; `None` if more trials are needed.
+    pub(super) fn decide(&self, rate: f64) -> Option<bool> {
+        let evidence = self.evidence(rate);
+        (evidence >= KEEP || evidence <= REJECT).then_some(evidence > 0.0)
+    }
+
+    /// Whether at least three runs in five were violated.
+    pub(super) fn is_reliable(&self) -> bool {
+        self.runs > 0 && 5 * self.violated >= 3 * self.runs
+    }
+}
+
+/// The number of rounds after which about nine runs in ten are violated.
+pub(super) fn rounds_for(rate: f64) -> u64 {
+    (1..40_u8).find(|rounds| (1.0 - rate).powi((*rounds).into()) < 0.08).unwrap_or(40).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The share of 2,000 tests that keep a scenario whose chance is `real`, instead of `rate`.
+    fn kept(rate: f64, real: f64) -> f64 {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut one = || {
+            let mut trials = Trials::default();
+            loop {
+                let first = (1..=rounds_for(rate)).find(|_| rng.f64() < real);
+                trials.add(first.unwrap_or(rounds_for(rate)), first.is_some());
+                if let Some(is_kept) = trials.decide(rate) {
+                    return is_kept;
+                }
+            }
+        };
+        (0..2000).filter(|_| one()).count() as f64 / 2000.0
+    }
+
+    #[test]
+    fn luck_seldom_keeps_a_scenario_whose_rate_has_fallen() {
+        for rate in [0.1, 0.3, 0.8] {
+            assert!(kept(rate, rate) > 0.8, "{rate}");
+            assert!(kept(rate, rate * FALLEN) < 0.15, "{rate}");
+            assert!(kept(rate, 0.0) < 1e-9, "{rate}");
+        }
+    }
+}

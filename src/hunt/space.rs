@@ -1,0 +1,196 @@
+//! What a hunt varies from run to run, and the scenario that results.
+
+use super::deck::{Chosen, Deck};
+use super::moves::{FAULTS, Needs};
+use super::script::Stage;
+use super::yaml::{self, millis};
+use crate::experiment::loads::missing;
+use crate::rules::table::steps::STEPS_MAX;
+use crate::scenario::Scenario;
+use crate::wire::Kind;
+use fastrand::Rng;
+use raftq_common::Error;
+use raftq_harness::adapter::{Adapter, in_full};
+use raftq_harness::workloads::register::Register;
+use raftq_harness::workloads::set::Set;
+use raftq_harness::workloads::{self, Workload};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// The variant with frequent snapshots.
+const SMALL_LOG: &str = "small-log";
+
+/// The most steps of a run. Each of them puts a table with the rules of all in force.
+const STEPS: usize = STEPS_MAX / 4;
+
+/// What runs are made of.
+pub(super) struct Space {
+    pub(super) faults: BTreeSet<&'static str>,
+    /// Scenarios to which steps are added, in turn.
+    pub(super) setups: Vec<Value>,
+    /// Whether the setups are the user's, whose first runs as it is.
+    is_given: bool,
+    has_protocol: bool,
+    recovery_ms: u64,
+}
+
+/// What is known of the system when a run is planned.
+pub(super) struct Known<'k> {
+    /// The number of runs that were planned before.
+    pub(super) planned: u64,
+    pub(super) election_ms: Option<u64>,
+    pub(super) kinds: BTreeSet<Kind>,
+    /// How many episodes the run should have.
+    pub(super) episodes: usize,
+    pub(super) chosen: &'k mut Chosen,
+}
+
+/// A run that has not begun.
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+pub(super) struct Plan {
+    pub(super) scenario: Value,
+    /// The moves of each episode.
+    pub(super) moves: Vec<Vec<String>>,
+}
+
+impl Space {
+    /// The cluster, clients and checks of a scenario, with and without its rules.
+    pub(super) fn of_scenario(scenario: &Scenario) -> Result<Self, Error> {
+        let adapter = load(&scenario.adapter)?;
+        let mut tree = scenario.tree();
+        (tree["about"], tree["cluster"]["adapter"]) =
+            (Value::Null, in_full(&scenario.adapter).into());
+        let mut bare = tree.clone();
+        for key in ["rules", "phases", "lasts"] {
+            bare[key].take();
+        }
+        let space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
+        let recovery_ms = space.recovery_ms.max(scenario.recovers_within.0 / 1_000_000);
+        Ok(Self { is_given: true, recovery_ms, ..space })
+    }
+
+    /// Small clusters with all workloads that an adapter supports.
+    pub(super) fn of_adapter(name: &str, args: &[String]) -> Result<Self, Error> {
+        let adapter = load(name)?;
+        let has = |workload: &&'static dyn Workload| missing(&adapter, *workload, &[]).is_empty();
+        let hunted = workloads::ALL.iter().copied().filter(|it| it.description().is_hunted);
+        // A register shows a wrong read at once, and in a set no write hides one that was lost.
+        let is_basic = |it: &&dyn Workload| {
+            [Register.description().name, Set.description().name].contains(&it.description().name)
+        };
+        let (basic, others): (Vec<_>, Vec<_>) = hunted.filter(has).partition(is_basic);
+        if basic.is_empty() && others.is_empty() {
+            return Err(Error::input(format!(
+                "the adapter {name} has the operations of no workload that a hunt chooses: add \
+                 `read` and `write`, or `write` and `list`; or hunt in a scenario file"
+            )));
+        }
+        let args = (!args.is_empty()).then_some(args);
+        // Frequent snapshots have bugs of their own, but they also repair what others have done.
+        let sizes =
+            [(3, true), (5, false), (3, false), (3, false), (3, true), (5, true), (3, false)];
+        let setup = |number: usize| {
+            let (nodes, snapshots) = sizes[number % sizes.len()];
+            let snapshots = snapshots && adapter.variants().any(|variant| variant == SMALL_LOG);
+            let name =
+                in_full(name) + &if snapshots { format!(":{SMALL_LOG}") } else { String::new() };
+            let other = others.get(number % others.len().max(1));
+            let loads: Value = basic.iter().chain(other).map(|it| clients(&adapter, *it)).collect();
+            json!({
+                "cluster": { "adapter": name, "nodes": nodes, "args": args },
+                "load": loads,
+                "warm_up": "100ms",
+                "settle": "100ms",
+            })
+        };
+        let setups = (0..sizes.len() * others.len().max(1)).map(setup).collect();
+        Ok(Self::new(&adapter, setups, false))
+    }
+
+    fn new(adapter: &Adapter, setups: Vec<Value>, can_upgrade: bool) -> Self {
+        let is_possible = |needs: &Needs| match needs {
+            Needs::Nothing => true,
+            Needs::Root => nix::unistd::geteuid().is_root(),
+            Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
+            Needs::SecondRelease => can_upgrade,
+        };
+        let possible = FAULTS.iter().filter(|(_, needs)| is_possible(needs));
+        Self {
+            faults: possible.map(|(name, _)| *name).collect(),
+            setups,
+            is_given: false,
+            has_protocol: adapter.protocol().is_some(),
+            recovery_ms: adapter.recovers_within().as_secs().max(10) * 1000,
+        }
+    }
+
+    /// The next run.
+    pub(super) fn plan(
+        &self,
+        known: Known<'_>,
+        is_random: bool,
+        rng: &mut Rng,
+    ) -> Result<Plan, Error> {
+        let turn = usize::try_from(known.planned % self.setups.len() as u64).unwrap_or_default();
+        let mut plan = Plan { scenario: self.setups[turn].clone(), moves: Vec::new() };
+        if self.is_given && known.planned == 0 {
+            return Ok(plan);
+        }
+        // Disks of their own make nodes slower, so only every second run has faults of hosts.
+        let has_hosts = known.planned.is_multiple_of(2) != self.is_given;
+        let mut faults = self.faults.clone();
+        let is_of_host =
+            |name: &&str| FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Root));
+        if !has_hosts && !faults.iter().all(is_of_host) {
+            faults.retain(|name| !is_of_host(name));
+        }
+        let stage = Stage {
+            nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
+            // Until it is measured. Steps end with their effects, so too long a time costs little.
+            election_ms: known.election_ms.unwrap_or(self.recovery_ms / 20),
+            recovery_ms: self.recovery_ms,
+            kinds: self.has_protocol.then_some(known.kinds),
+            faults,
+        };
+        let (deck, mut steps) = (Deck::new(&stage, is_random), Vec::new());
+        while plan.moves.len() < known.episodes && steps.len() < STEPS {
+            let Some(episode) = deck.episode(known.chosen, steps.len(), rng) else { break };
+            steps.extend(episode.steps);
+            plan.moves.push(episode.moves);
+        }
+        let scenario = &mut plan.scenario;
+        if !steps.is_empty() {
+            (scenario["steps"], scenario["rounds"], scenario["lasts"]) =
+                (steps.into(), Value::Null, Value::Null);
+        }
+        scenario["seed"] = rng.u32(..).into();
+        for load in scenario["load"].as_array_mut().into_iter().flatten().filter(|_| !self.is_given)
+        {
+            // A leader that is cut off gets several rounds of calls before it is replaced.
+            load["timeout"] = millis((stage.election_ms / 30 * 10).clamp(150, 2000));
+        }
+        yaml::load(scenario)?;
+        Ok(plan)
+    }
+}
+
+/// The load of one workload.
+fn clients(adapter: &Adapter, workload: &'static dyn Workload) -> Value {
+    // Calls on one register overlap, and a wrong value is read before it is overwritten.
+    let (clients, rate, keys) = match workload.description().name {
+        name if name == Register.description().name => (8, 160, 1),
+        name if name == Set.description().name => (6, 100, 1),
+        _ => (2, 20, 2),
+    };
+    let mix = workload.description().hunt_mix;
+    let is_possible = !mix.is_empty() && missing(adapter, workload, mix).is_empty();
+    let mix: Value = mix.iter().map(|(f, weight)| (f.word(), *weight)).collect();
+    json!({
+        "workload": workload.name(), "clients": clients, "rate": rate, "keys": keys,
+        "sticky": "half", "mix": is_possible.then_some(mix),
+    })
+}
+
+fn load(adapter: &str) -> Result<Adapter, Error> {
+    Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))
+}

@@ -1,0 +1,66 @@
+//! Goes through a run again, to show how the cluster got where it did.
+//!
+//! ```text
+//! records.rs  reads events and messages
+//! picture.rs  the terms, roles and logs of all nodes
+//! figure.rs   the last steps before a violation, each with a picture, as text
+//! ```
+
+mod figure;
+pub mod picture;
+pub mod records;
+
+pub use figure::figure;
+
+use crate::observe::{Event, Seen};
+use crate::results::facts::{Fact, NodeState};
+use crate::results::timeline::Timeline;
+use picture::{Part, Picture};
+use records::Happening;
+use std::path::Path;
+
+/// Something that has just happened.
+#[derive(Clone, Copy, Debug)]
+pub enum Moment<'a> {
+    /// A message was sent, at this time of the run's clock.
+    Message(u64, &'a Seen),
+    /// An event.
+    Event(&'a Happening),
+}
+
+/// Passes the messages and events of a run to `see` in their order, each with the cluster after it.
+pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &Picture)) {
+    let start = timeline.rules_start_ns.unwrap_or(0).saturating_sub(records::wire_lead_ns(run));
+    let mut picture = Picture::new(timeline.nodes.len());
+    let mut events: Vec<Happening> = records::happenings(run).collect();
+    events.sort_by_key(|event| event.run_ns);
+    let mut wire = records::wire(run).peekable();
+    let at = |event: &Event| start.saturating_add(event.at().unwrap_or_default().0);
+    for event in &events {
+        while let Some(line) = wire.next_if(|line| at(line) <= event.run_ns) {
+            match &line {
+                Event::Seen(seen) if picture.see(seen) => {
+                    see(Moment::Message(at(&line), seen), &picture);
+                }
+                Event::Wiped { node, .. } => {
+                    if let Some(node) = picture.nodes.get_mut(usize::from(node.0)) {
+                        *node = picture::NodeView::default();
+                    }
+                }
+                _ => {}
+            }
+        }
+        let node = timeline.nodes.iter().position(|name| Some(name) == event.nodes.first());
+        match (&event.fact, node) {
+            (Fact::Role { role, term }, Some(node)) => picture.hear(node, *role, *term),
+            (Fact::State { state: NodeState::Down | NodeState::Removed }, Some(node)) => {
+                picture.nodes[node].part = Part::Down;
+            }
+            (Fact::State { state: NodeState::Starting }, Some(node)) => {
+                picture.nodes[node].part = Part::Follower;
+            }
+            _ => {}
+        }
+        see(Moment::Event(event), &picture);
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads the events and the messages of a run, leaving out lines that are damaged.
+
+use crate::observe::Event;
+use crate::observe::file::Reader;
+use crate::results::directory::WIRE;
+use crate::results::facts::Fact;
+use crate::results::recorder::EVENTS;
+use serde::Deserialize;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+/// A line of `events.jsonl`.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Happening {
+    /// When, on the run's clock.
+    pub run_ns: u64,
+    /// The rule or step.
+    pub rule: String,
+    /// What happened, in words.
+    #[serde(default)]
+    pub what: String,
+    /// The nodes that it is about.
+    #[serde(default)]
+    pub nodes: Vec<String>,
+    /// What happened, for machines.
+    pub fact: Fact,
+}
+
+fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
+    File::open(path).into_iter().flat_map(|file| BufReader::new(file).lines().map_while(Result::ok))
+}
+
+/// The events that have a fact.
+pub fn happenings(run: &Path) -> impl Iterator<Item = Happening> + use<> {
+    lines(&run.join(EVENTS)).filter_map(|line| serde_json::from_str(&line).ok())
+}
+
+/// The lines of `wire.jsonl`.
+pub fn wire(run: &Path) -> impl Iterator<Item = Event> + use<> {
+    let mut lines = lines(&run.join(WIRE));
+    let mut reader = lines.next().and_then(|first| Reader::new(&first).ok());
+    lines.filter_map(move |line| reader.as_mut()?.event(&line).ok()?)
+}
+
+/// How long before the rules' clock the times of [`wire`] begin.
+#[must_use]
+pub fn wire_lead_ns(run: &Path) -> u64 {
+    let reader = lines(&run.join(WIRE)).next().and_then(|first| Reader::new(&first).ok());
+    reader.map_or(0, |reader| reader.header().lead_ns)
+}

@@ -1,0 +1,69 @@
+//! Steps in experiments, on the example server.
+
+use raftq_testkit::experiment::{Ran, root, run_text};
+use std::fs;
+
+fn run(scenario: &str, args: &[&str]) -> Ran {
+    let adapter = root().join("examples/own-raft/adapter.yaml");
+    run_text(&scenario.replace("adapter.yaml", &adapter.display().to_string()), args)
+}
+
+fn with_steps(steps: &str) -> String {
+    format!(
+        "cluster: {{ adapter: 'adapter.yaml:described' }}\nwarm_up: 100ms\nsettle: 100ms\n\
+         load: {{ workload: set, clients: 6, rate: 100, sticky: half, timeout: 200ms }}\n\
+         steps:\n{steps}"
+    )
+}
+
+#[test]
+fn figure_8_needs_no_name_of_a_node() {
+    let scenario = fs::read_to_string(root().join("examples/own-raft/figure-8.yaml")).expect("it");
+    assert!(scenario.lines().count() <= 10 && !scenario.contains("n1"));
+    let correct = run(&scenario, &[]);
+    assert_eq!(correct.code, Some(0), "{}", correct.said());
+    let wrong = run(&scenario, &["--node-arg=--bug=commit-old-term"]);
+    assert_eq!(wrong.code, Some(1), "{}", wrong.said());
+    let page = fs::read_to_string(wrong.out.join("report.html")).expect("a report");
+    let cause = page.split("id=\"cause\"").nth(1).and_then(|it| it.split("</pre>").next());
+    let cause = cause.expect("the report shows the cause");
+    for words in ["a leader collects entries", "leader     term", "index", "must not be counted"] {
+        assert!(cause.contains(words), "{words}: {cause}");
+    }
+}
+
+#[test]
+fn heal_brings_back_all_members_whose_removal_was_requested() {
+    let steps =
+        "  - { name: away, let: { old: leader, others: rest }, between: [old, rest], do: cut }
+  - { node: others, do: remove, via: old }
+  - { until: commit }
+  - heal
+  - { between: [leader, rest], do: cut, expect: commit, within: 20s }\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    assert_eq!(ran.events().matches("is removed").count(), 2, "{}", ran.events());
+    assert!(ran.said().contains("all members (3)") && ran.said().contains("holds     progress"));
+}
+
+#[test]
+fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
+    let steps = "  - { node: followers, do: pause, expect: commit, within: 2s }\n  - { for: 1h }\n";
+    let ran = run(&with_steps(steps), &[]);
+    // A starved host would excuse it.
+    assert!(matches!(ran.code, Some(1 | 2)), "{}", ran.said());
+    assert!(ran.said().contains("no write succeeded for 2."), "{}", ran.said());
+}
+
+#[test]
+fn a_violation_ends_the_steps_at_the_next_heal() {
+    let steps = "  - { let: { old: leader }, between: [old, rest], do: cut, until: commit }
+  - { between: [old, leader], do: cut, for: 700ms }
+  - heal
+rounds: 50\n";
+    let scenario = with_steps(steps).replace("workload: set", "workload: register, keys: 1");
+    let ran = run(&scenario, &["--node-arg=--bug=ignore-answer-term"]);
+    assert_eq!(ran.code, Some(1), "{}", ran.said());
+    let events = ran.events();
+    assert!(events.contains("the steps end here") && !events.contains("round 50"), "{events}");
+}
