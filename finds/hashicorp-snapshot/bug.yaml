@@ -1,0 +1,14 @@
+# yaml-language-server: $schema=../../tests/scenarios/schema.json
+#
+# A follower takes a snapshot, and deletes the log before it. Then its power fails. `disk: own` loses
+# the names whose directory was not synced, as POSIX allows.
+
+about: a power failure of a node that has taken a snapshot
+cluster: { adapter: "hashicorp:v1.5:small-log", nodes: 3, disk: own }
+load: { workload: set, clients: 6, rate: 200, sticky: half, timeout: 500ms }
+steps:
+  - { for: 2s }
+  - { let: { victim: random follower }, node: victim, do: compact }
+  - { for: 1s }
+  - { node: victim, do: power_failure, for: 100ms }
+settle: 500ms
