@@ -75,12 +75,11 @@ impl Aim {
                 | Kind::PreVoteResponse),
             ) => {
                 let leader = script.name("leader");
-                if is_blind {
-                    // Followers have nothing to say to each other until an election begins.
-                    let others = script.name("rest");
-                    until["between"] = json!([others, others]);
-                    let asked = script.stage.nodes.saturating_sub(2);
-                    nth = if kind == Kind::VoteResponse { asked + 1 } else { 1 };
+                // Followers have nothing to say to each other until an election begins.
+                let others = script.name("rest");
+                until["between"] = json!([others, others]);
+                if is_blind && kind == Kind::VoteResponse {
+                    nth = script.stage.nodes.saturating_sub(2) + 1;
                 }
                 cause = Some(depose(script, &leader));
             }

@@ -45,9 +45,23 @@ impl<'s> Deck<'s> {
         if !moves[0].is_alone && rng.u8(0..3) == 0 {
             moves.extend(self.draw(chosen, true, rng));
         }
-        let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
-        let steps = seeds.find_map(|seed| write(self.stage, &moves, first, seed))?;
+        // Some moves exclude each other.
+        let steps = loop {
+            let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
+            if let Some(steps) = seeds.find_map(|seed| write(self.stage, &moves, first, seed)) {
+                break steps;
+            }
+            let unmade = moves.pop().filter(|_| !moves.is_empty())?;
+            *chosen.get_mut(&unmade.name)?.get_mut(&self.stage.nodes)? -= 1;
+        };
         Some(Episode { moves: moves.iter().map(|one| one.name.clone()).collect(), steps })
+    }
+
+    /// The episode of this very move. `None` if the stage does not allow it.
+    pub(super) fn fixed(&self, one: &Move, first: usize, rng: &mut Rng) -> Option<Episode> {
+        let mut script = Script::new(self.stage, first, rng.u64(..));
+        one.write(&mut script);
+        Some(Episode { moves: vec![one.name.clone()], steps: script.finish()? })
     }
 
     /// The move that is furthest behind its share.
@@ -118,13 +132,31 @@ mod tests {
     }
 
     #[test]
+    fn a_commit_is_expected_only_of_a_majority_that_has_no_other_fault() {
+        let expects = |nodes, steps: fn(&mut Script<'_>)| {
+            let stage = stage(nodes, true, &moves::names());
+            let mut script = Script::new(&stage, 0, 1);
+            steps(&mut script);
+            script.wait_for("commit");
+            script.finish().expect("possible").iter().any(|step| step.get("expect").is_some())
+        };
+        assert!(expects(3, |it| drop(it.isolate("leader"))));
+        assert!(!expects(4, |it| drop(it.isolate("minority"))));
+        assert!(!expects(3, |it| drop([it.isolate("leader"), it.isolate("random")])));
+        assert!(!expects(3, |it| {
+            it.uses("replace");
+            drop(it.isolate("leader"));
+        }));
+    }
+
+    #[test]
     fn every_move_gets_its_share() {
         let stage = stage(5, true, &moves::names());
         let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
         let total: f64 = moves::all().iter().map(|one| one.weight).sum();
         for one in moves::all() {
             let times = made.iter().filter(|name| **name == one.name).count() as f64;
-            assert!((times - one.weight / total * made.len() as f64).abs() < 2.0, "{}", one.name);
+            assert!((times - one.weight / total * made.len() as f64).abs() < 3.0, "{}", one.name);
         }
     }
 

@@ -25,6 +25,16 @@ pub(super) fn can_repeat(scenario: &Value) -> bool {
         && scenario["rules"].as_array().is_none_or(Vec::is_empty)
 }
 
+/// Lets steps only wait for the commits that they expect, so that any of them can be left out.
+pub(super) fn expect_nothing(scenario: &mut Value) {
+    let steps = scenario.get_mut("steps").and_then(Value::as_array_mut).into_iter().flatten();
+    for step in steps.filter_map(Value::as_object_mut) {
+        if let Some(commit) = step.remove("expect") {
+            step.insert("until".into(), commit);
+        }
+    }
+}
+
 /// The steps without what some of them do and wait for. What these end and name goes to the next
 /// step, and `heal` stays.
 pub(super) fn without(steps: &[Value], gone: &Range<usize>) -> Vec<Value> {

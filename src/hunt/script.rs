@@ -12,6 +12,26 @@ use std::collections::BTreeSet;
 /// How many elections a step waits for an effect.
 const PATIENCE: f64 = 4.0;
 
+/// Faults that leave nothing behind when they end, so that a majority can go on.
+const PASSING: &[&str] = &[
+    "cut",
+    "reject",
+    "one_way",
+    "bridge",
+    "hold",
+    "late",
+    "new_leader",
+    "split_vote",
+    "progress",
+    "kill",
+    "crash",
+    "pause",
+    "kill_after_write",
+    "kill_often",
+    "power_failure",
+    "transfer",
+];
+
 /// What episodes have to know of a cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Stage {
@@ -30,6 +50,7 @@ pub(super) struct Stage {
 pub(super) struct Script<'s> {
     pub(super) stage: &'s Stage,
     pub(super) rng: Rng,
+    pub(super) has_changed_members: bool,
     steps: Vec<Value>,
     /// What goes into the next step: the ends of earlier ones, and names.
     ends: Vec<String>,
@@ -37,6 +58,10 @@ pub(super) struct Script<'s> {
     /// The number of the first step in its scenario, from 0.
     first: usize,
     named: u8,
+    /// The steps that are in force, and whether each only cuts off a minority.
+    open: Vec<(String, bool)>,
+    /// Whether all faults so far were passing ones.
+    is_sound: bool,
     /// Whether it has only faults of the stage.
     is_possible: bool,
 }
@@ -47,9 +72,19 @@ pub(super) struct Open(String);
 
 impl<'s> Script<'s> {
     pub(super) fn new(stage: &'s Stage, first: usize, seed: u64) -> Self {
-        let (steps, ends, names) = Default::default();
-        let rng = Rng::with_seed(seed);
-        Self { stage, rng, steps, ends, names, first, named: 0, is_possible: true }
+        Self {
+            stage,
+            rng: Rng::with_seed(seed),
+            has_changed_members: false,
+            steps: Vec::new(),
+            ends: Vec::new(),
+            names: Map::new(),
+            first,
+            named: 0,
+            open: Vec::new(),
+            is_sound: true,
+            is_possible: true,
+        }
     }
 
     /// The steps, with `heal` at their end. `None` if the stage does not allow them.
@@ -73,6 +108,7 @@ impl<'s> Script<'s> {
     /// Notes that the episode needs this fault.
     pub(super) fn uses(&mut self, fault: &str) {
         self.is_possible &= self.allows(fault);
+        self.is_sound &= PASSING.contains(&fault);
     }
 
     pub(super) fn require(&mut self, condition: bool) {
@@ -114,24 +150,60 @@ impl<'s> Script<'s> {
         self.uses(fault);
         let name = format!("{fault} {}", self.first + self.steps.len() + 1);
         step["name"] = name.as_str().into();
+        self.open.push((name.clone(), is_isolation(&step)));
         self.step(step);
         Open(name)
     }
 
     pub(super) fn end(&mut self, open: impl IntoIterator<Item = Open>) {
-        self.ends.extend(open.into_iter().map(|open| open.0));
+        for Open(name) in open {
+            self.open.retain(|it| it.0 != name);
+            self.ends.push(name);
+        }
     }
 
-    /// Adds a step that ends with an event or a message.
-    pub(super) fn until(&mut self, mut step: Value, what: impl Into<Value>) {
-        (step["until"], step["within"]) = (what.into(), self.time(PATIENCE, PATIENCE));
-        self.require(self.stage.nodes > 1 || step["until"] == "commit");
-        self.step(step);
+    /// Adds a step that ends with an event, a message or a commit.
+    pub(super) fn until(&mut self, step: Value, what: impl Into<Value>) {
+        let limit = self.time(PATIENCE, PATIENCE);
+        self.until_at_most(step, what.into(), limit);
     }
 
     /// Waits for a commit that may need a node which is still starting.
     pub(super) fn wait_for_restart(&mut self) {
-        self.step(json!({ "until": "commit", "within": millis(self.stage.recovery_ms / 2) }));
+        self.until_at_most(json!({}), "commit".into(), millis(self.stage.recovery_ms / 2));
+    }
+
+    /// The same, at times over slow links. Clients then meet a leader that has no commit yet.
+    pub(super) fn wait_for_next_leader(&mut self) {
+        let delay = json!({ "do": { "delay": self.time(0.04, 0.1) } });
+        let is_slow = self.stage.nodes > 1 && self.allows("delay") && self.chance(0.4);
+        let slow = is_slow.then(|| self.begin("delay", delay));
+        self.wait_for_restart();
+        self.end(slow);
+    }
+
+    /// A commit has to come if nothing is wrong but that a minority is cut off.
+    fn until_at_most(&mut self, mut step: Value, what: Value, limit: Value) {
+        let own = step.get("do").map(|_| is_isolation(&step));
+        let faults: Vec<bool> = self.open.iter().map(|it| it.1).chain(own).collect();
+        if what == "commit" && faults == [true] && self.is_sound && self.can_expect() {
+            return self.expect(step);
+        }
+        self.require(self.stage.nodes > 1 || what == "commit");
+        (step["until"], step["within"]) = (what, limit);
+        self.step(step);
+    }
+
+    /// Whether the nodes without a minority are always a majority.
+    pub(super) fn can_expect(&self) -> bool {
+        self.allows("progress") && self.stage.nodes > 2 && !self.stage.nodes.is_multiple_of(2)
+    }
+
+    /// Adds a step during which a write has to succeed.
+    pub(super) fn expect(&mut self, mut step: Value) {
+        let limit = (2 * self.stage.recovery_ms).max(30 * self.stage.election_ms);
+        (step["expect"], step["within"]) = ("commit".into(), millis(limit));
+        self.step(step);
     }
 
     pub(super) fn wait_for(&mut self, what: impl Into<Value>) {
@@ -200,4 +272,9 @@ impl<'s> Script<'s> {
     pub(super) fn linger(&mut self) {
         self.pause(0.15, 0.5);
     }
+}
+
+/// Whether a step cuts off some nodes completely. No move does that to a majority.
+fn is_isolation(step: &Value) -> bool {
+    step["do"] == "cut" && step["between"][1] == "rest"
 }

@@ -14,6 +14,7 @@ use crate::results::verdict_stored::Summary;
 use crate::rules::table::steps::STEPS_MAX;
 use crate::scenario::Scenario;
 use raftq_common::Error;
+use raftq_common::check::CheckName;
 use raftq_harness::clock::{Deadline, interrupted};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
@@ -108,6 +109,9 @@ impl Shrink {
         }
         let mut tree = scenario.tree();
         tree["about"].take();
+        if *check != CheckName::Progress.word() {
+            episodes::expect_nothing(&mut tree);
+        }
         Ok((tree, (*check).to_owned()))
     }
 }

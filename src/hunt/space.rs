@@ -1,7 +1,7 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
 use super::deck::{Chosen, Deck};
-use super::moves::{FAULTS, Needs};
+use super::moves::{FAULTS, Needs, openings};
 use super::script::Stage;
 use super::yaml::{self, millis};
 use crate::experiment::loads::missing;
@@ -22,6 +22,12 @@ const SMALL_LOG: &str = "small-log";
 
 /// The most steps of a run. Each of them puts a table with the rules of all in force.
 const STEPS: usize = STEPS_MAX / 4;
+
+/// How many episodes a run has that begins with fixed ones.
+const OPENED: usize = 5;
+
+/// The number of the run with the most writes, from 0.
+const BUSY: usize = 1;
 
 /// What runs are made of.
 pub(super) struct Space {
@@ -88,14 +94,16 @@ impl Space {
         let args = (!args.is_empty()).then_some(args);
         // Frequent snapshots have bugs of their own, but they also repair what others have done.
         let sizes =
-            [(3, true), (5, false), (3, false), (3, false), (3, true), (5, true), (3, false)];
+            [(3, true), (3, false), (5, false), (3, false), (3, true), (5, true), (3, false)];
         let setup = |number: usize| {
             let (nodes, snapshots) = sizes[number % sizes.len()];
             let snapshots = snapshots && adapter.variants().any(|variant| variant == SMALL_LOG);
             let name =
                 in_full(name) + &if snapshots { format!(":{SMALL_LOG}") } else { String::new() };
             let other = others.get(number % others.len().max(1));
-            let loads: Value = basic.iter().chain(other).map(|it| clients(&adapter, *it)).collect();
+            let is_busy = number % sizes.len() == BUSY;
+            let loads = basic.iter().chain(other).map(|it| clients(&adapter, *it, is_busy));
+            let loads: Value = loads.collect();
             json!({
                 "cluster": { "adapter": name, "nodes": nodes, "args": args },
                 "load": loads,
@@ -136,8 +144,9 @@ impl Space {
         if self.is_given && known.planned == 0 {
             return Ok(plan);
         }
-        // Disks of their own make nodes slower, so only every second run has faults of hosts.
-        let has_hosts = known.planned.is_multiple_of(2) != self.is_given;
+        let run = known.planned - u64::from(self.is_given);
+        // Disks of their own make nodes slower, so only some runs have faults of hosts.
+        let has_hosts = [0, 3].contains(&(run % 5));
         let mut faults = self.faults.clone();
         let is_of_host =
             |name: &&str| FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Root));
@@ -153,7 +162,14 @@ impl Space {
             faults,
         };
         let (deck, mut steps) = (Deck::new(&stage, is_random), Vec::new());
-        while plan.moves.len() < known.episodes && steps.len() < STEPS {
+        for one in openings::of_run(run).iter().filter(|_| !is_random) {
+            if let Some(episode) = deck.fixed(one, steps.len(), rng) {
+                steps.extend(episode.steps);
+                plan.moves.push(episode.moves);
+            }
+        }
+        let episodes = if plan.moves.is_empty() { known.episodes } else { OPENED };
+        while plan.moves.len() < episodes && steps.len() < STEPS {
             let Some(episode) = deck.episode(known.chosen, steps.len(), rng) else { break };
             steps.extend(episode.steps);
             plan.moves.push(episode.moves);
@@ -175,7 +191,14 @@ impl Space {
 }
 
 /// The load of one workload.
-fn clients(adapter: &Adapter, workload: &'static dyn Workload) -> Value {
+fn clients(adapter: &Adapter, workload: &'static dyn Workload, is_busy: bool) -> Value {
+    // With many writes, a node is often in the middle of one.
+    if is_busy && workload.description().name == Set.description().name {
+        return json!({
+            "workload": workload.name(), "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
+            "sticky": "half", "mix": { "add": 60, "read": 1 },
+        });
+    }
     // Calls on one register overlap, and a wrong value is read before it is overwritten.
     let (clients, rate, keys) = match workload.description().name {
         name if name == Register.description().name => (8, 160, 1),

@@ -122,6 +122,8 @@ impl Host for ClusterHost {
     fn undo(&self, action: ProcessAction, node: usize) -> Done {
         let done = match action {
             ProcessAction::Pause => self.cluster.resume(node),
+            // Another rule has added it meanwhile.
+            ProcessAction::Remove if self.cluster.is_member(node) => Ok(()),
             ProcessAction::Remove => self.cluster.add(node),
             _ => self.cluster.restart(node),
         };

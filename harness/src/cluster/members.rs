@@ -170,12 +170,17 @@ impl Cluster {
 
     /// Replaces them. They are stopped only when `has_settled` has returned, since the others may
     /// need them to learn that the removal is committed.
-    pub fn restore_members(&self, has_settled: impl FnOnce() -> Result<()>) -> Result<()> {
-        let leaving = self.leaving();
-        leaving.iter().try_for_each(|&i| self.administer(Admin::Remove, i))?;
-        has_settled()?;
-        leaving.iter().try_for_each(|&i| self.node(i).leave().map(drop))?;
-        leaving.into_iter().try_for_each(|i| self.add(i))
+    pub fn restore_members(&self, has_settled: impl Fn() -> Result<()>) -> Result<()> {
+        let all = self.leaving();
+        // Only after its removal is it certain who the members are. But not every system can grow
+        // from a single member.
+        let together = if self.members().len() > all.len() + 1 { all.len().max(1) } else { 1 };
+        all.chunks(together).try_for_each(|leaving| {
+            leaving.iter().try_for_each(|&i| self.administer(Admin::Remove, i))?;
+            has_settled()?;
+            leaving.iter().try_for_each(|&i| self.node(i).leave().map(drop))?;
+            leaving.iter().try_for_each(|&i| self.add(i))
+        })
     }
 
     /// Lets them run on, but does not count on them: it is unknown whether they are members.

@@ -144,23 +144,20 @@ pub(super) fn change_majority(script: &mut Script<'_>) {
     }
     script.end([cut]);
     let cut = script.isolate(leader);
-    script.wait_for_restart();
+    script.wait_for_next_leader();
     script.end([cut]);
 }
 
 /// A fault stays, and the majority has to go on without the nodes that it has hit.
 pub(super) fn expect_progress(script: &mut Script<'_>) {
-    script.uses("progress");
-    script.require(script.stage.nodes > 2);
+    script.require(script.can_expect());
     // The majority may need a node that has to catch up first.
     if script.allows("cut") && script.chance(0.5) {
         leave_behind(script);
     }
-    let mut step = match script.any_of(&["cut", "kill", "pause", "crash"]) {
+    let step = match script.any_of(&["cut", "kill", "pause", "crash"]) {
         "cut" => script.isolation("minority"),
         fault => json!({ "node": "minority", "do": fault }),
     };
-    let limit = script.stage.recovery_ms.max(30 * script.stage.election_ms);
-    (step["expect"], step["within"]) = ("commit".into(), super::super::yaml::millis(limit));
-    script.step(step);
+    script.expect(step);
 }

@@ -5,7 +5,9 @@ use serde_json::json;
 
 fn allow(script: &mut Script<'_>) {
     script.uses("replace");
-    script.require(script.stage.nodes > 2);
+    // What an earlier move has changed is unknown until the cluster is healed.
+    let is_first = !std::mem::replace(&mut script.has_changed_members, true);
+    script.require(script.stage.nodes > 2 && is_first);
 }
 
 /// A leader that has just lost its majority is asked to remove one node, or two at a time.

@@ -130,3 +130,34 @@ fn crash(script: &mut Script<'_>, aim: Aim) {
     script.wait_for_restart();
     script.end(away);
 }
+
+pub(super) const RESTART_VOTER: &str = "restart the voters of a candidate";
+
+/// A candidate reaches as few nodes as it needs. These restart when they have voted, and the others
+/// may then ask them in the same term.
+pub(super) fn restart_voter(script: &mut Script<'_>) {
+    script.uses("split_vote");
+    let stopped = Aim::Of(Kind::VoteRequest).stop_at(script);
+    // A name that is given here is not drawn.
+    let (_, candidate) = (script.name("leader"), script.name("sender"));
+    let (_, voters) = script.side("receiver");
+    let others = script.name("rest");
+    script.uses("cut");
+    let unasked = script.begin("cut", json!({ "between": [candidate, others], "do": "cut" }));
+    let mut vote = json!({ "to": candidate, "payload": ">0" });
+    if script.stage.kinds.is_some() {
+        vote = json!({ "to": candidate, "message": Kind::VoteResponse.word(), "granted": true });
+    }
+    if voters.is_array() {
+        vote["every_nth"] = script.spare().into();
+    }
+    script.wait_for(vote);
+    // The candidate wins, if it gets these votes, but no other node learns of that.
+    let won = script.begin("cut", json!({ "from": candidate, "do": "cut" }));
+    script.end(stopped.cause);
+    script.pause(0.01, 0.01);
+    let away = script.isolate(candidate);
+    nodes::restart(script, &voters);
+    script.wait_for_restart();
+    script.end([unasked, won, away]);
+}

@@ -6,12 +6,14 @@
 //! messages.rs  faults that aim at a message
 //! members.rs   changes of members
 //! nodes.rs     faults of processes and hosts
+//! openings.rs  the first episodes of a hunt
 //! ```
 
 mod links;
 mod members;
 mod messages;
 mod nodes;
+pub(super) mod openings;
 
 use super::aims::Aim;
 use super::script::Script;
@@ -102,6 +104,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("lose packets", 0.5, links::lose_packets),
         Move::new("slow down an election", 3.0, links::slow_election),
         Move::new("cut off each new leader", 4.0, links::each_new_leader),
+        Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
         Move::new("change the majority", 4.0, links::change_majority),
         Move::new("expect progress", 1.0, links::expect_progress).alone(),
         Move::new("remove members during a cut", 2.0, members::remove_during_cut),
@@ -117,7 +120,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("change a clock", 1.5, nodes::change_clock),
         Move::new("fail syncs", 1.5, nodes::fail_syncs),
         Move::new("slow down a host", 1.0, nodes::slow_host),
-        Move::new("hand over", 1.0, nodes::hand_over),
+        Move::new("hand over", 2.0, nodes::hand_over),
         Move::new("tidy a store", 0.5, nodes::tidy),
         Move::new("upgrade", 0.5, nodes::upgrade).alone(),
     ];

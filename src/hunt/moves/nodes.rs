@@ -26,7 +26,7 @@ pub(super) fn end_all(script: &mut Script<'_>) {
     let is_slow = script.stage.nodes > 2 && script.allows("cut") && script.chance(0.5);
     let away = is_slow.then(|| script.isolate("minority"));
     restart(script, &"any".into());
-    script.wait_for_restart();
+    script.wait_for_next_leader();
     script.end(away);
 }
 
@@ -104,8 +104,12 @@ pub(super) fn change_clock(script: &mut Script<'_>) {
 
 /// Syncs fail, and then the power does.
 pub(super) fn fail_syncs(script: &mut Script<'_>) {
-    let node = script.pick(&["any", "any", "leader", "majority"]);
-    let nodes = script.name(node);
+    let nodes = script.pick(&["any", "any", "leader", "majority"]);
+    fail_syncs_of(script, nodes);
+}
+
+pub(super) fn fail_syncs_of(script: &mut Script<'_>, nodes: &str) {
+    let nodes = script.name(nodes);
     let fault = json!({ "node": nodes, "do": { "disk": { "error": "sync" } }, "optional": true });
     let failing = script.begin("failed_sync", fault);
     script.pause(0.3, 0.6);
@@ -132,20 +136,29 @@ pub(super) fn slow_host(script: &mut Script<'_>) {
     script.end([slow]);
 }
 
-/// Leadership is transferred, also to a node that lags, or by a leader that is lost meanwhile.
+/// Leadership is transferred, also to a node that lags, or is away, or by a leader that is lost.
 pub(super) fn hand_over(script: &mut Script<'_>) {
     script.require(script.stage.nodes > 2);
     let (leader, heir) = (script.name("leader"), script.name("random"));
-    if script.allows("cut") && script.chance(0.4) {
-        let rule = script.isolation(heir.as_str());
-        script.lasting(rule, 0.1, 0.4);
+    if script.allows("cut") && script.chance(0.55) {
+        let cut = script.isolate(heir.as_str());
+        script.pause(0.1, 0.4);
+        if script.chance(0.5) {
+            aims::hand_over(script, &heir);
+            script.pause(0.2, 0.2);
+            script.wait_for("commit");
+            return script.end([cut]);
+        }
+        script.end([cut]);
     }
     aims::hand_over(script, &heir);
     script.wait_for(if script.stage.kinds.is_some() { "election_started" } else { "term_change" });
     if script.allows("cut") && script.chance(0.6) {
         let away = if script.chance(0.6) { leader } else { heir };
-        let rule = script.isolation(away);
-        script.lasting(rule, 0.5, 1.5);
+        let cut = script.isolate(away);
+        script.wait_for("commit");
+        script.linger();
+        script.end([cut]);
     }
 }
 
