@@ -71,7 +71,7 @@ impl<'s> Deck<'s> {
             let times = chosen.get(&one.name).and_then(|it| it.get(&nodes)).copied().unwrap_or(0);
             let turn =
                 if self.is_random { -(1.0 - rng.f64()).ln() } else { f64::from(times) + rng.f64() };
-            turn / one.weight
+            turn / one.weight(nodes)
         };
         let possible = self.moves.iter().filter(|one| !(is_second && one.is_alone));
         let turns: Vec<f64> = possible.clone().map(due).collect();
@@ -153,10 +153,14 @@ mod tests {
     fn every_move_gets_its_share() {
         let stage = stage(5, true, &moves::names());
         let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
-        let total: f64 = moves::all().iter().map(|one| one.weight).sum();
+        let total: f64 = moves::all().iter().map(|one| one.weight(5)).sum();
         for one in moves::all() {
             let times = made.iter().filter(|name| **name == one.name).count() as f64;
-            assert!((times - one.weight / total * made.len() as f64).abs() < 3.0, "{}", one.name);
+            assert!(
+                (times - one.weight(5) / total * made.len() as f64).abs() < 3.0,
+                "{}",
+                one.name
+            );
         }
     }
 

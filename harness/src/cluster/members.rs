@@ -138,11 +138,11 @@ impl Cluster {
         let call = format!("{} was asked for `{what}` of {}", self.name(asked), self.name(target));
         if what == Admin::Remove {
             let stays = |i: &usize| *i != target && !self.node(*i).leaving;
-            if !self.members().iter().any(stays) {
-                return Ok(format!(
-                    "{} is not removed: it may be the last member",
-                    self.name(target)
-                ));
+            let members = self.members();
+            // A leader without a majority may be asked for anything, but this one may succeed.
+            let is_able = members.iter().any(|i| self.node(*i).was_removed);
+            if members.iter().filter(|i| stays(i)).count() <= usize::from(is_able) {
+                return Ok(format!("{} is not removed: too few would be left", self.name(target)));
             }
             self.node(target).leaving = true;
         }
@@ -151,7 +151,10 @@ impl Cluster {
         let ask = || self.adapter.administer(what, &self.places, subject, REQUEST_MAX);
         Ok(match self.net.clients().inside(ask)?.context(|| call.clone())? {
             Ok(Response::Refused) => format!("{call}: rejected"),
-            Ok(_) => format!("{call}: done"),
+            Ok(_) => {
+                self.node(target).was_removed |= what == Admin::Remove;
+                format!("{call}: done")
+            }
             Err(Failure::NotDone(why)) => format!("{call}: not done ({why})"),
             Err(Failure::Unknown(why)) => format!("{call}: unknown ({why})"),
         })

@@ -59,6 +59,8 @@ pub(super) struct Node {
     pub(super) upgraded: bool,
     /// Whether the node is being removed. In some systems it then ends by itself.
     pub(super) leaving: bool,
+    /// Whether that request has succeeded, while the node still runs.
+    pub(super) was_removed: bool,
 }
 
 impl Node {
@@ -88,6 +90,7 @@ impl Node {
             joined: false,
             upgraded: false,
             leaving: false,
+            was_removed: false,
         }
     }
 
@@ -250,7 +253,7 @@ impl Node {
         self.member = false;
         self.note("removed from the cluster")?;
         let stopped = if self.runs() { self.stop()? } else { None };
-        (self.state, self.leaving) = (NodeState::Down, false);
+        (self.state, self.leaving, self.was_removed) = (NodeState::Down, false, false);
         self.changed(ChangedTo::Removed, now(), "removed from the cluster");
         Ok(stopped)
     }

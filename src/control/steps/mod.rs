@@ -96,6 +96,10 @@ impl Control<'_> {
                 }
                 break;
             }
+            // A request would otherwise overtake the cut that it is meant to meet.
+            if matches!(step.act, Some(Act::Fault { via: Some(_), .. })) && !self.is_in_force() {
+                break;
+            }
             self.sequence.next += 1;
             self.begin_step(t, self.sequence.next - 1, &file);
         }
@@ -106,6 +110,11 @@ impl Control<'_> {
         let Some(table) = self.sequence.changed.take() else { return Ok(()) };
         self.tables.switches.replace(Arc::new(table));
         self.order_table(TableCause::Bound)
+    }
+
+    /// Whether the rules of all steps so far apply to packets.
+    fn is_in_force(&self) -> bool {
+        self.sequence.changed.is_none() && self.tables.pending.is_empty()
     }
 
     /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.

@@ -237,8 +237,7 @@ impl Control<'_> {
         waiting: &mut Waiting,
         judge: Option<Arc<dyn Judge>>,
     ) -> Option<Result<(), String>> {
-        let is_in_force = self.sequence.changed.is_none() && self.tables.pending.is_empty();
-        if !is_in_force || !self.sequence.ending.is_empty() || !self.disturb.is_idle() {
+        if !self.is_in_force() || !self.sequence.ending.is_empty() || !self.disturb.is_idle() {
             return None;
         }
         let Some(judge) = judge else { return Some(Ok(())) };

@@ -1,6 +1,6 @@
 //! Moves that cut and delay links.
 
-use super::super::aims::{Aim, leave_behind};
+use super::super::aims::{Aim, hand_over, leave_behind};
 use super::super::script::Script;
 use super::{messages, nodes};
 use crate::wire::Kind;
@@ -111,6 +111,28 @@ pub(super) fn each_new_leader(script: &mut Script<'_>) {
     }
     script.wait_for("commit");
     script.end(former.into_iter().chain(slow));
+}
+
+/// A deposed leader is elected again, with whatever it remembers, and loses its majority again.
+pub(super) fn leader_returns(script: &mut Script<'_>) {
+    let (leader, side) = script.side("leader");
+    let cut = script.isolate(side.clone());
+    script.wait_for("leader_elected");
+    script.end([cut]);
+    // Those that were on its side still have its entries.
+    let away = side.get(1).map(|others| script.isolate(others.clone()));
+    hand_over(script, &leader);
+    script.wait_for("leader_elected");
+    // The names of one step are of different nodes.
+    script.name(side);
+    let mut second = vec![leader];
+    second.extend((script.spare() > 1).then(|| script.name("random")));
+    let cut = script.isolate(second);
+    script.pause(0.1, 0.3);
+    script.end(away);
+    script.wait_for("commit");
+    script.linger();
+    script.end([cut]);
 }
 
 /// The leader commits with as few nodes as it can. Then it is cut off, and the others come back.

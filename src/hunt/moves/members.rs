@@ -10,14 +10,13 @@ fn allow(script: &mut Script<'_>) {
     script.require(script.stage.nodes > 2 && is_first);
 }
 
-/// A leader that has just lost its majority is asked to remove one node, or two at a time.
+/// A leader that has just lost its majority is asked to remove two nodes, and may accept one.
 pub(super) fn remove_during_cut(script: &mut Script<'_>) {
     allow(script);
     let leader = script.name("leader");
     let mut side = vec![leader.clone()];
     side.extend((1..script.spare()).map(|_| script.name("random")));
-    let count = script.pick(&[1, 2, 2]);
-    let nodes = script.name(format!("random {count}"));
+    let nodes = script.name("random 2");
     let cut = script.isolate(side);
     script.step(json!({ "node": nodes, "do": "remove", "via": leader }));
     script.wait_for("commit");

@@ -30,6 +30,7 @@ pub(super) fn aimed_at(aim: Aim) -> Vec<Move> {
     let one = |(name, share, write): Aimed| Move {
         name: format!("{name} {}", aim.word()),
         weight: weight * share,
+        is_for_many: false,
         is_alone: false,
         write: Box::new(move |script| write(script, aim)),
     };

@@ -72,7 +72,9 @@ pub fn names() -> Vec<&'static str> {
 pub(super) struct Move {
     pub(super) name: String,
     /// Its share of the effort. Moves with more variations have more.
-    pub(super) weight: f64,
+    weight: f64,
+    /// Whether it does other things if a minority has several nodes.
+    is_for_many: bool,
     /// Whether it needs a healthy cluster, and so an episode of its own.
     pub(super) is_alone: bool,
     write: Box<dyn Fn(&mut Script<'_>)>,
@@ -80,11 +82,27 @@ pub(super) struct Move {
 
 impl Move {
     fn new(name: &str, weight: f64, write: fn(&mut Script<'_>)) -> Self {
-        Self { name: name.to_owned(), weight, is_alone: false, write: Box::new(write) }
+        Self {
+            name: name.to_owned(),
+            weight,
+            is_for_many: false,
+            is_alone: false,
+            write: Box::new(write),
+        }
     }
 
     fn alone(self) -> Self {
         Self { is_alone: true, ..self }
+    }
+
+    fn for_many(self) -> Self {
+        Self { is_for_many: true, ..self }
+    }
+
+    /// Its share of the effort in a cluster of this size. Large ones are slow, so they are used for
+    /// what small ones cannot show.
+    pub(super) fn weight(&self, nodes: u64) -> f64 {
+        self.weight * if self.is_for_many && nodes > 4 { 3.0 } else { 1.0 }
     }
 
     /// Adds its steps.
@@ -98,16 +116,17 @@ pub(super) fn all() -> Vec<Move> {
     let mut all = vec![
         Move::new("cut off the leader", 2.0, links::cut_off_leader),
         Move::new("cut off followers", 0.5, links::cut_off_followers),
-        Move::new("cut some links", 1.0, links::cut_some),
+        Move::new("cut some links", 1.0, links::cut_some).for_many(),
         Move::new("cut one direction", 1.0, links::one_way),
-        Move::new("heal some links", 2.0, links::heal_some),
+        Move::new("heal some links", 2.0, links::heal_some).for_many(),
         Move::new("lose packets", 0.5, links::lose_packets),
-        Move::new("slow down an election", 3.0, links::slow_election),
-        Move::new("cut off each new leader", 4.0, links::each_new_leader),
+        Move::new("slow down an election", 3.0, links::slow_election).for_many(),
+        Move::new("cut off each new leader", 4.0, links::each_new_leader).for_many(),
         Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
+        Move::new("let a leader return", 1.5, links::leader_returns).for_many(),
         Move::new("change the majority", 4.0, links::change_majority),
         Move::new("expect progress", 1.0, links::expect_progress).alone(),
-        Move::new("remove members during a cut", 2.0, members::remove_during_cut),
+        Move::new("remove members during a cut", 2.5, members::remove_during_cut).for_many(),
         Move::new("let a removed member run", 1.0, members::let_removed_run),
         Move::new("replace a member", 2.0, members::replace),
         Move::new("add a learner", 1.0, members::add_learner),
