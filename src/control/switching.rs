@@ -362,7 +362,11 @@ impl<'a> Control<'a> {
             self.look.absences.active(rule, table.nodes.len(), at);
         }
         let is_rule = |i: &u16| !table.rules[usize::from(*i)].is_breakpoint();
-        self.status.now_active(active.into_iter().filter(is_rule).collect());
+        let (rules, breakpoints): (Vec<_>, Vec<_>) = active.into_iter().partition(is_rule);
+        self.status.now_active(rules);
+        for rule in breakpoints.into_iter().map(|i| &table.rules[usize::from(i)]) {
+            self.status.say(&format!("{:8.3}s  {}", t.as_secs_f64(), rule.name));
+        }
         for happened in self.activations.adopted(t, former.table(), former.counters(), &table) {
             self.announce(&happened);
         }

@@ -20,7 +20,8 @@ fn late_data_arrives_after_newer_data_of_a_new_connection() {
   - { name: old, from: sender, to: receiver, where: { first: 1 }, do: late }
   - { until: { contains: release } }
   - { end: old, for: 1h }\n";
-        let raftq = Raftq::attach(&net, steps, &["--json"]);
+        let mut raftq = Raftq::attach(&net, steps, &["--json"]);
+        raftq.await_line("s  step 1 waits");
         let listener = net.node(1).inside(|| TcpListener::bind(net.peer(1, Family::V4)));
         let listener = listener.expect("inside").expect("the port is free");
         let mut old = pair_at(&net, 0, &listener);
@@ -49,7 +50,8 @@ fn a_step_applies_to_the_very_packet_that_ended_the_one_before() {
     let steps = "steps:
   - { until: { contains: fatal } }
   - { name: lost, between: [sender, rest], do: cut, for: 50ms }\n";
-    let raftq = Raftq::attach(&net, steps, &["--json"]);
+    let mut raftq = Raftq::attach(&net, steps, &["--json"]);
+    raftq.await_line("s  step 1 waits");
     let mut pair = pair(&net, (0, 1), Family::V4);
     pair.client.write_all(b"harmless").expect("it is sent");
     read(&mut pair.server, "harmless");

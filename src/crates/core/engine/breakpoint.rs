@@ -13,8 +13,9 @@ use std::ops::Range;
 /// In the place of the rule that holds a packet.
 pub(super) const STOPPED: u16 = u16::MAX - 1;
 
-/// The longest that packets wait for the next table.
-const STOP_MAX: Nanos = Nanos::from_millis(250);
+/// The longest that packets wait for the next table. If the main thread is starved, so are the
+/// nodes.
+const STOP_MAX: Nanos = Nanos::from_secs(2);
 
 /// Limits of the packets that wait, and of their messages. Further packets are dropped.
 const PACKETS_MAX: usize = 2_048;
