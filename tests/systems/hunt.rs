@@ -53,7 +53,7 @@ fn a_violation_is_found_kept_and_reduced() {
 }
 
 #[test]
-fn a_bug_of_a_server_that_raftq_does_not_know_is_found_explained_and_reduced() {
+fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path();
     let adapter = root().join("examples/own-raft/adapter.yaml:described");
@@ -73,13 +73,20 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_explained_and_reduced() {
         page.contains("Violations by cause")
             && page.contains("<td class=\"judged undecided\">never")
     );
-    must_say(
-        at,
-        &format!("shrink h/{name} --runs 2 --for 1s --out s"),
-        0,
-        "Each cell has the term",
-    );
-    assert!(read("s/scenario.yaml".into()).matches("- heal").count() <= 2);
+}
+
+#[test]
+fn a_run_is_reduced_to_one_of_its_episodes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
+    let head: Vec<_> = SCENARIO.lines().take(3).collect();
+    let steps = "  - { for: 5s }\n  - heal\n".repeat(3);
+    let scenario = format!("{}\nwarm_up: 1ms\nsettle: 100ms\nsteps:\n{steps}", head.join("\n"));
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "run s.yaml --out r", 1, "violated  linearizable");
+    must_say(at, "shrink r --runs 1 --for 0s --out s", 0, "# after:  1 of 1");
+    let small = fs::read_to_string(at.join("s/scenario.yaml")).expect("a scenario");
+    assert!(small.matches("- heal").count() == 1 && small.contains("rounds: "), "{small}");
 }
 
 #[test]
