@@ -4,37 +4,38 @@
 //! found here can be repeated without this code.
 //!
 //! ```text
-//! campaign.rs    makes one run after the other, and keeps the violations
-//! state.rs       what it has done and learnt;  page.rs  the same as a page
-//! space.rs       the clusters and clients of runs
-//! deck.rs        chooses the moves of episodes
-//! moves/         what each move does;  aims.rs  how it gets to a message
-//! script.rs      writes their steps
-//! situations.rs  what a run has shown
-//! shrink.rs      tries smaller scenarios (reductions.rs, episodes.rs: which ones)
-//! sequential.rs  whether one of them is as good as the last
-//! survivable.rs  which smaller ones a correct system still survives
-//! diagram.rs     the messages and calls that led to a violation
-//! runs.rs        runs in parallel
-//! yaml.rs        writes scenarios
+//! campaign.rs         makes one run after the other, and keeps the violations
+//! state.rs            what it has done and learnt;  page.rs  the same as a page
+//! space.rs            the clusters and clients of runs
+//! move_choice.rs      chooses the moves of episodes
+//! moves/              what each move does
+//! target_messages.rs  how a move provokes the message that it aims at
+//! script.rs           writes their steps
+//! situations.rs       what a run has shown
+//! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
+//! sequential_test.rs  whether one of them is as good as the last
+//! survivable.rs       which smaller ones a correct system still survives
+//! diagram.rs          the messages and calls that led to a violation
+//! runs.rs             runs in parallel
+//! yaml.rs             writes scenarios
 //! ```
 
-mod aims;
 pub mod campaign;
-mod deck;
 mod diagram;
 mod episodes;
+mod move_choice;
 mod moves;
 mod page;
 mod reductions;
 mod runs;
 mod script;
-mod sequential;
+mod sequential_test;
 pub mod shrink;
 mod situations;
 mod space;
 mod state;
 mod survivable;
+mod target_messages;
 mod yaml;
 
 pub use moves::names as fault_names;

@@ -4,7 +4,7 @@
 //! same ones.
 
 use crate::observe::Seen;
-use crate::report::cause::picture::{NodeView, Part, Picture};
+use crate::report::cause::cluster_state::{NodeView, Part, Picture};
 use crate::report::cause::{Moment, replay};
 use crate::results::facts::Fact;
 use crate::results::timeline::Timeline;

@@ -1,6 +1,6 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
-use super::deck::{Chosen, Deck};
+use super::move_choice::{Chosen, Deck};
 use super::moves::{FAULTS, Needs, openings};
 use super::script::Stage;
 use super::yaml::{self, millis};

@@ -1,6 +1,6 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
-use super::deck::Chosen;
+use super::move_choice::Chosen;
 use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
 use super::space::{Known, Plan};

@@ -56,6 +56,16 @@ fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
 }
 
 #[test]
+fn a_run_whose_expectation_was_left_out_does_not_hold() {
+    let steps = "  - { node: n1, do: kill }
+  - { node: n1, do: pause, expect: commit, within: 2s }
+  - heal\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(2), "{}", ran.said());
+    assert!(ran.said().contains("its `expect` was not judged"), "{}", ran.said());
+}
+
+#[test]
 fn a_violation_ends_the_steps_at_the_next_heal() {
     let steps = "  - { let: { old: leader }, between: [old, rest], do: cut, until: commit }
   - { between: [old, leader], do: cut, for: 700ms }

@@ -162,6 +162,14 @@ impl Control<'_> {
         }
         let acts = step.act.as_ref().is_none_or(|act| self.act(t, step, act, file));
         if !acts {
+            if step.wait == Some(Wait::Commit { is_expected: true }) {
+                let cause = format!("`{}` had no nodes, so its `expect` was not judged", step.name);
+                self.end.gaps.push(Gap::new(
+                    Missing::Fault,
+                    cause,
+                    (t.as_secs_f64(), t.as_secs_f64()),
+                ));
+            }
             return self.note_step(t, &step.name, "left out: it has no nodes now".into());
         }
         self.sequence.open.extend(step.act.as_ref().map(|_| index));

@@ -1,7 +1,7 @@
 //! Moves that cut and delay links.
 
-use super::super::aims::{Aim, hand_over, leave_behind};
 use super::super::script::Script;
+use super::super::target_messages::{Aim, hand_over, leave_behind};
 use super::{messages, nodes};
 use crate::wire::Kind;
 use serde_json::{Value, json};

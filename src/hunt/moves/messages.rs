@@ -1,7 +1,7 @@
 //! Moves that aim at a message: it comes late, it is lost, or a node ends just before or after it.
 
-use super::super::aims::{Aim, Stopped, hand_over};
 use super::super::script::{Open, Script};
+use super::super::target_messages::{Aim, Stopped, hand_over};
 use super::{Move, nodes};
 use crate::wire::Kind;
 use serde_json::json;

@@ -15,8 +15,8 @@ mod messages;
 mod nodes;
 pub(super) mod openings;
 
-use super::aims::Aim;
 use super::script::Script;
+use super::target_messages::Aim;
 use crate::wire::Kind;
 use raftq_harness::adapter::Admin;
 

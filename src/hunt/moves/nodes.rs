@@ -1,7 +1,7 @@
 //! Moves that act on processes and hosts.
 
-use super::super::aims;
 use super::super::script::Script;
+use super::super::target_messages;
 use serde_json::{Value, json};
 
 /// Ends nodes abruptly, and starts them again at once.
@@ -46,7 +46,7 @@ pub(super) fn end_at_disk(script: &mut Script<'_>) {
     let hang = json!({ "disk": { "hang": { "after": after, "count": script.rng.u8(1..=most) } } });
     let (cause, can_cut) = (script.rng.u8(0..3), script.stage.nodes > 2 && script.allows("cut"));
     let nodes = match cause {
-        0 if can_cut => aims::leave_behind(script),
+        0 if can_cut => target_messages::leave_behind(script),
         _ => {
             let nodes = script.pick(&["leader", "random", "majority", "any"]);
             script.name(nodes)
@@ -144,14 +144,14 @@ pub(super) fn hand_over(script: &mut Script<'_>) {
         let cut = script.isolate(heir.as_str());
         script.pause(0.1, 0.4);
         if script.chance(0.5) {
-            aims::hand_over(script, &heir);
+            target_messages::hand_over(script, &heir);
             script.pause(0.2, 0.2);
             script.wait_for("commit");
             return script.end([cut]);
         }
         script.end([cut]);
     }
-    aims::hand_over(script, &heir);
+    target_messages::hand_over(script, &heir);
     script.wait_for(if script.stage.kinds.is_some() { "election_started" } else { "term_change" });
     if script.allows("cut") && script.chance(0.6) {
         let away = if script.chance(0.6) { leader } else { heir };

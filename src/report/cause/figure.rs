@@ -1,7 +1,7 @@
 //! The last steps before a violation as text: after each the terms, roles and logs of all nodes, as
 //! in the figures of the Raft paper.
 
-use super::picture::Picture;
+use super::cluster_state::Picture;
 use super::records::{Happening, happenings};
 use super::{Moment, replay};
 use crate::observe::Seen;
@@ -222,7 +222,7 @@ fn table(picture: &Picture, names: &[String]) -> String {
     }
     let ends = Vec::from_iter(ends);
     let mut columns: Vec<(u64, u64)> = ends.windows(2).map(|pair| (pair[0] + 1, pair[1])).collect();
-    let cell = |node: &super::picture::NodeView, (_, index): (u64, u64)| {
+    let cell = |node: &super::cluster_state::NodeView, (_, index): (u64, u64)| {
         let last = node.last.filter(|last| index <= last.index)?;
         let term = picture.term_at(last, index).map_or("?".to_owned(), |term| term.to_string());
         Some(term + if index <= node.commit { "*" } else { "" })

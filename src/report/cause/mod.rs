@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! records.rs  reads events and messages
-//! picture.rs  the terms, roles and logs of all nodes
+//! cluster_state.rs  the terms, roles and logs of all nodes
 //! figure.rs   the last steps before a violation, each with a picture, as text
 //! ```
 
+pub mod cluster_state;
 mod figure;
-pub mod picture;
 pub mod records;
 
 pub use figure::figure;
@@ -15,7 +15,7 @@ pub use figure::figure;
 use crate::observe::{Event, Seen};
 use crate::results::facts::{Fact, NodeState};
 use crate::results::timeline::Timeline;
-use picture::{Part, Picture};
+use cluster_state::{Part, Picture};
 use records::Happening;
 use std::path::Path;
 
@@ -44,7 +44,7 @@ pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &
                 }
                 Event::Wiped { node, .. } => {
                     if let Some(node) = picture.nodes.get_mut(usize::from(node.0)) {
-                        *node = picture::NodeView::default();
+                        *node = cluster_state::NodeView::default();
                     }
                 }
                 _ => {}
