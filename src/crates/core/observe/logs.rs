@@ -24,7 +24,8 @@
 //! (If a protocol cuts it further, to what the receiver is known to have, its decoder must return
 //! no commit index.) Two such declarations of one leader in one direction of one connection, the
 //! later one higher, show that the leader raised its commit index in between, to exactly the later
-//! one.
+//! one. An index below one that the leader has declared before is only a lower bound: a leader may
+//! send it to a member that it has removed.
 //!
 //! # Deposed leaders
 //!
@@ -127,7 +128,7 @@ impl Logs {
         {
             let declared = Declared { member, term, commit };
             self.claim(state, store, declared, keep, context);
-            if commit < end {
+            if commit < end && self.claims.get(&term).is_none_or(|it| commit >= it.commit) {
                 self.rise(store, declared, keep, context);
             }
         }

@@ -230,6 +230,16 @@ fn commits_that_only_seem_to_rise_to_earlier_terms_are_healthy() {
         n1>n2 append 4 at 4/4 + 5/4e commit 4
         ",
     );
+    // Its own entry is committed already, and it declares less to a member that it has removed.
+    for other in ["n2", "n3"] {
+        healthy(&format!(
+            "
+            n1>n2 append 4 at 1/2 + 2/2b 3/2c 4/4d commit 1
+            n1>{other} append 4 at 4/4 commit 4
+            n1>n2 append 4 at 4/4 commit 2
+            "
+        ));
+    }
     // On two connections, or in two directions, the order is unknown.
     healthy(
         "
