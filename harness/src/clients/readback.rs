@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The time limit of one read, if the timeout of the load is shorter.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-/// The pause between two attempts at one read.
+/// The pause after all nodes have failed to answer a read.
 const STEP: Duration = Duration::from_millis(50);
 
 /// Where the reads are made, and how they are recorded.
@@ -88,7 +88,9 @@ impl Reader<'_> {
                 return Ok(true);
             }
             self.open[node] = None;
-            pause(STEP);
+            if (attempt + 1) % nodes == 0 {
+                pause(STEP);
+            }
         }
         Ok(false)
     }
