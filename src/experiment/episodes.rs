@@ -17,16 +17,17 @@ use raftq_harness::workloads::judge_watched;
 use serde_json::Value;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The key that is written after each episode.
 const KEY: &str = "probe/episode";
 
-/// The time limit of a request, and the pause between two looks.
+/// The time limit of a request, and the shortest and longest pause between two looks.
 const CALL: Duration = Duration::from_millis(500);
 const STEP: Duration = Duration::from_millis(5);
+const STEP_MAX: Duration = Duration::from_millis(250);
 
 /// How long a difference between replicas has to last.
 const LASTING: Duration = Duration::from_secs(2);
@@ -35,20 +36,33 @@ const LASTING: Duration = Duration::from_secs(2);
 const SHARE: u32 = 10;
 const JUDGING_MAX: Duration = Duration::from_secs(2);
 
-/// Holds back the calls of clients while replicas are compared.
+/// Holds back the requests of clients, as long as any [`Closed`] of it exists.
 #[derive(Clone, Default)]
-pub(super) struct Gate(Arc<AtomicBool>);
+pub(super) struct Gate(Arc<AtomicUsize>);
+
+struct Closed(Gate);
 
 impl Gate {
-    /// The same sessions, whose calls wait while the gate is closed.
+    /// The same sessions, whose requests wait while the gate is closed.
     pub(super) fn before(&self, sessions: &Sessions) -> Sessions {
-        let is_closed = Arc::clone(&self.0);
+        let closed = Arc::clone(&self.0);
         layered(sessions, move |_, request, call| {
-            while is_closed.load(Ordering::Relaxed) {
+            while closed.load(Ordering::Relaxed) > 0 {
                 pause(STEP);
             }
             call(request)
         })
+    }
+
+    fn close(&self) -> Closed {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Closed(self.clone())
+    }
+}
+
+impl Drop for Closed {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -57,8 +71,9 @@ pub(super) struct Episodes {
     /// Sessions that read from the called node, if the adapter can.
     sessions: Sessions,
     successes: Successes,
-    /// `None` if a time without writes would be held against the cluster.
-    gate: Option<Gate>,
+    gate: Gate,
+    /// Not if the time without writes would be held against the cluster.
+    compares_replicas: bool,
     histories: Vec<PathBuf>,
     budget: Budget,
     epoch: Duration,
@@ -66,6 +81,16 @@ pub(super) struct Episodes {
     limit: Duration,
     /// The histories are not judged again before this time.
     next_judging: Mutex<Duration>,
+    known: Mutex<Known>,
+}
+
+/// What the steps have found out, so that the checks at the end do not wait for it again.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Known {
+    /// Since when a member has not caught up, on the host's clock.
+    pub(super) behind_since: Option<Duration>,
+    /// Whether a violation has ended the steps.
+    pub(super) is_violated: bool,
 }
 
 impl Episodes {
@@ -75,18 +100,25 @@ impl Episodes {
         (successes, gate): (Successes, Gate),
         epoch: Duration,
     ) -> Self {
-        let is_timed = run.wants(CheckName::Available) || run.scenario.progress_within.is_some();
         Self {
             sessions: replicas::local(cluster.adapter(), &loads::sessions(cluster)),
             cluster: Arc::clone(cluster),
             successes,
-            gate: (!is_timed && run.wants(CheckName::Replicas)).then_some(gate),
+            gate,
+            compares_replicas: !run.scenario.limits_outages()
+                && run.wants(CheckName::Replicas)
+                && cluster.adapter().has(Extra::Digest),
             histories: (0..run.scenario.loads.len()).map(|i| loads::path(run, i)).collect(),
             budget: run.budget,
             epoch,
             limit: run.adapter.recovers_within().max(run.scenario.recovers_within.into()),
             next_judging: Mutex::default(),
+            known: Mutex::default(),
         }
+    }
+
+    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until `missing` returns nothing, but not if a node has exited.
@@ -107,7 +139,11 @@ impl Episodes {
             if deadline.passed() || stop.load(Ordering::Relaxed) {
                 return Err(Error::new(format!("{why} after {limit:?}")));
             }
-            pause(STEP.max(since(began) / 10));
+            // A cluster that has gone wrong may never recover.
+            if since(began) > LASTING {
+                self.judge_histories(stop)?;
+            }
+            pause(STEP.max(since(began) / 10).min(STEP_MAX));
         }
     }
 
@@ -128,14 +164,11 @@ impl Episodes {
     /// Waits until all members have caught up, and compares them. The clients wait meanwhile.
     fn await_members(&self, stop: &AtomicBool) -> Result<(), Error> {
         self.await_commit(stop)?;
-        let has_digest = self.cluster.adapter().has(Extra::Digest);
-        let Some(Gate(is_closed)) = self.gate.as_ref().filter(|_| has_digest) else {
-            return self.await_catching_up(stop);
-        };
-        is_closed.store(true, Ordering::Relaxed);
-        let same = self.await_catching_up(stop).and_then(|()| self.compare_replicas(stop));
-        is_closed.store(false, Ordering::Relaxed);
-        same
+        let closed = self.compares_replicas.then(|| self.gate.close());
+        self.known().behind_since = Some(now());
+        self.await_catching_up(stop)?;
+        self.known().behind_since = None;
+        closed.map_or(Ok(()), |_closed| self.compare_replicas(stop))
     }
 
     /// Waits until each member has a new write, or without local reads until all have one leader.
@@ -188,6 +221,7 @@ impl Episodes {
         let violated = (judged.flatten().flat_map(|it| it.checks))
             .find(|check| matches!(check.verdict, Verdict::Violated { .. }));
         *next = now() + since(began) * SHARE;
+        self.known().is_violated |= violated.is_some();
         violated.map_or(Ok(()), |it| Err(Error::new(format!("`{}` is violated", it.name))))
     }
 }
@@ -195,6 +229,10 @@ impl Episodes {
 impl Judge for Episodes {
     fn has_committed(&self, since: Nanos) -> bool {
         self.successes.first_since(since.saturating_sub(self.epoch.into()).0).is_some()
+    }
+
+    fn pause_load(&self) -> Box<dyn std::any::Any> {
+        Box::new(self.gate.close())
     }
 
     fn heal(&self, stop: &AtomicBool) -> Result<(), String> {

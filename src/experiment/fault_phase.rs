@@ -2,6 +2,7 @@
 
 use super::RunState;
 use super::attaching::Attachment;
+use super::episodes::{Episodes, Known};
 use super::fast_clocks::FastClocks;
 use super::loads::Loads;
 use super::partitions::{Partition, Reachability};
@@ -16,6 +17,7 @@ use crate::nemesis::{Happened, Hosted};
 use crate::results::facts::Fact;
 use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
+use raftq_common::check::CheckName;
 use raftq_common::{Error, clock};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -35,6 +37,7 @@ pub(super) struct Disturbed {
     pub(super) cuts: Cuts,
     /// The commits that steps have expected.
     pub(super) expected: Vec<Expected>,
+    pub(super) known: Known,
 }
 
 /// When links may have been cut, on the rules' clock.
@@ -47,11 +50,18 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    /// For how long, in a fault phase of this length; and for how long they were over at its end.
-    pub(super) fn within(self, length: Nanos) -> (Nanos, Nanos) {
-        let until = self.until.unwrap_or(length);
-        let cut = self.since.map_or(Nanos::ZERO, |since| until.saturating_sub(since));
-        (cut, length.saturating_sub(until))
+    /// After a `heal` that has ended at `to`.
+    fn after_heal(self, to: Nanos, took: Nanos, is_healed: bool) -> Self {
+        if is_healed {
+            Self { since: Some(to), until: None }
+        } else {
+            Self { until: Some(to.saturating_sub(took)), ..self }
+        }
+    }
+
+    /// For how long, in a fault phase of this length.
+    pub(super) fn within(self, length: Nanos) -> Nanos {
+        self.since.map_or(Nanos::ZERO, |since| self.until.unwrap_or(length).saturating_sub(since))
     }
 }
 
@@ -62,6 +72,7 @@ impl RunState<'_> {
         Attachment { attached, table, scenario, cluster_yaml: yaml }: Attachment,
         host: &Arc<ClusterHost>,
         loads: &Loads,
+        episodes: &Episodes,
     ) -> Result<Disturbed, Error> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
         let lasts = self.run.scenario.lasts.or_else(|| {
@@ -78,19 +89,18 @@ impl RunState<'_> {
         let since = (!table.rules.is_empty()).then_some(Nanos::ZERO);
         let cuts = Cell::new(Cuts { since, until: None });
         let expected = RefCell::new(Vec::new());
+        let has_steps = !table.steps.is_empty();
         let on_event = |happened: &Happened| {
             if let Some(Fact::Waited { what, took_ns, came, expected: is_due }) = &happened.fact {
                 let (step, to, took, came) =
                     (happened.rule.clone(), happened.t, Nanos(*took_ns), *came);
                 expected.borrow_mut().extend(is_due.then_some(Expected { step, to, took, came }));
-                match (what.as_str(), came) {
-                    ("heal", true) => cuts.set(Cuts { since: Some(to), until: None }),
-                    ("heal", false) => {
-                        cuts.set(Cuts { until: Some(to.saturating_sub(took)), ..cuts.get() });
-                    }
-                    _ => {}
+                if what == "heal" {
+                    cuts.set(cuts.get().after_heal(to, took, came));
                 }
             }
+            episodes.known().is_violated |=
+                has_steps && happened.rule == CheckName::Invariants.word();
             fast_clocks.borrow_mut().see(happened);
             reach.borrow_mut().see(happened);
             if happened.was_done() && done.borrow().len() < HAPPENED_MAX {
@@ -154,15 +164,9 @@ impl RunState<'_> {
         }
         let start = recorder.timeline().rules_start_ns.unwrap_or_default();
         let (done, partitions) = (done.take(), reach.take().partitions(start));
-        let (cuts, expected) = (cuts.get(), expected.take());
-        Ok(Disturbed {
-            observing,
-            partitions,
-            done,
-            fast_clocks: fast_clocks.take(),
-            cuts,
-            expected,
-        })
+        let (cuts, expected, fast_clocks) = (cuts.get(), expected.take(), fast_clocks.take());
+        let known = *episodes.known();
+        Ok(Disturbed { observing, partitions, done, fast_clocks, cuts, expected, known })
     }
 }
 

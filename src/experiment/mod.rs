@@ -47,6 +47,7 @@ use crate::results::recorder::Recorder;
 use crate::rules::Report;
 use crate::scenario::{Scenario, TopologyWord};
 use crate::time::Nanos;
+use episodes::{Episodes, Gate, Known};
 use fault_phase::Disturbed;
 use interrupt::AbortCallsOnDrop;
 use raftq_common::check::CheckName;
@@ -57,6 +58,7 @@ use raftq_harness::clients::{Probe, Sessions};
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{self, Cluster, Death, Topology};
 use raftq_harness::workloads::judge_watched;
+use rejoins::Rejoined;
 use signal_watch::Listening;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Write as _;
@@ -143,6 +145,12 @@ impl Experiment {
         if self.fleet.is_some() && !rehearsal.table.steps.is_empty() {
             let why = "`steps` need all nodes on one host, where one packet can stop all others";
             return Err(self.scenario.refuse_rule(why, "leave out --fleet"));
+        }
+        let pause = rehearsal.table.steps.all.iter().find(|step| step.pauses_load());
+        if let Some(step) = pause.filter(|_| self.scenario.limits_outages()) {
+            let why = format!("`{}` pauses the load, which would count as an outage", step.name);
+            let help = "leave out the checks `available` and `progress`, and use `expect: commit`";
+            return Err(self.scenario.refuse_rule(&why, help));
         }
         check_offered(&rehearsal.table, &self.adapter).map_err(|why| {
             let help = "choose another adapter, add the request to its `admin` section \
@@ -264,7 +272,8 @@ impl RunState<'_> {
         let sessions = loads::sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
-        let (loads, probe) = self.start_clients(&cluster, &host, &sessions, spread.as_ref())?;
+        let (loads, probe, episodes) =
+            self.start_clients(&cluster, &host, &sessions, spread.as_ref())?;
         let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
@@ -274,8 +283,8 @@ impl RunState<'_> {
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
         let from = since(epoch);
-        let Disturbed { observing, done, partitions, fast_clocks, cuts, expected } =
-            self.disturb(attachment, &host, &loads)?;
+        let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
+            self.disturb(attachment, &host, &loads, &episodes)?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings =
@@ -303,7 +312,7 @@ impl RunState<'_> {
             &cluster,
             &sessions,
             &ended,
-            cuts.within(Nanos(to - from)),
+            (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
         findings.lost = lost();
@@ -319,7 +328,7 @@ impl RunState<'_> {
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;
         }
-        drop((host, hurry, sessions, spread, cluster));
+        drop((host, episodes, hurry, sessions, spread, cluster));
         if let Some(fleet) = fleet {
             fleet.collect(&mut outcome);
         }
@@ -346,15 +355,15 @@ impl RunState<'_> {
         host: &ClusterHost,
         sessions: &Sessions,
         spread: Option<&Sessions>,
-    ) -> Result<(Loads, Probe), Error> {
-        let (run, epoch, gate) = (self.run, self.epoch, episodes::Gate::default());
+    ) -> Result<(Loads, Probe, Arc<Episodes>), Error> {
+        let (run, epoch, gate) = (self.run, self.epoch, Gate::default());
         let observed = host.calls.observe(spread.unwrap_or(sessions));
         let loads = Loads::start(run, cluster, &gate.before(&observed), epoch)?;
         let netns = cluster.clients().path();
         let probe = Probe::start(cluster.size(), &gate.before(sessions), Some(&netns), epoch)?;
-        let episodes = episodes::Episodes::new(run, cluster, (probe.successes(), gate), epoch);
-        host.judge.get_or_init(|| Arc::new(episodes));
-        Ok((loads, probe))
+        let episodes = Arc::new(Episodes::new(run, cluster, (probe.successes(), gate), epoch));
+        host.judge.get_or_init(|| Arc::<Episodes>::clone(&episodes));
+        Ok((loads, probe, episodes))
     }
 
     /// Stops the clients, and reads all keys.
@@ -392,15 +401,19 @@ impl RunState<'_> {
         cluster: &Cluster,
         sessions: &Sessions,
         ended: &[LoadResults],
-        cuts: (Nanos, Nanos),
+        (cut_for, known): (Nanos, Known),
         findings: &mut Findings,
     ) -> Result<(), Error> {
         let has_recovered = findings.has_recovered();
         if findings.recovery.is_some() && self.run.wants(CheckName::Rejoins) {
-            findings.rejoined = Some(self.rejoins(cluster, sessions, cuts, has_recovered)?);
+            findings.rejoined =
+                Some(self.rejoins(cluster, sessions, (cut_for, known), has_recovered)?);
         }
         if has_recovered {
-            findings.replicas = replicas::check(self.run, cluster, sessions, ended)?;
+            // With a violation the result is known, and a node that is behind has had its time.
+            let is_decided =
+                known.is_violated || findings.rejoined.as_ref().is_some_and(Rejoined::is_violated);
+            findings.replicas = replicas::check(self.run, cluster, sessions, ended, is_decided)?;
         }
         for i in 0..cluster.size() {
             let failed = cluster.check_clocks(i).err();

@@ -1,5 +1,6 @@
 //! The check `rejoins`: at the end each member runs, follows the leader, and has caught up.
 
+use super::episodes::Known;
 use super::recovery::STEP;
 use super::starved_host::weigh;
 use super::{RunState, replicas, since};
@@ -21,6 +22,9 @@ const KEY: &str = "probe/rejoined";
 /// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long raftq waits without saying so, and at all if a violation has ended the steps.
+const BRIEFLY: Nanos = Nanos::from_secs(2);
+
 /// The longest pause between two retransmissions of TCP (Linux, `TCP_RTO_MAX`).
 const BACKOFF_MAX: Nanos = Nanos::from_secs(120);
 
@@ -35,6 +39,10 @@ pub struct Rejoined {
 }
 
 impl Rejoined {
+    pub(super) fn is_violated(&self) -> bool {
+        self.verdict == CheckVerdict::Violated
+    }
+
     /// The result of the check. Without local reads only `replicas` shows that all have caught up.
     pub(super) fn checked(&self, replicas: Option<&Checked>) -> Checked {
         let are_equal = replicas.is_some_and(|it| it.verdict == CheckVerdict::Holds);
@@ -72,14 +80,13 @@ struct Inspection<'a> {
 }
 
 impl RunState<'_> {
-    /// Waits until all members are back. `cut_for` is the longest that links may have been cut,
-    /// and `healed_for` how long a step has already waited for them.
+    /// Waits until all members are back. `cut_for` is the longest that links may have been cut.
     /// Unless the cluster `has_recovered`, only nodes that have exited are reported.
     pub(super) fn rejoins(
         &self,
         cluster: &Cluster,
         sessions: &Sessions,
-        (cut_for, healed_for): (Nanos, Nanos),
+        (cut_for, known): (Nanos, Known),
         has_recovered: bool,
     ) -> Result<Rejoined, Error> {
         // After a cut, TCP may stay silent for as long again.
@@ -88,22 +95,23 @@ impl RunState<'_> {
         let sessions = replicas::local(cluster.adapter(), sessions);
         let mut nodes =
             Inspection { cluster, sessions, since: clock::now_ns().into(), is_written: false };
-        let (mut began, mut is_announced) = (since(self.epoch), false);
-        // That step may have waited for a restart first, so only a part of its time counts.
-        began -= healed_for.min(self.recovery_limit()).0 * 3 / 4;
+        let (asked, mut is_announced) = (since(self.epoch), false);
+        let behind_since = known.behind_since.map(|at| Nanos::from(at.saturating_sub(self.epoch)));
+        let mut began = behind_since.map_or(asked, |at| at.0);
         let absences = loop {
             if let Some(now) = self.mend(cluster)? {
                 (began, nodes.since) = (now, clock::now_ns().into());
             }
             let is_late = self.is_late(cluster, began, limit) || !has_recovered;
             let absences = cluster.clients().inside(|| nodes.absences(has_recovered))?;
-            if is_late || absences.iter().all(|it| matches!(it, Absence::Dead(_))) {
+            let is_enough = known.is_violated && since(self.epoch) - asked > BRIEFLY.0;
+            if is_late || is_enough || absences.iter().all(|it| matches!(it, Absence::Dead(_))) {
                 break absences;
             }
             if interrupted() {
                 return Err(Error::interruption("interrupted"));
             }
-            if !is_announced && since(self.epoch) - began > Nanos::from_secs(2).0 {
+            if !is_announced && since(self.epoch) - asked > BRIEFLY.0 {
                 is_announced = true;
                 self.say(&format!("waiting for all nodes to come back: {}", listed(&absences)));
             }
@@ -115,6 +123,11 @@ impl RunState<'_> {
             (CheckVerdict::Violated, listed(&absences))
         } else if !has_recovered {
             (CheckVerdict::NotMade, "the cluster did not recover".into())
+        } else if known.is_violated && !absences.is_empty() {
+            (
+                CheckVerdict::NotMade,
+                format!("not waited for after a violation: {}", listed(&absences)),
+            )
         } else if has(|it| matches!(it, Absence::Late(_))) {
             let waited = since(self.epoch) - began;
             let seconds = Nanos(waited).as_secs_f64();

@@ -22,12 +22,13 @@ const LASTING: Duration = Duration::from_secs(2);
 /// The number of differences that are described.
 const SHOWN: usize = 3;
 
-/// `None` if the check does not apply.
+/// `None` if the check does not apply. If the run `is_decided`, no node is waited for.
 pub(super) fn check(
     run: &Experiment,
     cluster: &Cluster,
     sessions: &Sessions,
     loads: &[LoadResults],
+    is_decided: bool,
 ) -> raftq_harness::Result<Option<Checked>> {
     let (adapter, is_asked) = (&run.adapter, run.scenario.checks.contains(&CheckName::Replicas));
     let has_digest = adapter.has(Extra::Digest);
@@ -60,7 +61,7 @@ pub(super) fn check(
         sessions,
         nodes,
         has_digest,
-        limit,
+        limit: if is_decided && adapter.has(Extra::LocalRead) { 2 * LASTING } else { limit },
         // Only a local read proves that a node has caught up.
         lasting: if adapter.has(Extra::LocalRead) { LASTING } else { limit },
     };

@@ -37,6 +37,9 @@ pub trait Judge: Send + Sync {
     /// Whether a write was acknowledged that was sent at this time of the host's clock, or later.
     fn has_committed(&self, since: Nanos) -> bool;
 
+    /// Holds back all requests of clients until the result is dropped.
+    fn pause_load(&self) -> Box<dyn std::any::Any>;
+
     /// Waits until all members are back, and looks for violations. Returns why the steps should not
     /// go on, if so. Gives up soon after `stop` is set.
     fn heal(&self, stop: &AtomicBool) -> Result<(), String>;

@@ -376,6 +376,12 @@ impl Scenario {
         yaml
     }
 
+    /// Whether a check limits every time without a successful write.
+    #[must_use]
+    pub fn limits_outages(&self) -> bool {
+        self.checks.contains(&CheckName::Available) || self.progress_within.is_some()
+    }
+
     /// The files of this experiment, to be stored with its result: the name and the text of each.
     #[must_use]
     pub fn texts(&self) -> Vec<(&'static str, String)> {

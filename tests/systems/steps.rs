@@ -1,6 +1,7 @@
 //! Steps in experiments, on the example server.
 
 use raftq_testkit::experiment::{Ran, root, run_text};
+use serde_json::Value;
 use std::fs;
 
 fn run(scenario: &str, args: &[&str]) -> Ran {
@@ -76,4 +77,38 @@ rounds: 50\n";
     assert_eq!(ran.code, Some(1), "{}", ran.said());
     let events = ran.events();
     assert!(events.contains("the steps end here") && !events.contains("round 50"), "{events}");
+}
+
+#[test]
+fn no_client_gets_a_response_while_the_load_is_paused() {
+    // Requests that were under way end during the first wait.
+    let steps = "  - { name: idle, load: pause }
+  - { between: [leader, rest], do: cut, until: leader_elected }
+  - { name: before, for: 500ms }
+  - { name: during, for: 500ms }
+  - { end: idle, expect: commit, within: 20s }\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    let lines = |text: String| -> Vec<Value> {
+        text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+    };
+    let events = lines(ran.events());
+    let end_of = |step: &str| events.iter().find(|it| it["rule"] == step)?["run_ns"].as_u64();
+    let paused = end_of("before").expect("an event")..end_of("during").expect("an event");
+    let history = lines(fs::read_to_string(ran.out.join("history.jsonl")).expect("a history"));
+    let responses = history.iter().filter(|it| it["type"] == "ok" && it["final"] != true);
+    let times: Vec<u64> = responses.filter_map(|it| it["t"].as_u64()).collect();
+    assert!(!times.iter().any(|t| paused.contains(t)) && times.iter().any(|t| *t > paused.end));
+
+    let ran = run(&(with_steps(steps) + "checks: [available]\n"), &[]);
+    assert_eq!(ran.code, Some(4), "{}", ran.said());
+    assert!(ran.said().contains("would count as an outage"), "{}", ran.said());
+}
+
+#[test]
+fn a_member_that_does_not_catch_up_after_an_episode_violates_rejoins() {
+    let steps = "  - { node: random follower, do: replace }\n  - heal\nrounds: 5\n";
+    let ran = run(&with_steps(steps), &["--node-arg=--bug=readd-keeps-progress"]);
+    assert_eq!(ran.code, Some(1), "{}", ran.said());
+    assert!(ran.said().contains("violated  rejoins"), "{}", ran.said());
 }

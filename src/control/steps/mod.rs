@@ -15,6 +15,7 @@ use crate::rules::table::steps::{Act, Cast, Step, Wait};
 use crate::rules::table::{NodeBits, ProcessAction, ResolvedSides, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
+use std::any::Any;
 use std::sync::Arc;
 use waits::Waiting;
 
@@ -36,6 +37,8 @@ pub(super) struct Sequence {
     open: Vec<usize>,
     /// Faults that are to be undone as soon as they are done.
     ending: Vec<usize>,
+    /// The clients wait as long as this exists.
+    load_pause: Option<Box<dyn Any>>,
     /// Whether a removal was requested since the last `heal`.
     has_removed: bool,
     /// Whether any fault of a node was done.
@@ -200,6 +203,12 @@ impl Control<'_> {
                 self.sequence.has_faults |= is_done;
                 is_done
             }
+            Act::PauseLoad => {
+                let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
+                self.sequence.load_pause = judge.map(|judge| judge.pause_load());
+                self.note_step(t, &step.name, "the clients wait".into());
+                true
+            }
         }
     }
 
@@ -213,6 +222,12 @@ impl Control<'_> {
             }
             Some(Act::Fault { fault, .. }) if !self.disturb.finish(t, fault) => {
                 self.sequence.ending.push(fault);
+            }
+            Some(Act::PauseLoad) => {
+                let is_paused = self.sequence.open.iter().any(|i| file.steps.all[*i].pauses_load());
+                if self.sequence.load_pause.take_if(|_| !is_paused).is_some() {
+                    self.note_step(t, &file.steps.all[index].name, "the clients go on".into());
+                }
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use crate::nemesis::{Happened, Hosted};
 use crate::packet::LinkId;
 use crate::results::facts::Fact;
 use crate::rules::Table;
-use crate::rules::table::steps::Wait;
+use crate::rules::table::steps::{Step, Wait};
 use crate::rules::table::{NodeBits, On, OpenSet, OpenSides, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -40,15 +40,12 @@ struct Healer {
 
 /// Refuses steps that need the clients of an experiment, if there are none.
 pub(in crate::control) fn check(table: &Table, hosted: Option<&Hosted>) -> Result<(), Error> {
-    let needs_clients = |wait: &Wait| match wait {
-        Wait::Commit { .. } => true,
-        Wait::Event(_, event) => event.is_of_client(),
-        Wait::Time | Wait::Packet(..) | Wait::Healed => false,
-    };
-    let step = table.steps.all.iter().find(|step| step.wait.as_ref().is_some_and(needs_clients));
+    let needs_clients =
+        |step: &&Step| step.pauses_load() || step.wait.as_ref().is_some_and(Wait::needs_clients);
+    let step = table.steps.all.iter().find(needs_clients);
     match step.filter(|_| hosted.and_then(|it| it.host.judge()).is_none()) {
         Some(step) => Err(Error::with_hint(
-            format!("`{}` waits for a client, and raftq sees only its own", step.name),
+            format!("`{}` needs clients, and raftq knows only its own", step.name),
             "write a scenario, and let `raftq run` drive the clients",
         )),
         None => Ok(()),
@@ -262,6 +259,6 @@ impl Control<'_> {
         {
             hosted.host.give_up();
         }
-        self.sequence.waiting = None;
+        (self.sequence.waiting, self.sequence.load_pause) = (None, None);
     }
 }

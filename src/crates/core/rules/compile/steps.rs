@@ -117,6 +117,13 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             sink.push(wrong.rule(name.as_str()).help("write one duration"));
         }
         let wait = entry.until.as_ref().and_then(|until| self.wait(until, &name, sink));
+        let is_paused =
+            entry.pauses_load || self.open.iter().any(|i| self.steps.all[*i].pauses_load());
+        if is_paused && wait.as_ref().is_some_and(Wait::needs_clients) {
+            let wrong = Diagnostic::error("this step waits for a client while the load is paused");
+            let help = "`end` the step that has `load: pause` first";
+            sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
+        }
         let within = entry.within.map(|at| at.value).or(lasts.map(|at| at.value.low));
         Step { name, ends, names, act, wait: wait.or(lasts.map(|_| Wait::Time)), within }
     }
@@ -203,6 +210,9 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
     }
 
     fn act(&mut self, step: &StepEntry, name: &str, sink: &mut Sink) -> Option<Act> {
+        if step.pauses_load {
+            return Some(Act::PauseLoad);
+        }
         let entry = &step.rule;
         let action = entry.r#do.first()?;
         if !processes::is_meant(entry) {

@@ -16,7 +16,7 @@ use schemars::{Schema, json_schema};
 
 pub(crate) const KEYS: &[&str] = &[
     "name", "end", "let", "from", "to", "between", "node", "via", "where", "do", "until", "expect",
-    "within", "for", "optional",
+    "within", "for", "optional", "load",
 ];
 
 /// The keys of `until`, in addition to those of `where`.
@@ -25,6 +25,7 @@ pub(crate) const SIDES: &[&str] = &["from", "to", "between"];
 /// The step that ends an episode.
 const HEAL: &str = "heal";
 const COMMIT: &str = "commit";
+const PAUSE: &str = "pause";
 
 /// One step.
 #[derive(Clone, Debug)]
@@ -34,6 +35,7 @@ pub(in crate::rules) struct StepEntry {
     pub(in crate::rules) end: Vec<At<String>>,
     pub(in crate::rules) names: Named<NodeSet>,
     pub(in crate::rules) via: Option<NodeSet>,
+    pub(in crate::rules) pauses_load: bool,
     pub(in crate::rules) until: Option<At<Awaited>>,
     pub(in crate::rules) within: Option<At<Nanos>>,
 }
@@ -73,6 +75,7 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
         end: Vec::new(),
         names: Vec::new(),
         via: None,
+        pauses_load: false,
         until: None,
         within: None,
     };
@@ -91,6 +94,8 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
         reader.field(&object, "end", |r, it| r.one_or_list(it, Reader::text)).unwrap_or_default();
     entry.names = reader.field(&object, "let", names).unwrap_or_default();
     entry.via = reader.field(&object, "via", Reader::node_set);
+    entry.pauses_load =
+        reader.field(&object, "load", |r, it| r.one_of(it, [(PAUSE, ())])).is_some();
     entry.within = reader.field(&object, "within", Reader::duration);
     let expected = reader.field(&object, "expect", |r, it| r.one_of(it, [(COMMIT, ())]));
     let expected = expected.map(|at| At { value: Awaited::ExpectedCommit, span: at.span });
@@ -113,6 +118,11 @@ fn combinations(reader: &mut Reader<'_>, object: &Object<'_>, node: &Node) {
         object.key("until").and(object.key("expect")),
         "a step waits for one thing",
         "write another step for the other",
+    );
+    refuse(
+        object.key("load").filter(|_| acts),
+        "a step does one thing",
+        "pause the load in a step of its own, without `until` or `for`",
     );
     refuse(
         object.key("for").filter(|_| waits),
@@ -140,7 +150,7 @@ fn combinations(reader: &mut Reader<'_>, object: &Object<'_>, node: &Node) {
         "wait for the packet in the step before, with `until`, and write `node: sender`",
     );
     refuse(
-        first(&["do", "end", "let", "until", "expect", "for"]).xor(Some(node.span)),
+        first(&["do", "load", "end", "let", "until", "expect", "for"]).xor(Some(node.span)),
         "this step does nothing",
         "write `do`, `until`, `for`, `let` or `end`",
     );
@@ -206,6 +216,7 @@ forms!(StepEntry, "Step", |generator| {
             "via": with(&nodes, "The node that is asked for the change, once."),
             "where": generator.subschema_for::<Where>(),
             "do": generator.subschema_for::<Actions>(),
+            "load": { "description": "The clients send no request.", "const": PAUSE },
             "until": {
                 "description": "What ends the step, and with it its rule or fault.",
                 "anyOf": [generator.subschema_for::<Event>(), { "const": COMMIT }, packet],

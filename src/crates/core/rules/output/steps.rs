@@ -41,6 +41,7 @@ pub(super) fn describe(table: &Table, step: &Step) -> String {
             let via = via.as_ref().map_or(String::new(), |via| format!(" via {}", who(table, via)));
             format!("{} {}{via}", table.faults[*fault].does(), who(table, nodes))
         }
+        Act::PauseLoad => "pause the load".into(),
     }));
     let limit = step.within.map(show);
     let until = |what: &str| {

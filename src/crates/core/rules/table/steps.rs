@@ -58,6 +58,8 @@ pub enum Act {
         /// The node that is asked for it, once.
         via: Option<Who>,
     },
+    /// Keeps the clients from sending requests.
+    PauseLoad,
 }
 
 /// What a step waits for.
@@ -147,7 +149,25 @@ impl Sides {
     }
 }
 
+impl Wait {
+    /// Whether only a request of a client can end it.
+    #[must_use]
+    pub fn needs_clients(&self) -> bool {
+        match self {
+            Self::Commit { .. } => true,
+            Self::Event(_, event) => event.is_of_client(),
+            Self::Time | Self::Packet(..) | Self::Healed => false,
+        }
+    }
+}
+
 impl Step {
+    /// Whether it keeps the clients from sending requests.
+    #[must_use]
+    pub fn pauses_load(&self) -> bool {
+        self.act == Some(Act::PauseLoad)
+    }
+
     /// Whether its nodes depend on which node leads.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
@@ -155,7 +175,7 @@ impl Step {
         match &self.act {
             Some(Act::Rule(_, sides)) => all.extend([&sides.from, &sides.to]),
             Some(Act::Fault { nodes, via, .. }) => all.extend(via.iter().chain([nodes])),
-            None => {}
+            Some(Act::PauseLoad) | None => {}
         }
         if let Some(Wait::Packet(_, sides)) = &self.wait {
             all.extend([&sides.from, &sides.to]);
