@@ -5,6 +5,7 @@ use crate::control::status::Status;
 use crate::fleet::agent::hunting::default_jobs;
 use crate::hunt::campaign::Hunt;
 use crate::hunt::fault_names;
+use crate::hunt::move_choice::Choice;
 use crate::hunt::shrink::Shrink;
 use crate::rules::duration;
 use crate::time::Nanos;
@@ -26,6 +27,9 @@ pub(super) struct HuntArgs {
     #[arg(long, value_name = "FAULT,...", value_delimiter = ',', ignore_case = true,
         value_parser = PossibleValuesParser::new(fault_names()))]
     without: Vec<String>,
+    /// Make only the moves whose names contain one of these, such as snapshot,member
+    #[arg(long, value_name = "WORDS,...", value_delimiter = ',')]
+    moves: Vec<String>,
     /// End with the first violation
     #[arg(long)]
     first: bool,
@@ -96,7 +100,7 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         run_timeout: args.effort.run_timeout.map(Into::into),
         seed: args.seed,
         wants_one: args.first,
-        is_random: args.random,
+        choice: Choice { only: args.moves, is_random: args.random },
     };
     end(hunt.run(&mut Status::new(args.effort.quiet)))
 }

@@ -1,5 +1,6 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
+use super::move_choice::Choice;
 use super::runs::{Ended, Runs, first_line, violated, write};
 use super::space::{Plan, Space};
 use super::state::{Found, HELD, State};
@@ -52,8 +53,8 @@ pub struct Hunt {
     pub seed: u64,
     /// Whether it ends with the first violation.
     pub wants_one: bool,
-    /// Whether moves are chosen without regard to earlier ones.
-    pub is_random: bool,
+    /// Which moves are made.
+    pub choice: Choice,
     /// Its directory.
     pub out: PathBuf,
 }
@@ -61,6 +62,7 @@ pub struct Hunt {
 impl Hunt {
     /// Hunts, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
+        self.choice.check()?;
         let space = self.space()?;
         let mut state = State::open(&self.out, space.setups[0]["cluster"].clone())?;
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
@@ -86,7 +88,7 @@ impl Hunt {
                     plan
                 } else {
                     let left = self.lasts.saturating_sub(since(began));
-                    let plan = space.plan(state.known(left), self.is_random, &mut rng)?;
+                    let plan = space.plan(state.known(left), &self.choice, &mut rng)?;
                     state.planned.push(plan.clone());
                     plan
                 };

@@ -23,7 +23,7 @@
 pub mod campaign;
 mod diagram;
 mod episodes;
-mod move_choice;
+pub mod move_choice;
 mod moves;
 mod page;
 mod reductions;

@@ -3,6 +3,8 @@
 use super::moves::{self, Move};
 use super::script::{Script, Stage};
 use fastrand::Rng;
+use raftq_common::Error;
+use raftq_harness::text::shown;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -11,6 +13,37 @@ const ATTEMPTS: usize = 12;
 
 /// How often each move was chosen, by its name and the size of the cluster.
 pub(super) type Chosen = BTreeMap<String, BTreeMap<u64, u32>>;
+
+/// How moves are chosen.
+#[derive(Debug, Default)]
+pub struct Choice {
+    /// Only moves whose names contain one of these are made; all if there is none.
+    pub only: Vec<String>,
+    /// Whether earlier choices are ignored.
+    pub is_random: bool,
+}
+
+impl Choice {
+    fn includes(&self, one: &Move) -> bool {
+        self.only.is_empty() || self.only.iter().any(|part| one.is_named(part))
+    }
+
+    /// Whether a hunt begins with its fixed episodes.
+    pub(super) fn has_openings(&self) -> bool {
+        !self.is_random && self.only.is_empty()
+    }
+
+    /// Refuses words that are in the name of no move.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        let all = moves::all();
+        let unknown = self.only.iter().find(|part| !all.iter().any(|one| one.is_named(part)));
+        unknown.map_or(Ok(()), |part| {
+            let names: Vec<&str> = all.iter().map(|one| one.name.as_str()).collect();
+            let (part, names) = (shown(part), names.join(", "));
+            Err(Error::input(format!("no move has `{part}` in its name; the moves are: {names}")))
+        })
+    }
+}
 
 /// The moves that a stage allows.
 pub(super) struct Deck<'s> {
@@ -27,10 +60,11 @@ pub(super) struct Episode {
 }
 
 impl<'s> Deck<'s> {
-    pub(super) fn new(stage: &'s Stage, is_random: bool) -> Self {
+    pub(super) fn new(stage: &'s Stage, choice: &Choice) -> Self {
         let is_possible =
             |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(stage, &[one], 0, seed).is_some());
-        Self { stage, moves: moves::all().into_iter().filter(is_possible).collect(), is_random }
+        let moves = moves::all().into_iter().filter(|one| choice.includes(one));
+        Self { stage, moves: moves.filter(is_possible).collect(), is_random: choice.is_random }
     }
 
     /// The next episode, after `first` steps of its scenario. `None` if no move is possible.
@@ -83,9 +117,14 @@ impl<'s> Deck<'s> {
 
 fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Vec<Value>> {
     let mut script = Script::new(stage, first, seed);
-    // On slow links more is under way at any time.
-    if stage.nodes > 1 && script.allows("delay") && !moves[0].is_alone && script.chance(0.15) {
-        let delay = json!({ "do": { "delay": script.time(0.005, 0.04) } });
+    // On slow links more is under way at any time, and one slow node is always a little behind.
+    if stage.nodes > 1 && script.allows("delay") && script.chance(0.2) {
+        let delay = if script.chance(0.6) {
+            json!({ "do": { "delay": script.time(0.005, 0.04) } })
+        } else {
+            let slow = script.name("random follower");
+            json!({ "to": slow, "do": { "delay": script.time(0.02, 0.1) } })
+        };
         drop(script.begin("delay", delay));
     }
     for one in moves {
@@ -109,7 +148,7 @@ mod tests {
 
     fn episodes(stage: &Stage, count: usize) -> Vec<Episode> {
         let (deck, mut chosen, mut rng) =
-            (Deck::new(stage, false), Chosen::new(), Rng::with_seed(1));
+            (Deck::new(stage, &Choice::default()), Chosen::new(), Rng::with_seed(1));
         (0..count).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng)).collect()
     }
 
@@ -156,12 +195,23 @@ mod tests {
         let total: f64 = moves::all().iter().map(|one| one.weight(5)).sum();
         for one in moves::all() {
             let times = made.iter().filter(|name| **name == one.name).count() as f64;
-            assert!(
-                (times - one.weight(5) / total * made.len() as f64).abs() < 3.0,
-                "{}",
-                one.name
-            );
+            // The last turns of a move are random, and a heavy one has several turns at a time.
+            let due = one.weight(5) / total * made.len() as f64;
+            assert!((times - due).abs() < 3.0_f64.max(due / 10.0), "{}: {times}, {due}", one.name);
         }
+    }
+
+    #[test]
+    fn only_the_moves_that_are_named_are_made() {
+        let stage = stage(3, true, &moves::names());
+        let choice =
+            Choice { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
+        let (deck, mut chosen, mut rng) =
+            (Deck::new(&stage, &choice), Chosen::new(), Rng::with_seed(1));
+        let all = (0..40).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng));
+        let made: BTreeSet<String> = all.flat_map(|it| it.moves).collect();
+        let expected = ["late snapshot", "late snapshot_answer", "rotate the minority"];
+        assert_eq!(made, expected.map(String::from).into());
     }
 
     #[test]

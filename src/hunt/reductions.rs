@@ -94,9 +94,14 @@ impl Reductions<'_> {
     fn without(&mut self, key: &str, name: &str) {
         let all = list(&self.scenario[key]);
         let halve = |size: &usize| (*size > 1).then(|| size.div_ceil(2));
+        // Two loads may have the same workload.
+        let is_clear = |one: &Value| all.iter().filter(|it| it[name] == one[name]).count() == 1;
+        let label = |one: &Value| {
+            if is_clear(one) { label(one, name) } else { format!("`{}`", yaml::flow(one)) }
+        };
         for size in std::iter::successors(Some(all.len().max(1)), halve) {
             for (i, part) in all.chunks(size).enumerate() {
-                let names: Vec<String> = part.iter().map(|one| label(one, name)).collect();
+                let names: Vec<String> = part.iter().map(label).collect();
                 let rest = [&all[..i * size], &all[i * size + part.len()..]].concat();
                 self.add(format!("without {}", names.join(", ")), |it| it[key] = rest.into());
             }

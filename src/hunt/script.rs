@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 /// How many elections a step waits for an effect.
-const PATIENCE: f64 = 4.0;
+const PATIENCE: f64 = 3.5;
 
 /// Faults that leave nothing behind when they end, so that a majority can go on.
 const PASSING: &[&str] = &[
@@ -30,6 +30,9 @@ const PASSING: &[&str] = &[
     "kill_often",
     "power_failure",
     "transfer",
+    "compact",
+    "delay",
+    "idle",
 ];
 
 /// What episodes have to know of a cluster.
@@ -47,6 +50,7 @@ pub(super) struct Stage {
 }
 
 /// The steps so far.
+#[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct Script<'s> {
     pub(super) stage: &'s Stage,
     pub(super) rng: Rng,
@@ -60,6 +64,10 @@ pub(super) struct Script<'s> {
     named: u8,
     /// The steps that are in force, and whether each only cuts off a minority.
     open: Vec<(String, bool)>,
+    /// The step that pauses the load, if one is in force.
+    idle: Option<Open>,
+    /// Whether a node may still be starting.
+    pub(super) is_starting: bool,
     /// Whether all faults so far were passing ones.
     is_sound: bool,
     /// Whether it has only faults of the stage.
@@ -82,6 +90,8 @@ impl<'s> Script<'s> {
             first,
             named: 0,
             open: Vec::new(),
+            idle: None,
+            is_starting: false,
             is_sound: true,
             is_possible: true,
         }
@@ -162,15 +172,40 @@ impl<'s> Script<'s> {
         }
     }
 
+    /// Pauses the load, if that is allowed. Logs then stay as short as they are, and heartbeats
+    /// come before entries.
+    pub(super) fn go_idle(&mut self) {
+        if self.allows("idle") && self.idle.is_none() {
+            let step = self.begin("idle", json!({ "load": "pause" }));
+            self.open.pop();
+            self.idle = Some(step);
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.idle.is_some()
+    }
+
+    /// Lets the load go on. Each wait for a client does that.
+    pub(super) fn wake(&mut self) {
+        let idle = self.idle.take();
+        self.end(idle);
+    }
+
     /// Adds a step that ends with an event, a message or a commit.
     pub(super) fn until(&mut self, step: Value, what: impl Into<Value>) {
-        let limit = self.time(PATIENCE, PATIENCE);
+        let limit = if self.is_starting {
+            millis(self.stage.recovery_ms / 2)
+        } else {
+            self.time(PATIENCE, PATIENCE)
+        };
         self.until_at_most(step, what.into(), limit);
     }
 
     /// Waits for a commit that may need a node which is still starting.
     pub(super) fn wait_for_restart(&mut self) {
-        self.until_at_most(json!({}), "commit".into(), millis(self.stage.recovery_ms / 2));
+        self.is_starting = true;
+        self.wait_for("commit");
     }
 
     /// The same, at times over slow links. Clients then meet a leader that has no commit yet.
@@ -184,6 +219,10 @@ impl<'s> Script<'s> {
 
     /// A commit has to come if nothing is wrong but that a minority is cut off.
     fn until_at_most(&mut self, mut step: Value, what: Value, limit: Value) {
+        if what == "commit" || what == "write_answered" {
+            self.is_starting = false;
+            self.wake();
+        }
         let own = step.get("do").map(|_| is_isolation(&step));
         let faults: Vec<bool> = self.open.iter().map(|it| it.1).chain(own).collect();
         if what == "commit" && faults == [true] && self.is_sound && self.can_expect() {
@@ -201,6 +240,7 @@ impl<'s> Script<'s> {
 
     /// Adds a step during which a write has to succeed.
     pub(super) fn expect(&mut self, mut step: Value) {
+        self.wake();
         let limit = (2 * self.stage.recovery_ms).max(30 * self.stage.election_ms);
         (step["expect"], step["within"]) = ("commit".into(), millis(limit));
         self.step(step);

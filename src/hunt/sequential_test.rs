@@ -33,7 +33,7 @@ impl Trials {
     }
 
     /// The logarithm of the odds that their chance is `rate`, and not much less.
-    pub(super) fn evidence(&self, rate: f64) -> f64 {
+    fn evidence(&self, rate: f64) -> f64 {
         let clean = (self.rounds - self.violated) as f64;
         clean * ((1.0 - rate) / (1.0 - rate * FALLEN)).ln() - self.violated as f64 * FALLEN.ln()
     }
@@ -42,6 +42,13 @@ impl Trials {
     pub(super) fn decide(&self, rate: f64) -> Option<bool> {
         let evidence = self.evidence(rate);
         (evidence >= KEEP || evidence <= REJECT).then_some(evidence > 0.0)
+    }
+
+    /// Whether the scenario is kept when no more runs are made. If the test has not decided, a
+    /// lower rate will do as long as four runs in five show the violation.
+    pub(super) fn is_kept(&self, rate: f64) -> bool {
+        let is_likely = self.evidence(rate) > 0.0 || 5 * self.violated >= 4 * self.runs;
+        self.violated > 0 && self.decide(rate).unwrap_or(is_likely)
     }
 
     /// Whether at least three runs in five were violated.
@@ -73,6 +80,13 @@ mod tests {
             }
         };
         (0..2000).filter(|_| one()).count() as f64 / 2000.0
+    }
+
+    #[test]
+    fn an_undecided_test_keeps_what_four_runs_in_five_show() {
+        assert!(Trials { runs: 5, violated: 4, rounds: 20 }.is_kept(0.4));
+        assert!(!Trials { runs: 5, violated: 3, rounds: 15 }.is_kept(0.4));
+        assert!(!Trials { runs: 5, violated: 4, rounds: 40 }.is_kept(0.4));
     }
 
     #[test]

@@ -4,8 +4,8 @@ use super::runs::{Ended, Runs, first_line, violated, write};
 use super::sequential_test::{Trials, rounds_for};
 use super::{diagram, episodes, reductions, yaml};
 use crate::control::status::{self, Status};
-use crate::report::cause::figure;
 use crate::report::cause::records::happenings;
+use crate::report::cause::{figure, time_of};
 use crate::results::facts::Fact;
 use crate::results::outcome::{HOLDS, UNDECIDED};
 use crate::results::recipe::Recipe;
@@ -121,8 +121,9 @@ impl Search<'_> {
     /// else all of it.
     fn first(&mut self, whole: &Value) -> Result<(Value, Trials), Error> {
         let all = episodes::split(whole).len();
-        let begun =
-            usize::try_from(episodes_begun(&self.shrink.run)).unwrap_or(all).clamp(1, all.max(1));
+        let summary = Summary::read(&self.shrink.run).map_err(Error::input)?;
+        let begun = episodes_begun(&self.shrink.run, time_of(&summary, &self.check));
+        let begun = usize::try_from(begun).unwrap_or(all).clamp(1, all.max(1));
         let counts = std::iter::successors(Some(1), |count| Some(count * 2));
         let is_one_round = whole["rounds"].is_null() && episodes::can_repeat(whole);
         let parts = counts.take_while(|count| is_one_round && *count < 2 * begun).map(|count| {
@@ -166,7 +167,7 @@ impl Search<'_> {
             // Two runs decide most tests.
             let trials =
                 self.trials(&next, self.shrink.jobs.min(2), |it| it.decide(rate).is_some())?;
-            let is_kept = trials.violated > 0 && trials.evidence(rate) > 0.0 && !interrupted();
+            let is_kept = trials.is_kept(rate) && !interrupted();
             let word = if is_kept { "kept" } else { "undone" };
             self.status.say(&format!("{word:6}  {} of {}  {what}", trials.violated, trials.runs));
             if is_kept {
@@ -219,7 +220,8 @@ impl Search<'_> {
             // Violated runs end sooner, so results count in the order of their starts.
             if let Some(run) = ended.remove(&trials.runs) {
                 let is_violated = self.is_violated(&run);
-                trials.add(episodes_begun(&run.run()).div_ceil(per_round), is_violated);
+                let at = run.result.as_ref().ok().and_then(|it| time_of(it, &self.check));
+                trials.add(episodes_begun(&run.run(), at).div_ceil(per_round), is_violated);
                 if is_violated {
                     run.keep(&self.shrink.out.join("run"))?;
                 }
@@ -254,10 +256,13 @@ impl Search<'_> {
     }
 }
 
-/// How many episodes a run has begun.
-fn episodes_begun(run: &Path) -> u64 {
+/// How many episodes a run has begun until this time of its clock. Steps go on for a while after a
+/// violation, since histories are not judged all the time.
+fn episodes_begun(run: &Path, until_ns: Option<u64>) -> u64 {
     let waits = happenings(run).filter_map(|it| match it.fact {
-        Fact::Waited { what, .. } => Some(what == "heal"),
+        Fact::Waited { what, took_ns, .. } => until_ns
+            .is_none_or(|until| it.run_ns.saturating_sub(took_ns) <= until)
+            .then_some(what == "heal"),
         _ => None,
     });
     let count = |(begun, is_healed): (u64, bool), heals| (begun + u64::from(is_healed), heals);

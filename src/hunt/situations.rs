@@ -106,7 +106,8 @@ impl Follower {
                 self.disturbed = is_alone.then_some(at);
             }
             Fact::Ended { .. } => drop(self.holding.remove(rule)),
-            Fact::Done { .. } => self.disturbed = None,
+            // A wall clock does not change when timers end.
+            Fact::Done { action, .. } if action != "clock" => self.disturbed = None,
             Fact::Waited { what, came, .. } => {
                 if std::mem::replace(&mut self.is_healed, what == "heal") {
                     self.shown.episodes.push(true);

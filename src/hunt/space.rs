@@ -1,6 +1,6 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
-use super::move_choice::{Chosen, Deck};
+use super::move_choice::{Choice, Chosen, Deck};
 use super::moves::{FAULTS, Needs, openings};
 use super::script::Stage;
 use super::yaml::{self, millis};
@@ -11,6 +11,7 @@ use crate::wire::Kind;
 use fastrand::Rng;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, in_full};
+use raftq_harness::history::Function;
 use raftq_harness::workloads::register::Register;
 use raftq_harness::workloads::set::Set;
 use raftq_harness::workloads::{self, Workload};
@@ -28,6 +29,9 @@ const OPENED: usize = 5;
 
 /// The number of the run with the most writes, from 0.
 const BUSY: usize = 1;
+
+/// The most operations per second of the load that changes from run to run.
+const SIDE_RATE: u64 = 20;
 
 /// What runs are made of.
 pub(super) struct Space {
@@ -70,7 +74,8 @@ impl Space {
         for key in ["rules", "phases", "lasts"] {
             bare[key].take();
         }
-        let space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
+        let mut space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
+        space.faults.retain(|fault| *fault != "idle" || !scenario.limits_outages());
         let recovery_ms = space.recovery_ms.max(scenario.recovers_within.0 / 1_000_000);
         Ok(Self { is_given: true, recovery_ms, ..space })
     }
@@ -91,6 +96,8 @@ impl Space {
                  `read` and `write`, or `write` and `list`; or hunt in a scenario file"
             )));
         }
+        let others = others.into_iter().map(|it| clients(&adapter, it, false));
+        let others: Vec<Value> = removals(&adapter).into_iter().chain(others).collect();
         let args = (!args.is_empty()).then_some(args);
         // Frequent snapshots have bugs of their own, but they also repair what others have done.
         let sizes =
@@ -100,10 +107,10 @@ impl Space {
             let snapshots = snapshots && adapter.variants().any(|variant| variant == SMALL_LOG);
             let name =
                 in_full(name) + &if snapshots { format!(":{SMALL_LOG}") } else { String::new() };
-            let other = others.get(number % others.len().max(1));
             let is_busy = number % sizes.len() == BUSY;
-            let loads = basic.iter().chain(other).map(|it| clients(&adapter, *it, is_busy));
-            let loads: Value = loads.collect();
+            let loads = basic.iter().map(|it| clients(&adapter, *it, is_busy));
+            let loads: Value =
+                loads.chain(others.get(number % others.len().max(1)).cloned()).collect();
             json!({
                 "cluster": { "adapter": name, "nodes": nodes, "args": args },
                 "load": loads,
@@ -136,7 +143,7 @@ impl Space {
     pub(super) fn plan(
         &self,
         known: Known<'_>,
-        is_random: bool,
+        choice: &Choice,
         rng: &mut Rng,
     ) -> Result<Plan, Error> {
         let turn = usize::try_from(known.planned % self.setups.len() as u64).unwrap_or_default();
@@ -161,8 +168,8 @@ impl Space {
             kinds: self.has_protocol.then_some(known.kinds),
             faults,
         };
-        let (deck, mut steps) = (Deck::new(&stage, is_random), Vec::new());
-        for one in openings::of_run(run).iter().filter(|_| !is_random) {
+        let (deck, mut steps) = (Deck::new(&stage, choice), Vec::new());
+        for one in openings::of_run(run).iter().filter(|_| choice.has_openings()) {
             if let Some(episode) = deck.fixed(one, steps.len(), rng) {
                 steps.extend(episode.steps);
                 plan.moves.push(episode.moves);
@@ -184,6 +191,10 @@ impl Space {
         {
             // A leader that is cut off gets several rounds of calls before it is replaced.
             load["timeout"] = millis((stage.election_ms / 30 * 10).clamp(150, 2000));
+            // Runs of a slow system last longer, and each of their keys is read at the end.
+            if load["rate"] == SIDE_RATE {
+                load["rate"] = (SIDE_RATE * 500 / stage.election_ms).clamp(4, SIDE_RATE).into();
+            }
         }
         yaml::load(scenario)?;
         Ok(plan)
@@ -203,7 +214,7 @@ fn clients(adapter: &Adapter, workload: &'static dyn Workload, is_busy: bool) ->
     let (clients, rate, keys) = match workload.description().name {
         name if name == Register.description().name => (8, 160, 1),
         name if name == Set.description().name => (6, 100, 1),
-        _ => (2, 20, 2),
+        _ => (2, SIDE_RATE, 2),
     };
     let mix = workload.description().hunt_mix;
     let is_possible = !mix.is_empty() && missing(adapter, workload, mix).is_empty();
@@ -211,6 +222,18 @@ fn clients(adapter: &Adapter, workload: &'static dyn Workload, is_busy: bool) ->
     json!({
         "workload": workload.name(), "clients": clients, "rate": rate, "keys": keys,
         "sticky": "half", "mix": is_possible.then_some(mix),
+    })
+}
+
+/// A load whose keys are written or removed twice, and then left alone. No later write repairs a
+/// replica that has missed a removal.
+fn removals(adapter: &Adapter) -> Option<Value> {
+    let mix = [(Function::Write, 1), (Function::Remove, 1)];
+    missing(adapter, &Register, &mix).is_empty().then(|| {
+        json!({
+            "workload": Register.description().name, "clients": 2, "rate": SIDE_RATE, "keys": 8,
+            "per_key": 2, "mix": { "write": 1, "remove": 1 },
+        })
     })
 }
 

@@ -29,7 +29,7 @@ const ELECTIONS_MAX: usize = 200;
 const FIRST_EPISODES: usize = 8;
 
 /// How many elections later runs last. Starting and judging a cluster then costs about a tenth.
-const RUN_ELECTIONS: u64 = 50;
+const RUN_ELECTIONS: u64 = 60;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -108,7 +108,7 @@ impl State {
     pub(super) fn election_ms(&self) -> Option<u64> {
         let mut all = self.elections_ms.clone();
         all.sort_unstable();
-        all.get(all.len() / 2).filter(|_| all.len() > 2).map(|ms| (*ms).clamp(50, 60_000))
+        all.get(all.len() / 2).map(|ms| (*ms).clamp(50, 60_000))
     }
 
     /// What the next run is planned with, if the hunt has this much time left.

@@ -63,6 +63,13 @@ impl Aim {
 
     /// Adds the steps that provoke the message, and the one that waits for it.
     pub(super) fn stop_at(self, script: &mut Script<'_>) -> Stopped {
+        let kills = script.chance(0.4);
+        self.stop_after(script, kills)
+    }
+
+    /// The same. If it takes an election, the leader is killed for that, or else cut off.
+    pub(super) fn stop_after(self, script: &mut Script<'_>, kills: bool) -> Stopped {
+        script.wake();
         let such = self.conditions(script);
         script.require(such.is_some() && script.stage.nodes > 1);
         let (such, is_blind) = (such.unwrap_or(json!({})), script.stage.kinds.is_none());
@@ -81,7 +88,7 @@ impl Aim {
                 if is_blind && kind == Kind::VoteResponse {
                     nth = script.stage.nodes.saturating_sub(2) + 1;
                 }
-                cause = Some(depose(script, &leader));
+                cause = Some(depose(script, &leader, kills));
             }
             Self::Of(Kind::Snapshot | Kind::SnapshotResponse) => {
                 let behind = leave_behind(script);
@@ -108,8 +115,8 @@ impl Aim {
 }
 
 /// Takes the leader away, so that the others elect one.
-fn depose(script: &mut Script<'_>, leader: &str) -> Open {
-    if script.allows("cut") && (script.chance(0.6) || !script.allows("kill")) {
+fn depose(script: &mut Script<'_>, leader: &str, kills: bool) -> Open {
+    if script.allows("cut") && !(kills && script.allows("kill")) {
         return script.isolate(leader);
     }
     script.begin("kill", json!({ "node": leader, "do": "kill" }))

@@ -42,6 +42,7 @@ fn a_violation_is_found_kept_and_reduced() {
     must_say(at, "lint h/1-linearizable.yaml", 0, "needless");
     must_say(at, "hunt s.yaml --for 0s --out h", 1, "going on after run 1");
     must_say(at, "hunt embedded --out h", 4, "the hunt of another cluster");
+    must_say(at, "hunt embedded --moves member,nosuch", 4, "no move has `nosuch` in its name");
     fs::write(at.join("r.yaml"), "rules: []\n").expect("a rule file");
     must_say(at, "hunt r.yaml", 4, "a scenario needs `load`");
     must_say(at, "shrink h/1-linearizable --check lock", 4, "has violated only linearizable");

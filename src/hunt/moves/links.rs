@@ -1,9 +1,7 @@
 //! Moves that cut and delay links.
 
 use super::super::script::Script;
-use super::super::target_messages::{Aim, hand_over, leave_behind};
-use super::{messages, nodes};
-use crate::wire::Kind;
+use super::super::target_messages::{hand_over, leave_behind};
 use serde_json::{Value, json};
 
 /// Separates nodes from the others in any way.
@@ -117,6 +115,11 @@ pub(super) fn each_new_leader(script: &mut Script<'_>) {
 pub(super) fn leader_returns(script: &mut Script<'_>) {
     let (leader, side) = script.side("leader");
     let cut = script.isolate(side.clone());
+    // Its log is then longer than that of its successor.
+    if script.allows("idle") && script.chance(0.7) {
+        script.pause(0.4, 0.4);
+        script.go_idle();
+    }
     script.wait_for("leader_elected");
     script.end([cut]);
     // Those that were on its side still have its entries.
@@ -127,46 +130,12 @@ pub(super) fn leader_returns(script: &mut Script<'_>) {
     script.name(side);
     let mut second = vec![leader];
     second.extend((script.spare() > 1).then(|| script.name("random")));
+    script.wake();
     let cut = script.isolate(second);
     script.pause(0.1, 0.3);
     script.end(away);
     script.wait_for("commit");
     script.linger();
-    script.end([cut]);
-}
-
-/// The leader commits with as few nodes as it can. Then it is cut off, and the others come back.
-/// So a mistake in one copy is not hidden by another one.
-pub(super) fn change_majority(script: &mut Script<'_>) {
-    let leader = script.name("leader");
-    let away = script.name(format!("random {}", script.spare()));
-    let present = script.name("rest");
-    let cut = script.isolate(away);
-    let longest = if script.chance(0.3) { 2.0 } else { 0.5 };
-    script.pause(0.2, longest);
-    match script.rng.u8(0..6) {
-        0 => {}
-        1 | 2 => {
-            let nodes = if script.chance(0.5) { json!(present) } else { json!("any") };
-            nodes::restart(script, &nodes);
-        }
-        3 if script.allows("compact") => {
-            script.step(json!({ "node": [leader, present], "do": "compact" }));
-            script.pause(0.1, 0.2);
-            nodes::restart(script, &present.into());
-            script.wait_for(json!({ "from": "leader", "payload": ">0", "every_nth": 2 }));
-        }
-        _ => {
-            let stopped = Aim::Of(Kind::Append).stop_at(script);
-            let late = messages::make_late(script, &stopped);
-            script.wait_for("commit");
-            script.pause(0.1, 0.3);
-            script.end([late]);
-        }
-    }
-    script.end([cut]);
-    let cut = script.isolate(leader);
-    script.wait_for_next_leader();
     script.end([cut]);
 }
 

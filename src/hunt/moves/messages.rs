@@ -24,7 +24,7 @@ pub(super) fn aimed_at(aim: Aim) -> Vec<Move> {
     let all: [Aimed; 4] = [
         ("late", late, come_late),
         ("hold", held, hold),
-        ("lose", 0.5, lose),
+        ("lose", 0.3, lose),
         ("crash at", 1.5, crash),
     ];
     let one = |(name, share, write): Aimed| Move {
@@ -106,8 +106,9 @@ fn lose(script: &mut Script<'_>, aim: Aim) {
     let end = script.pick(&["sender", "receiver"]);
     let (_, side) = script.side(end);
     script.end(stopped.cause);
-    let rule = script.isolation(side);
-    script.until(rule, "commit");
+    let cut = script.isolate(side);
+    script.wait_for("commit");
+    script.end([cut]);
 }
 
 /// One end restarts just before or after the message, and the other one may be away then.
@@ -137,8 +138,15 @@ pub(super) const RESTART_VOTER: &str = "restart the voters of a candidate";
 /// A candidate reaches as few nodes as it needs. These restart when they have voted, and the others
 /// may then ask them in the same term.
 pub(super) fn restart_voter(script: &mut Script<'_>) {
+    let kills = script.chance(0.6);
+    restart_voter_after(script, kills);
+}
+
+/// An old leader that was killed stands in the candidate's term. One that was only cut off still
+/// leads in the term before.
+pub(super) fn restart_voter_after(script: &mut Script<'_>, kills: bool) {
     script.uses("split_vote");
-    let stopped = Aim::Of(Kind::VoteRequest).stop_at(script);
+    let stopped = Aim::Of(Kind::VoteRequest).stop_after(script, kills);
     // A name that is given here is not drawn.
     let (_, candidate) = (script.name("leader"), script.name("sender"));
     let (_, voters) = script.side("receiver");
@@ -158,7 +166,8 @@ pub(super) fn restart_voter(script: &mut Script<'_>) {
     script.end(stopped.cause);
     script.pause(0.01, 0.01);
     let away = script.isolate(candidate);
-    nodes::restart(script, &voters);
+    // The voters are back before the old leader stands, but their own timers end later.
+    nodes::restart_after(script, &voters, if kills && script.spare() < 2 { 0.5 } else { 0.05 });
     script.wait_for_restart();
     script.end([unasked, won, away]);
 }

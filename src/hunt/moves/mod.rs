@@ -4,6 +4,7 @@
 //! ```text
 //! links.rs     cuts and delays
 //! messages.rs  faults that aim at a message
+//! rotation.rs  one minority after the other
 //! members.rs   changes of members
 //! nodes.rs     faults of processes and hosts
 //! openings.rs  the first episodes of a hunt
@@ -14,6 +15,7 @@ mod members;
 mod messages;
 mod nodes;
 pub(super) mod openings;
+mod rotation;
 
 use super::script::Script;
 use super::target_messages::Aim;
@@ -42,6 +44,7 @@ pub(super) const FAULTS: &[(&str, Needs)] = &[
     ("new_leader", Needs::Nothing),
     ("split_vote", Needs::Nothing),
     ("progress", Needs::Nothing),
+    ("idle", Needs::Nothing),
     ("kill", Needs::Nothing),
     ("crash", Needs::Nothing),
     ("stop", Needs::Nothing),
@@ -105,6 +108,11 @@ impl Move {
         self.weight * if self.is_for_many && nodes > 4 { 3.0 } else { 1.0 }
     }
 
+    /// Whether its name contains these words.
+    pub(super) fn is_named(&self, part: &str) -> bool {
+        self.name.contains(&part.trim().to_lowercase())
+    }
+
     /// Adds its steps.
     pub(super) fn write(&self, script: &mut Script<'_>) {
         (self.write)(script);
@@ -114,21 +122,21 @@ impl Move {
 /// All moves.
 pub(super) fn all() -> Vec<Move> {
     let mut all = vec![
-        Move::new("cut off the leader", 2.0, links::cut_off_leader),
+        Move::new("cut off the leader", 1.0, links::cut_off_leader),
         Move::new("cut off followers", 0.5, links::cut_off_followers),
         Move::new("cut some links", 1.0, links::cut_some).for_many(),
         Move::new("cut one direction", 1.0, links::one_way),
         Move::new("heal some links", 2.0, links::heal_some).for_many(),
         Move::new("lose packets", 0.5, links::lose_packets),
         Move::new("slow down an election", 3.0, links::slow_election).for_many(),
-        Move::new("cut off each new leader", 4.0, links::each_new_leader).for_many(),
+        Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),
         Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
         Move::new("let a leader return", 1.5, links::leader_returns).for_many(),
-        Move::new("change the majority", 4.0, links::change_majority),
+        Move::new("rotate the minority", 10.0, rotation::rotate).alone(),
         Move::new("expect progress", 1.0, links::expect_progress).alone(),
         Move::new("remove members during a cut", 2.5, members::remove_during_cut).for_many(),
         Move::new("let a removed member run", 1.0, members::let_removed_run),
-        Move::new("replace a member", 2.0, members::replace),
+        Move::new("replace a member", 3.0, members::replace),
         Move::new("add a learner", 1.0, members::add_learner),
         Move::new("end some nodes", 1.0, nodes::end_some),
         Move::new("end all nodes", 2.0, nodes::end_all),

@@ -6,8 +6,14 @@ use serde_json::{Value, json};
 
 /// Ends nodes abruptly, and starts them again at once.
 pub(super) fn restart(script: &mut Script<'_>, nodes: &Value) {
+    restart_after(script, nodes, 0.05);
+}
+
+/// The same after so many elections.
+pub(super) fn restart_after(script: &mut Script<'_>, nodes: &Value, down: f64) {
     let fault = script.any_of(&["kill", "power_failure", "power_failure"]);
-    script.lasting(json!({ "node": nodes, "do": fault }), 0.05, 0.05);
+    script.lasting(json!({ "node": nodes, "do": fault }), down, down);
+    script.is_starting = true;
 }
 
 pub(super) fn end_some(script: &mut Script<'_>) {

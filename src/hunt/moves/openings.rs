@@ -11,9 +11,9 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         0 => vec![
             Move::new("depose the leader", 0.0, depose),
             Move::new("lose all that is not synced", 0.0, lose_unsynced),
-            Move::new(messages::RESTART_VOTER, 0.0, messages::restart_voter),
+            Move::new(messages::RESTART_VOTER, 0.0, |it| messages::restart_voter_after(it, true)),
             Move::new("let a node stand that is behind", 0.0, stand_behind),
-            Move::new(messages::RESTART_VOTER, 0.0, messages::restart_voter),
+            Move::new(messages::RESTART_VOTER, 0.0, |it| messages::restart_voter_after(it, false)),
         ],
         // This run has the most writes.
         1 => (0..2).map(|_| Move::new("kill often", 0.0, nodes::kill_often)).collect(),

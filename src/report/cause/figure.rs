@@ -49,7 +49,7 @@ pub fn figure(run: &Path, summary: &Summary, check: Option<&str>) -> Option<Stri
     };
     let finding = summary.findings.iter().find(is_meant)?;
     let start = summary.timeline.rules_start_ns?;
-    let end = time_of(summary, &finding.check, start).unwrap_or(summary.faults_ns.1);
+    let end = time_of(summary, &finding.check).unwrap_or(summary.faults_ns.1);
     let has_steps = happenings(run).any(|it| matches!(it.fact, Fact::Waited { .. }));
     let mut figure =
         Figure { names: &summary.timeline.nodes, start, has_steps, ..Figure::default() };
@@ -83,8 +83,10 @@ pub fn figure(run: &Path, summary: &Summary, check: Option<&str>) -> Option<Stri
 }
 
 /// When a violation showed, on the run's clock, if that is known.
-fn time_of(summary: &Summary, check: &str, start: u64) -> Option<u64> {
+#[must_use]
+pub fn time_of(summary: &Summary, check: &str) -> Option<u64> {
     if check == "invariants" {
+        let start = summary.timeline.rules_start_ns?;
         let alarm = summary.network.wire.as_ref()?.alarms.first()?;
         let after = std::time::Duration::try_from_secs_f64(alarm.at_s + 0.001).ok()?;
         return Some(start.saturating_add(crate::time::Nanos::from(after).0));

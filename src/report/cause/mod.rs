@@ -10,7 +10,7 @@ pub mod cluster_state;
 mod figure;
 pub mod records;
 
-pub use figure::figure;
+pub use figure::{figure, time_of};
 
 use crate::observe::{Event, Seen};
 use crate::results::facts::{Fact, NodeState};
