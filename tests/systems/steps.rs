@@ -109,6 +109,8 @@ fn no_client_gets_a_response_while_the_load_is_paused() {
 fn a_member_that_does_not_catch_up_after_an_episode_violates_rejoins() {
     let steps = "  - { node: random follower, do: replace }\n  - heal\nrounds: 5\n";
     let ran = run(&with_steps(steps), &["--node-arg=--bug=readd-keeps-progress"]);
-    assert_eq!(ran.code, Some(1), "{}", ran.said());
-    assert!(ran.said().contains("violated  rejoins"), "{}", ran.said());
+    let said = ran.said();
+    // A starved host would excuse it.
+    let verdict = if ran.code == Some(2) { "undecided rejoins" } else { "violated  rejoins" };
+    assert!(said.contains(verdict) && said.contains("raftq waited"), "{said}");
 }

@@ -29,6 +29,8 @@ pub(super) struct Waiting {
     reached: Option<[NodeBits; 2]>,
     /// When that came.
     reached_at: Option<Nanos>,
+    /// Since when its rules are known to apply. An earlier write may have passed before them.
+    in_force_at: Option<Nanos>,
     healer: Option<Healer>,
 }
 
@@ -61,6 +63,7 @@ impl Waiting {
             until: t + limit,
             reached: None,
             reached_at: None,
+            in_force_at: None,
             healer: None,
         }
     }
@@ -223,7 +226,10 @@ impl Control<'_> {
             Wait::Time => t >= waiting.until,
             Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
             Wait::Commit { .. } => {
-                judge.is_some_and(|judge| judge.has_committed(self.attached.start + waiting.since))
+                let now = self.is_in_force().then(|| self.t());
+                waiting.in_force_at = waiting.in_force_at.or(now);
+                let since = waiting.in_force_at.map(|at| self.attached.start + at);
+                judge.zip(since).is_some_and(|(judge, since)| judge.has_committed(since))
             }
         };
         (came || t >= waiting.until || self.sequence.is_stopped).then_some(came)
