@@ -34,7 +34,8 @@ fn etcd_runs_on_the_layer_and_starts_with_a_wrong_clock() {
   - { node: n1, do: power_failure, at: 500ms, for: 100ms }
 checks: [linearizable, durable, recovers]
 lasts: 3s";
-    let ran = run_text(&scenario("adapter: 'etcd:v3.5', nodes: 1", rules), &[]);
+    // A single node of `etcd:v3.5` may lose a write here (finds/etcd-14370).
+    let ran = run_text(&scenario("adapter: etcd, nodes: 1", rules), &[]);
     must_end(&ran, 0, "n1 disk done");
     assert!(ran.events().contains("operations affected"), "{}", ran.events());
     let log = fs::read_to_string(ran.out.join("nodes/n1.log")).expect("a log");
