@@ -63,6 +63,7 @@ pub struct Table {
     /// What happens to a packet whose sender stays unknown.
     pub unattributed: Unattributed,
     /// The protocol by which its Raft messages are read, if they are.
+    #[serde(serialize_with = "crate::wire::described::serialize_whole")]
     pub protocol: Option<Protocol>,
     /// The group whose leader is meant by `leader`, if one connection carries several.
     pub group: Option<String>,

@@ -25,7 +25,7 @@ use frames::{Framing, Interpreter};
 use mapper::Mapper;
 use mapping::{Call, Part};
 pub use parse::{Mistake, inline_proto_files, plain_values};
-use serde::{Deserialize, Deserializer, de};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::sync::{Mutex, PoisonError};
 use value::Format;
 
@@ -99,6 +99,19 @@ fn read(text: &str) -> Result<serde_json::Value, String> {
 fn lines(mistakes: &[Mistake]) -> String {
     let lines = mistakes.iter().map(|one| format!("{}: {}", one.path.join("."), one.why));
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Writes a protocol with its description, since another host does not know it by its name.
+#[expect(clippy::ref_option, reason = "serde passes the field by reference")]
+pub(crate) fn serialize_whole<S: Serializer>(
+    protocol: &Option<Protocol>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let Some(text) = protocol.and_then(|it| it.description) else {
+        return protocol.serialize(serializer);
+    };
+    let description: serde_json::Value = serde_json::from_str(text).map_err(ser::Error::custom)?;
+    serializer.serialize_some(&description)
 }
 
 /// A name, or a description.
