@@ -82,7 +82,7 @@ impl Hunt {
         }
         let own = self.jobs.map_or_else(default_jobs, usize::from);
         let jobs = |runs: &Runs<Plan>| runs.capacity().unwrap_or(own);
-        let (began, seconds, known) = (now(), state.seconds, state.found.len());
+        let (seconds, known) = (state.seconds, state.found.len());
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
         let faults = space.faults.iter().copied().collect::<Vec<_>>().join(", ");
         status
@@ -92,13 +92,14 @@ impl Hunt {
         }
         let mut waiting = VecDeque::from(state.planned.clone());
         state.save(&self.out)?;
-        let mut failures = FAILURES_MAX - 2;
+        let (began, mut failures) = (now(), FAILURES_MAX - 2);
         while !(self.wants_one && state.found.len() > known) {
-            while runs.count() < jobs(&runs) && since(began) < self.lasts {
+            // Read once, so that every job gets a run however long planning takes.
+            let left = self.lasts.saturating_sub(since(began));
+            while runs.count() < jobs(&runs) && !left.is_zero() {
                 let plan = if let Some(plan) = waiting.pop_front() {
                     plan
                 } else {
-                    let left = self.lasts.saturating_sub(since(began));
                     let plan = space.plan(state.measured(left), &self.choice, &mut rng)?;
                     state.planned.push(plan.clone());
                     plan
