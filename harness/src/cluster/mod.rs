@@ -125,6 +125,7 @@ impl Cluster {
     ) -> Result<Self> {
         let parts = (Net::elsewhere(Vec::new()), Scratch::new("rqdata")?);
         let cluster = Self::assemble(parts, places, machine, adapter, directory)?;
+        cluster.host.count_pressure();
         (0..cluster.size()).try_for_each(|i| cluster.node(i).adopt())?;
         Ok(cluster)
     }

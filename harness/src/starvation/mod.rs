@@ -13,8 +13,8 @@
 //! `due` and `woken` is time in which a ready thread did not get a CPU: other processes used
 //! them all, a hypervisor had taken them away, or a control group had used up its share. Whatever
 //! delays raftq's own high-priority threads delays these threads too. The kernel's own figures
-//! ([`sources`]) are recorded as well, but decisions do not use them, since some kernels do not
-//! have them.
+//! ([`sources`]) are recorded as well. Some kernels do not have them, and they are high on every
+//! busy host, so they count only after [`Watch::count_pressure`].
 
 mod samples;
 mod sources;
@@ -60,6 +60,12 @@ impl Watch {
             watch.threads.push(thread.context(|| "a thread that measures the host".into())?);
         }
         Ok(watch)
+    }
+
+    /// Counts CPU pressure as starvation, for nodes in other control groups. These may get no CPU
+    /// while the threads here wake up in time.
+    pub fn count_pressure(&self) {
+        lock(&self.course).counts_pressure = true;
     }
 
     /// The measurements so far.

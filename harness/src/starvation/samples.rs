@@ -46,6 +46,8 @@ pub struct LoadHistory {
     epoch: Duration,
     slots: Vec<Slot>,
     readings: Vec<(Duration, Reading)>,
+    /// Whether CPU pressure counts as starvation.
+    pub(super) counts_pressure: bool,
 }
 
 /// How short of CPU time the host was in a period.
@@ -132,13 +134,13 @@ impl LoadHistory {
             let (before, after) = (self.counter(from, of)?, self.counter(to, of)?);
             Some(after.saturating_sub(before))
         };
+        let pressure = grown(|r| r.host).max(grown(|r| r.group));
+        let late = late.max(pressure.filter(|_| self.counts_pressure).unwrap_or_default());
         Starved {
             of_ns: nanos(of),
             starved_ns: nanos(late.min(of)),
             latest_ns: u64::from(latest) * 1_000_000,
-            pressure_ns: grown(|r| r.host)
-                .max(grown(|r| r.group))
-                .map(|waited| nanos(waited.min(of))),
+            pressure_ns: pressure.map(|waited| nanos(waited.min(of))),
             stolen_ns: grown(|r| Some(r.stolen)).map_or(0, nanos),
         }
     }

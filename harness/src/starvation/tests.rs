@@ -73,6 +73,19 @@ fn the_kernels_counters_are_reported_for_the_requested_span() {
 }
 
 #[test]
+fn pressure_explains_a_delay_only_of_nodes_in_other_control_groups() {
+    let mut course = sleeps(2_000, |_| 0);
+    for i in 0..=10 {
+        let reading = Reading { host: Some(ms(190 * i)), group: None, stolen: ms(0) };
+        course.read(ms(1_000 + 200 * i), reading);
+    }
+    let explains = |course: &LoadHistory| course.within(0, 2_000 * MS).explains(2_000 * MS, MS);
+    assert!(!explains(&course));
+    course.counts_pressure = true;
+    assert!(explains(&course));
+}
+
+#[test]
 fn real_threads_are_measured() {
     let watch = Watch::start().expect("it starts");
     let (from, read) = (now(), || watch.course().has_readings().then_some(()));

@@ -115,6 +115,9 @@ pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, 
         return Some((CheckVerdict::Holds, detail));
     }
     let sentence = format!("no write succeeded for {:.2} s in `{}`", seconds(took), slowest.step);
+    if found.availability.succeeded == 0 {
+        return Some((CheckVerdict::Undecided, format!("{sentence}, nor at any other time")));
+    }
     // A correct cluster needs far less than the limit, unless its host delays it.
     Some(weigh(sentence, took, took / 2, &found.host.within(to.saturating_sub(took), to)))
 }

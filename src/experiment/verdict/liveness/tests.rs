@@ -46,6 +46,17 @@ fn recovery_in_time_holds_and_a_late_one_is_a_violation_however_long_the_run_wen
 }
 
 #[test]
+fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
+    let verdict = |found| {
+        let (to, took) = (Nanos(9 * S), Nanos(8 * S));
+        let missing = vec![super::super::Expected { step: "cut".into(), to, took, came: false }];
+        expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
+    };
+    assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
+    assert_eq!(verdict(Findings::default()), Some(CheckVerdict::Undecided));
+}
+
+#[test]
 fn a_starved_host_does_not_excuse_nodes_that_have_all_exited() {
     let dead = Findings { is_dead: true, ..found(recovery(None, Some(S)), busy(100, 0, 8)) };
     let (verdict, detail) = recovers(&dead);
