@@ -38,6 +38,7 @@ spec:
             - --initial-cluster=etcd-0=https://etcd-0.$(AT),etcd-1=https://etcd-1.$(AT),etcd-2=https://etcd-2.$(AT)
             - --peer-auto-tls
             - --logger=zap
+          resources: { requests: { cpu: 200m } }
           readinessProbe: { tcpSocket: { port: 2379 }, periodSeconds: 1 }
           volumeMounts: [{ name: data, mountPath: /data }]
   volumeClaimTemplates:

@@ -130,6 +130,25 @@ impl FleetArgs {
             spreads_clients: false,
         })
     }
+
+    /// The same options, for another raftq.
+    pub(super) fn words(&self) -> Vec<String> {
+        let ControllerArgs { server, fleet_signing_key } = &self.controller;
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
+        let given = [
+            ("", self.is_given().then(|| server.fleet.join(","))),
+            ("-prefix", server.fleet_prefix.clone()),
+            ("-creds", path(&server.fleet_creds)),
+            ("-nkey", path(&server.fleet_nkey)),
+            ("-login", path(&server.fleet_login)),
+            ("-ca", path(&server.fleet_ca)),
+            ("-cert", path(&server.fleet_cert)),
+            ("-key", path(&server.fleet_key)),
+            ("-signing-key", path(fleet_signing_key)),
+            ("-timeout", self.fleet_timeout.map(|time| format!("{}ns", time.0))),
+        ];
+        given.into_iter().filter_map(|(name, it)| Some(format!("--fleet{name}={}", it?))).collect()
+    }
 }
 
 /// How to run an experiment on a fleet.

@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 /// Arguments of `raftq hunt`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(mut_group("running", |group| group.conflicts_with_all(["fleet", "jobs", "node_args"])))]
+#[command(mut_group("running", |group| group.conflicts_with_all(["jobs", "node_args"])))]
 pub(super) struct HuntArgs {
     /// An adapter, such as etcd; or a scenario file, whose cluster, clients and checks are kept
     #[arg(value_name = "SCENARIO|ADAPTER")]
@@ -95,6 +95,8 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     let name = format!("hunt {file} {}", named.cloned().collect::<Vec<_>>().join(" "));
     let words: Vec<&str> =
         name.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).take(12).collect();
+    // The hosts of a running cluster have its nodes, and make no runs of their own.
+    let running = args.running.wanted(args.fleet.is_given());
     let hunt = Hunt {
         out: args.out.unwrap_or_else(|| Path::new("runs").join(words.join("-"))),
         target: args.target,
@@ -102,8 +104,8 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         without: args.without,
         lasts: args.effort.lasts.into(),
         jobs: if options.is_empty() { args.effort.jobs } else { Some(1) },
-        running: args.running.wanted(false).map(|wanted| (wanted, options)),
-        fleet: args.fleet.settings(),
+        fleet: if running.is_some() { None } else { args.fleet.settings() },
+        running: running.map(|wanted| (wanted, [options, args.fleet.words()].concat())),
         run_timeout: args.effort.run_timeout.map(Into::into),
         seed: args.seed,
         wants_one: args.first,

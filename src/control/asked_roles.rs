@@ -47,7 +47,9 @@ impl Control<'_> {
     /// Passes changes to the verdict loop, if rules wait for them and no message shows them.
     pub(super) fn follow_asked_roles(&mut self) -> Result<(), Error> {
         let table = &self.attached.table;
-        let is_needed = table.protocol.is_none() && table.needs_messages();
+        // On a fleet the controller asks.
+        let is_needed =
+            table.protocol.is_none() && table.needs_messages() && self.run.controller.is_none();
         let Some(hosted) = self.run.host.as_ref().filter(|_| is_needed) else { return Ok(()) };
         let (reports, at) = (hosted.host.reports(), self.t());
         if self.reported.roles.led.is_empty() {

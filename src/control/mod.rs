@@ -142,12 +142,12 @@ pub fn apply<T>(
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
     let mut status = Status::new(run.quiet).mute(run.behind.is_some());
-    // A controller binds roles, applies faults and ends the run.
-    let idle =
-        run.controller.map(|_| Table { rules: Vec::new(), faults: Vec::new(), ..table.clone() });
+    // A controller binds roles, applies faults, takes steps and ends the run.
+    let (rules, faults, steps) = Default::default();
+    let idle = run.controller.map(|_| Table { rules, faults, steps, ..table.clone() });
     let scheduled = idle.as_ref().unwrap_or(&table);
     let disturb = Disturb::new(scheduled, run.host.as_ref())?;
-    steps::check(&table, run.host.as_ref())?;
+    let sequence = steps::Sequence::new(scheduled, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
     let written = run.end_of(scheduled);
@@ -200,7 +200,7 @@ pub fn apply<T>(
         single: single_rules::SingleRules::default(),
         waits: waits::Waits::default(),
         selecting: Selecting::default(),
-        sequence: steps::Sequence::new(&attached.table),
+        sequence,
         attached,
         disturb,
         server,

@@ -150,10 +150,6 @@ impl Experiment {
         }
         let rehearsal = self.scenario.rehearse(self.protocol())?;
         self.check_clients(&rehearsal.table)?;
-        if self.fleet.is_some() && !rehearsal.table.steps.is_empty() {
-            let why = "`steps` need all nodes on one host, where one packet can stop all others";
-            return Err(self.scenario.refuse_rule(why, "leave out --fleet"));
-        }
         let pause = rehearsal.table.steps.all.iter().find(|step| step.pauses_load());
         if let Some(step) = pause.filter(|_| self.scenario.limits_outages()) {
             let why = format!("`{}` pauses the load, which would count as an outage", step.name);

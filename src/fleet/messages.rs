@@ -12,7 +12,7 @@
 //! What goes to `agent`, `run` and `work` is signed (`signed.rs`).
 
 use super::counters::Counted;
-use crate::engine::{Edge, Silenced, Turned};
+use crate::engine::{Edge, Reached, Silenced, Turned};
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::round_trips::RoundTrip;
 use crate::kernel::net::topology::Nearness;
@@ -240,8 +240,8 @@ pub(super) enum ControllerCommand {
     Silence { fault: u16, nodes: NodeBits, drops_held: bool, except: Option<String> },
     /// A fault no longer needs the silence of a node, on all hosts or `only` on one.
     EndSilence { fault: u16, node: NodeId, only: Option<String> },
-    /// `by` has observed this change.
-    Hear { turned: Turned, by: String },
+    /// `by` has observed this change; without it, the controller has asked the nodes.
+    Hear { turned: Turned, by: Option<String> },
     /// A node has these addresses now; none while it is absent.
     Moved(NodeId, Vec<IpAddr>),
     /// Queue all links until this time of the rules' clock.
@@ -297,6 +297,7 @@ pub(super) struct Pong {
 pub(super) enum HostEvent {
     Edge(Edge),
     Turned(Turned),
+    Reached(Reached),
     Silenced(Silenced),
     SilenceOver(u16, NodeId, Nanos),
     /// The next table is in force, with these of its rules active.

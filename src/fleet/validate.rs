@@ -5,7 +5,7 @@
 
 use super::messages::{ControllerCommand, HostEvent, RequestBody, Step};
 use crate::engine::Turned;
-use crate::packet::{NODES_MAX, NodeId};
+use crate::packet::{LinkId, NODES_MAX, NodeId};
 use crate::rules::host_faults::{HostFault, Needs};
 use crate::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Distribution, Hold, Node, NodeBits, OpenSet, PATTERN_MAX,
@@ -95,13 +95,15 @@ pub(super) fn order(order: &ControllerCommand, count: usize) -> Valid {
 pub(super) fn news(news: &HostEvent, table: &Table) -> Valid {
     let count = table.nodes.len();
     let rule = |rule: &u16| must(usize::from(*rule) < table.rules.len(), "the rule");
+    let link = |link: LinkId| must(usize::from(link.0) < table.links(), "the link");
     match news {
         HostEvent::Edge(edge) => rule(&edge.rule),
         HostEvent::Adopted { active, .. } => active.iter().try_for_each(rule),
         HostEvent::Turned(turned) => turn(turned, count),
+        HostEvent::Reached(reached) => rule(&reached.rule).and(link(reached.link)),
         HostEvent::Moved(id, addresses) => moved(*id, addresses, count),
         HostEvent::Silenced(silenced) => {
-            must(silenced.by.is_none_or(|link| usize::from(link.0) < table.links()), "the link")?;
+            silenced.by.map_or(Ok(()), link)?;
             node_set(silenced.nodes, count)
         }
         HostEvent::SilenceOver(_, id, _) => node(*id, count),
@@ -259,7 +261,7 @@ fn node_set(nodes: NodeBits, count: usize) -> Valid {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packet::LinkId;
+    use crate::engine::Reached;
     use crate::rules::Inputs;
 
     #[test]
@@ -309,6 +311,8 @@ mod tests {
         assert_eq!(order(&silence, 2), Err("a node".into()));
         let said = news(&HostEvent::Adopted { at: Nanos(0), active: vec![1] }, &right);
         assert_eq!(said, Err("the rule".into()));
+        let reached = Reached { rule: 0, link: LinkId(4), at: Nanos(0) };
+        assert_eq!(news(&HostEvent::Reached(reached), &right), Err("the link".into()));
     }
 
     #[test]

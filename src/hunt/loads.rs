@@ -21,13 +21,16 @@ pub(super) struct Loads {
     set: Option<Value>,
     /// Each run has one of these.
     others: Vec<Value>,
+    /// Whether requests cross a real network, or even the API server of Kubernetes. Each timeout
+    /// then costs a new connection, so they get the rates and timeouts of a slow system.
+    pub(super) is_remote: bool,
 }
 
 impl Loads {
     /// `None` if it supports none.
     pub(super) fn of(adapter: &Adapter) -> Option<Self> {
         let others = removals(adapter).into_iter().collect();
-        let mut loads = Self { register: None, set: None, others };
+        let mut loads = Self { register: None, set: None, others, is_remote: false };
         let supported = workloads::ALL.iter().copied().filter(|workload| {
             workload.description().is_hunted && missing(adapter, *workload, &[]).is_empty()
         });
@@ -48,6 +51,7 @@ impl Loads {
 
     /// The loads of the n-th run. In a busy one, a node is often in the middle of a write.
     pub(super) fn of_run(&self, number: usize, is_busy: bool, election_ms: u64) -> Value {
+        let election_ms = election_ms.max(u64::from(self.is_remote) * SLOWDOWN_MAX * ELECTION_MS);
         let slowed = |load: Option<&Value>| {
             let mut load = load?.clone();
             let election_ms = election_ms.clamp(ELECTION_MS, SLOWDOWN_MAX * ELECTION_MS);

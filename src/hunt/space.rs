@@ -113,6 +113,7 @@ impl Space {
             setup["cluster"]["nodes"] = running.found.node_names().len().into();
         }
         self.loads = self.loads.as_ref().and(Loads::of(&running.adapter));
+        self.loads.iter_mut().for_each(|loads| loads.is_remote = wanted.target.is_remote);
         self.has_protocol = running.found.protocol().is_some();
         let is_possible = |name: &&str| {
             let needs_nothing =

@@ -7,7 +7,7 @@ mod waits;
 
 use super::Control;
 use super::switching::TableCause;
-use crate::nemesis::{Happened, binding};
+use crate::nemesis::{Happened, Hosted, binding};
 use crate::packet::NodeId;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::Table;
@@ -18,8 +18,6 @@ use raftq_common::Error;
 use std::any::Any;
 use std::sync::Arc;
 use waits::Waiting;
-
-pub(super) use waits::check;
 
 /// The state of the steps.
 #[derive(Default)]
@@ -51,9 +49,10 @@ pub(super) struct Sequence {
 }
 
 impl Sequence {
-    pub(super) fn new(table: &Table) -> Self {
+    pub(super) fn new(table: &Table, hosted: Option<&Hosted>) -> Result<Self, Error> {
+        waits::check(table, hosted)?;
         let named = vec![0; table.steps.names.len()];
-        Self { named, is_done: table.steps.is_empty(), ..Self::default() }
+        Ok(Self { named, is_done: table.steps.is_empty(), ..Self::default() })
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -139,7 +138,8 @@ impl Control<'_> {
         if std::mem::take(&mut self.sequence.has_removed) {
             self.sequence.waiting = Some(Waiting::for_healing(t));
         } else {
-            self.sequence.is_done = self.sequence.ending.is_empty();
+            // Other hosts send their counters when they adopt a table.
+            self.sequence.is_done = self.sequence.ending.is_empty() && self.is_in_force();
         }
         let own = file.own_rules().len();
         let rules = file.rules.iter().zip(&self.attached.counters.rules).skip(own);

@@ -41,7 +41,7 @@ struct Healer {
 }
 
 /// Refuses steps that need the clients of an experiment, if there are none.
-pub(in crate::control) fn check(table: &Table, hosted: Option<&Hosted>) -> Result<(), Error> {
+pub(super) fn check(table: &Table, hosted: Option<&Hosted>) -> Result<(), Error> {
     let needs_clients =
         |step: &&Step| step.pauses_load() || step.wait.as_ref().is_some_and(Wait::needs_clients);
     let step = table.steps.all.iter().find(needs_clients);

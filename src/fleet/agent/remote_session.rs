@@ -202,12 +202,12 @@ impl Controller for AgentSession<'_> {
             | Report::Started(_)
             | Report::Warned(_)
             | Report::Unseen(_)
-            | Report::Reached(_)
             | Report::Moved(..)
             | Report::Noted(..) => return,
             Report::Drained(_) => HostEvent::Observes,
             Report::Edge(edge) => HostEvent::Edge(*edge),
             Report::Turned(turned) => HostEvent::Turned(*turned),
+            Report::Reached(reached) => HostEvent::Reached(*reached),
             Report::Silenced(silenced) => HostEvent::Silenced(*silenced),
             Report::SilenceOver(fault, node, at) => HostEvent::SilenceOver(*fault, *node, *at),
             Report::Adopted(at, active, _) => {

@@ -136,7 +136,7 @@ impl Uplink {
         }
         let order = match order {
             ControllerCommand::Silence { except: Some(by), .. }
-            | ControllerCommand::Hear { by, .. }
+            | ControllerCommand::Hear { by: Some(by), .. }
                 if by == self.agent =>
             {
                 return true;

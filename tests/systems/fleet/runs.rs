@@ -1,7 +1,7 @@
 //! Whole experiments on several hosts.
 
 use nix::sys::signal::{Signal, kill};
-use raftq_testkit::experiment::{Ran, SHORT, run_text};
+use raftq_testkit::experiment::{Ran, SHORT, root, run_text};
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::Before;
 use std::fs;
@@ -88,6 +88,42 @@ fn etcd_holds_while_its_leaders_are_cut_off_killed_and_paused() {
 #[test]
 fn clients_on_the_hosts_notice_stale_reads() {
     runs(STALE, &["--spread-clients"], 1, |ran| assert_eq!(ran.check("linearizable"), "violated"));
+}
+
+/// A scenario whose adapter is that of the example server.
+fn on_example(scenario: &str) -> String {
+    let adapter = root().join("examples/own-raft/adapter.yaml");
+    scenario.replace("adapter.yaml", &adapter.display().to_string())
+}
+
+#[test]
+fn steps_reach_figure_8_on_three_hosts() {
+    let scenario = on_example(include_str!("../../../examples/own-raft/figure-8.yaml"));
+    let fleet = Fleet::new(3);
+    let correct = run(&fleet, &scenario, &[]);
+    assert_eq!(correct.code, Some(0), "{}", correct.said());
+    let wrong = run(&fleet, &scenario, &["--node-arg=--bug=commit-old-term"]);
+    assert_eq!(wrong.check("invariants"), "violated", "{}", wrong.said());
+}
+
+#[test]
+fn without_a_protocol_steps_wait_for_packets_and_for_reported_leaders() {
+    let scenario = on_example(
+        "cluster: { adapter: adapter.yaml }
+load: { workload: set, clients: 3, rate: 60, timeout: 200ms }
+warm_up: 100ms
+settle: 100ms
+steps:
+  - { until: { from: leader } }
+  - { name: cut, between: [sender, rest], do: cut, until: leader_elected }
+  - { between: [leader, rest], do: cut, expect: commit, within: 20s }
+",
+    );
+    runs(&scenario, &[], 0, |ran| {
+        for words in ["a packet n", "leader_elected came", "commit came"] {
+            assert!(ran.events().contains(words), "{words}: {}", ran.events());
+        }
+    });
 }
 
 #[test]

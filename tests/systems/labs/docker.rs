@@ -79,11 +79,7 @@ fn the_right_container_is_cut_after_two_have_swapped_their_addresses() {
 fn a_running_project_is_judged_and_hunted() {
     let lab = up();
     lab.judge();
-    let out = lab.directory.path().join("hunt");
-    let said =
-        sh(&format!("{RAFTQ} hunt etcd {} --for 20s --out {} 2>&1", lab.options, out.display()));
-    assert!(said.contains("raftq-test/") && said.contains("kill"), "{said}");
-    lab.assert_clean();
+    lab.hunt();
 }
 
 #[test]

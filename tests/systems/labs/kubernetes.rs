@@ -92,9 +92,10 @@ fn pods_get_faults_by_name_wherever_they_return() {
 }
 
 #[test]
-fn pods_are_judged_from_a_laptop_and_by_a_job_and_nothing_is_left() {
+fn pods_are_judged_and_hunted_from_a_laptop_and_judged_by_a_job() {
     let lab = up();
     lab.judge();
+    lab.hunt();
 
     let scenario = lab.file("scenario.yaml", &endless(lab.nodes));
     let job = |scenario: &str| {

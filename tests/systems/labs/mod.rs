@@ -225,6 +225,15 @@ impl Lab {
         assert!(said.contains("`power_failure` needs a disk that raftq has made"), "{said}");
         self.assert_clean();
     }
+
+    /// The exit code is 0 only if a fault has acted, and most runs have held.
+    fn hunt(&self) {
+        let (Self { options, fleet, .. }, out) = (self, self.directory.path().display());
+        let said =
+            sh(&format!("{RAFTQ} hunt etcd {options} {fleet} --for 20s --out {out}/hunt 2>&1"));
+        assert!(said.contains("raftq-test/") && said.contains("kill"), "{said}");
+        self.assert_clean();
+    }
 }
 
 fn switch(words: &str) {

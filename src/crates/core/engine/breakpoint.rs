@@ -8,6 +8,7 @@ use super::{Changes, Decision, Engine, Facts, Full, Keep, Outlet, Release, Token
 use crate::packet::LinkId;
 use crate::time::Nanos;
 use crate::wire::Message;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// In the place of the rule that holds a packet.
@@ -22,7 +23,7 @@ const PACKETS_MAX: usize = 2_048;
 const MESSAGES_MAX: usize = 2_048;
 
 /// A packet has reached a breakpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reached {
     /// The index of its rule.
     pub rule: u16,

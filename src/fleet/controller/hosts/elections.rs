@@ -43,7 +43,7 @@ impl Agents {
         if starts_rules || is_new {
             self.order_all(ControllerCommand::Hear {
                 turned: *turned,
-                by: self.hosts[i].link.agent.clone(),
+                by: Some(self.hosts[i].link.agent.clone()),
             });
         }
         if is_new {

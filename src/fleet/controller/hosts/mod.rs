@@ -181,6 +181,7 @@ impl Agents {
             Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
             Order::EndSilence(fault, node) => self.end_silence(fault, node),
             Order::Called(event, node) => self.order_all(ControllerCommand::Called(event, node)),
+            Order::Hear(turned) => self.order_all(ControllerCommand::Hear { turned, by: None }),
             Order::QueueAll(until) => self.order_all(ControllerCommand::QueueAll(until)),
             Order::StartAfter(lead) => {
                 self.wiring.start = self.wiring.origin + lead;
@@ -203,7 +204,6 @@ impl Agents {
             | Order::Answered(..)
             | Order::Listen(_)
             | Order::Relocate(_)
-            | Order::Hear(_)
             | Order::Stop => {}
         }
         self.report_finished();
@@ -248,6 +248,7 @@ impl Agents {
             HostEvent::Edge(edge) => self.edge(i, version, edge),
             HostEvent::Adopted { at, active } => self.adopted(i, version, at, active),
             HostEvent::Turned(turned) => self.turned(i, &turned),
+            HostEvent::Reached(reached) => self.report(Report::Reached(reached)),
             HostEvent::Silenced(silenced) => self.silenced(i, silenced),
             HostEvent::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),
             HostEvent::Moved(node, _) if !host.local.contains(&node) => {

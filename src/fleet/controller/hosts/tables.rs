@@ -55,6 +55,10 @@ impl Agents {
     }
 
     pub(super) fn edge(&mut self, i: usize, version: u64, edge: Edge) {
+        // The packets of that host wait for the next step, whether or not others see the event.
+        if self.table_of(version).rules[usize::from(edge.rule)].is_breakpoint() {
+            return self.report(Report::Edge(edge));
+        }
         if let Some(later) = self.tables.later.get_mut(&version) {
             return later.edges.push((i, edge));
         }
