@@ -37,6 +37,12 @@ impl Disturb<'_> {
         true
     }
 
+    /// Whether the nodes of a fault that has begun may still exchange packets.
+    #[must_use]
+    pub fn awaits_silence(&self) -> bool {
+        self.under_way.iter().any(|one| one.awaits_silence)
+    }
+
     /// The nodes that are down or paused by a fault, or in the middle of a slow one.
     fn out(&self) -> NodeBits {
         let lasting = self.faults.iter().zip(&self.under_way);

@@ -114,9 +114,11 @@ impl Control<'_> {
         self.order_table(TableCause::Bound)
     }
 
-    /// Whether the rules of all steps so far apply to packets.
+    /// Whether the rules and faults of all steps so far apply to packets.
     fn is_in_force(&self) -> bool {
-        self.sequence.changed.is_none() && self.tables.pending.is_empty()
+        self.sequence.changed.is_none()
+            && self.tables.pending.is_empty()
+            && !self.disturb.awaits_silence()
     }
 
     /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.
