@@ -95,7 +95,7 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     let name = format!("hunt {file} {}", named.cloned().collect::<Vec<_>>().join(" "));
     let words: Vec<&str> =
         name.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).take(12).collect();
-    // The hosts of a running cluster have its nodes, and make no runs of their own.
+    // With a running cluster, `--fleet` is passed on to each run instead of spreading the runs.
     let running = args.running.wanted(args.fleet.is_given());
     let hunt = Hunt {
         out: args.out.unwrap_or_else(|| Path::new("runs").join(words.join("-"))),

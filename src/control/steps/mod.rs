@@ -140,7 +140,7 @@ impl Control<'_> {
         if std::mem::take(&mut self.sequence.has_removed) {
             self.sequence.waiting = Some(Waiting::for_healing(t));
         } else {
-            // Other hosts send their counters when they adopt a table.
+            // On a fleet, the counters below are complete only once the last table is in force.
             self.sequence.is_done = self.sequence.ending.is_empty() && self.is_in_force();
         }
         let own = file.own_rules().len();

@@ -55,7 +55,7 @@ impl Agents {
     }
 
     pub(super) fn edge(&mut self, i: usize, version: u64, edge: Edge) {
-        // The packets of that host wait for the next step, whether or not others see the event.
+        // One host's event ends a step: its packets are held, and other hosts may never see it.
         if self.table_of(version).rules[usize::from(edge.rule)].is_breakpoint() {
             return self.report(Report::Edge(edge));
         }
