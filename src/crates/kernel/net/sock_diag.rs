@@ -1,9 +1,9 @@
 //! Looks up one socket or lists all of them, through a `sock_diag` netlink socket.
 //!
 //! The kernel returns addresses, state, inode and cgroup, and on request what TCP has measured.
-//! `owners/procfs.rs` finds the process that holds an inode. `/proc/net/tcp` is never read, because
-//! that takes milliseconds. IPv4 addresses are returned mapped to IPv6, so that callers see one
-//! kind of address.
+//! `owners/procfs.rs` finds the process that holds an inode. `/proc/net/tcp` is not read here,
+//! because that takes milliseconds. IPv4 addresses are returned mapped to IPv6, so that callers see
+//! one kind of address.
 
 use netlink_packet_core::{
     NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload, Nla as _,
