@@ -26,7 +26,8 @@ chmod -R a+rX "$scratch"
 [ "$who" = root ] || chown "${SUDO_USER:-$(id -u)}" "$scratch"
 printf '[store]\ndir = "%s"\n' "$scratch" >"$scratch/store.toml"
 code=0
-"as_$who" "$nextest" nextest run --profile "$profile" --tool-config-file "raftq:$scratch/store.toml" \
+"as_$who" tools/awake.sh "$nextest" nextest run --profile "$profile" \
+    --tool-config-file "raftq:$scratch/store.toml" \
     --binaries-metadata "$scratch/binaries.json" --cargo-metadata "$scratch/cargo.json" "$@" ||
     code=$?
 if [ -e "$scratch/$profile/junit.xml" ]; then
