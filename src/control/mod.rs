@@ -50,6 +50,7 @@ use crate::packet::NodeId;
 use crate::results::gap::Gap;
 use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
+use crate::rules::table::Rule;
 use crate::rules::{Compiled, Report as RuleReport, Source, Table};
 use crate::time::Nanos;
 use after_rules::RulesEnded;
@@ -348,7 +349,7 @@ impl Control<'_> {
     /// is held and no rule or fault is waited for.
     fn is_over(&self, now: Nanos) -> bool {
         let held = self.attached.counters.totals.held.get();
-        let given = self.run.lasts.is_some();
+        let (given, is_elsewhere) = (self.run.lasts.is_some(), self.attached.is_elsewhere());
         if self.sequence.has_stopped() {
             return true;
         }
@@ -361,10 +362,12 @@ impl Control<'_> {
         let table = &self.attached.table;
         let t = now.saturating_sub(self.attached.start);
         let busy = busy || self.awaited.is_busy(table, t);
-        // Other hosts report a little later that their rules have ended.
+        // The verdict loop and other hosts report a little later that their rules have ended.
         let is_recent = self.end.at.is_some_and(|until| now < until + SETTLING);
-        let may_report = self.attached.is_elsewhere() && is_recent;
-        let busy = busy || (may_report && self.status.active(table).count() > 0);
+        let may_end = |rule: &Rule| rule.window.end() <= t || (is_elsewhere && !given);
+        if is_recent && self.status.active_rules(table).any(may_end) {
+            return false;
+        }
         match self.end.at {
             Some(until) => now >= until && (given || !busy || !patient(until)),
             None => !busy && (self.awaited.is_over(table, t) || self.has_only_final_faults_left(t)),
