@@ -59,11 +59,14 @@ fn the_faults_of_a_round_end_before_the_next_one() {
 
 #[test]
 fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
-    let steps = "  - { node: followers, do: pause, expect: commit, within: 2s }\n  - { for: 1h }\n";
-    let ran = run(&with_steps(steps), &[]);
-    // A starved host would excuse it.
-    assert!(matches!(ran.code, Some(1 | 2)), "{}", ran.said());
-    assert!(ran.said().contains("no write succeeded for 2."), "{}", ran.said());
+    // Writes still succeed while the nodes are being stopped.
+    for fault in ["pause", "stop"] {
+        let step = format!("{{ node: followers, do: {fault}, expect: commit, within: 2s }}");
+        let ran = run(&with_steps(&format!("  - {step}\n  - {{ for: 1h }}\n")), &[]);
+        // A starved host would excuse it.
+        assert!(matches!(ran.code, Some(1 | 2)), "{fault}: {}", ran.said());
+        assert!(ran.said().contains("no write succeeded for 2."), "{fault}: {}", ran.said());
+    }
 }
 
 #[test]

@@ -225,7 +225,10 @@ impl Control<'_> {
             }
             Wait::Time => t >= waiting.until,
             Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
-            Wait::Commit { .. } => {
+            Wait::Commit { is_expected } => {
+                if is_expected && waiting.in_force_at.is_none() {
+                    self.begin_expecting(t, waiting)?;
+                }
                 let now = self.is_in_force().then(|| self.t());
                 waiting.in_force_at = waiting.in_force_at.or(now);
                 let since = waiting.in_force_at.map(|at| self.attached.start + at);
@@ -233,6 +236,19 @@ impl Control<'_> {
             }
         };
         (came || t >= waiting.until || self.sequence.is_stopped).then_some(came)
+    }
+
+    /// Starts the time for an expected commit when all faults are done: an earlier write says
+    /// nothing about them. `None` until then.
+    fn begin_expecting(&mut self, t: Nanos, waiting: &mut Waiting) -> Option<()> {
+        if self.is_in_force() && self.disturb.is_idle() {
+            (waiting.since, waiting.until) = (t, t + waiting.until.saturating_sub(waiting.since));
+            return Some(());
+        }
+        if t >= waiting.since + WAITING_MAX {
+            self.stop_steps("its faults took too long, so its `expect` was not judged");
+        }
+        self.sequence.is_stopped.then_some(())
     }
 
     fn has_healed(
