@@ -1,6 +1,7 @@
 //! `kubectl port-forward`, which is started again whenever it ends, as it does with its pod, or
 //! hangs, as it may if it has connected while the pod's container was down.
 
+use crate::kernel::net::listeners::abandoned_at;
 use crate::kernel::poll;
 use crate::time::Nanos;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
@@ -35,16 +36,23 @@ pub struct Forward {
 impl Forward {
     /// Forwards a free port of 127.0.0.1 to a port of `pod/NAME` or `service/NAME`.
     pub fn start(namespace: &str, object: &str, port: u16) -> Result<Self, Error> {
+        Self::by(("kubectl", &["port-forward", "--address=127.0.0.1"]), namespace, object, port)
+    }
+
+    fn by(
+        (program, options): (&str, &[&str]),
+        namespace: &str,
+        object: &str,
+        port: u16,
+    ) -> Result<Self, Error> {
         let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|it| it.local_addr());
         let (at, logs) = (free.context(|| "a free port".into())?, Scratch::new("rqforward")?);
         let (namespace, ports) =
             (format!("--namespace={namespace}"), format!("{}:{port}", at.port()));
         let launch = Launch {
             name: "kubectl port-forward".into(),
-            program: "kubectl".into(),
-            args: ["port-forward", "--address=127.0.0.1", &namespace, object, &ports]
-                .map(Into::into)
-                .into(),
+            program: program.into(),
+            args: options.iter().chain(&[&namespace, object, &ports]).map(Into::into).collect(),
             // kubectl may need the proxy that other programs are started without.
             env: std::env::vars()
                 .filter(|(name, _)| name.to_lowercase().ends_with("_proxy"))
@@ -76,7 +84,7 @@ impl Forward {
                     process = Process::spawn(quiet.clone()).unwrap_or(process);
                 }
                 if next.passed() {
-                    let now = unread_and_closed(at.port());
+                    let now = abandoned_at(at).unwrap_or_default();
                     if !now.is_disjoint(&before) {
                         let _ = process.signal(Signal::SIGKILL);
                     }
@@ -98,38 +106,50 @@ impl Drop for Forward {
     }
 }
 
-/// The clients of a port of 127.0.0.1 that have closed their connections, and left unread bytes.
-fn unread_and_closed(port: u16) -> BTreeSet<String> {
-    const CLOSE_WAIT: &str = "08";
-    let own = format!("{:08X}:{port:04X}", u32::from_ne_bytes(Ipv4Addr::LOCALHOST.octets()));
-    let sockets = std::fs::read_to_string("/proc/thread-self/net/tcp").unwrap_or_default();
-    let client = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [_, local, remote, CLOSE_WAIT, queues, ..] if local == own => {
-            (!queues.ends_with(":00000000")).then(|| remote.to_owned())
-        }
-        _ => None,
-    };
-    sockets.lines().filter_map(client).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_harness::clock::wait_for;
     use std::io::{Read, Write};
     use std::net::TcpStream;
+
+    /// Answers each connection with its pid, and reads nothing.
+    const DEAF: &str = "
+import os, socket, sys
+server = socket.create_server(('127.0.0.1', int(sys.argv[-1].split(':')[0])))
+print('Forwarding from', flush=True)
+clients = []
+while True:
+    clients.append(server.accept()[0])
+    clients[-1].sendall(os.getpid().to_bytes(4, 'big'))
+";
+
+    #[test]
+    fn a_kubectl_that_leaves_a_request_unread_is_replaced() {
+        let forward = Forward::by(("python3", &["-c", DEAF]), "ns", "pod/a", 1).expect("it starts");
+        let pid = || {
+            let (mut client, mut pid) = (TcpStream::connect(forward.at).ok()?, [0; 4]);
+            client.write_all(b"request").and_then(|()| client.read_exact(&mut pid)).ok()?;
+            Some(pid)
+        };
+        let first = pid().expect("it listens");
+        let other = || pid().filter(|pid| *pid != first);
+        wait_for("another process", READY_WITHIN, LOOK, other).expect("it comes");
+    }
 
     #[test]
     fn a_request_counts_from_when_its_client_has_closed_until_it_is_read() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let at = listener.local_addr().expect("its address");
+        let abandoned = || abandoned_at(at).expect("the kernel's list").len();
         let mut client = TcpStream::connect(at).expect("it listens");
         let (mut server, _) = listener.accept().expect("a connection");
         client.write_all(b"request").expect("it has room");
-        assert!(unread_and_closed(at.port()).is_empty());
+        assert_eq!(abandoned(), 0);
         drop(client);
-        let is_seen = || (unread_and_closed(at.port()).len() == 1).then_some(());
-        raftq_harness::clock::wait_for("the FIN", READY_WITHIN, LOOK, is_seen).expect("it comes");
+        let is_seen = || (abandoned() == 1).then_some(());
+        wait_for("the FIN", READY_WITHIN, LOOK, is_seen).expect("it comes");
         server.read_to_end(&mut Vec::new()).expect("the request");
-        assert!(unread_and_closed(at.port()).is_empty());
+        assert_eq!(abandoned(), 0);
     }
 }

@@ -22,6 +22,17 @@ pub fn at_port(port: u16) -> Option<SocketAddr> {
     Some(SocketAddr::new(if any { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { at.ip() }, port))
 }
 
+/// The clients that have closed their connections to this address, and left unread bytes.
+pub fn abandoned_at(at: SocketAddr) -> io::Result<BTreeSet<SocketAddr>> {
+    let mut clients = BTreeSet::new();
+    Diag::open()?.all(Proto::Tcp, &StateFlags::CLOSE_WAIT, |sock| {
+        if sock.local == Endpoint::new(at) && sock.unread > 0 {
+            clients.insert(sock.remote.socket_addr());
+        }
+    })?;
+    Ok(clients)
+}
+
 /// Lists the TCP sockets of one network namespace, and keeps it alive.
 pub struct Sockets(Diag);
 

@@ -39,6 +39,8 @@ pub(crate) struct Sock {
     pub(crate) state: u8,
     /// 0 if no process holds the socket: not accepted yet, or closed by its process.
     pub(crate) inode: u32,
+    /// The bytes that a TCP connection has received, and its process has not read. A FIN counts.
+    pub(crate) unread: u32,
     /// The cgroup v2 its process was in when it made the socket.
     pub(crate) cgroup: Option<u64>,
     v6_only: bool,
@@ -251,6 +253,7 @@ impl Sock {
             remote: end(id.destination_address, id.destination_port),
             state: header.state,
             inode: header.inode,
+            unread: header.recv_queue,
             cgroup: None,
             v6_only: false,
             measured: None,
@@ -323,7 +326,16 @@ mod tests {
     fn listener(local: &str, v6_only: bool) -> Sock {
         let local = Endpoint::new(local.parse().unwrap());
         let remote = Endpoint { addr: 0, port: 0 };
-        Sock { local, remote, state: 10, inode: 1, cgroup: None, v6_only, measured: None }
+        Sock {
+            local,
+            remote,
+            state: 10,
+            inode: 1,
+            unread: 0,
+            cgroup: None,
+            v6_only,
+            measured: None,
+        }
     }
 
     #[test]
