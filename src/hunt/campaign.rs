@@ -178,6 +178,7 @@ impl Hunt {
                 let shown = situations::of(&ended.run(), &summary.timeline);
                 let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
                 let new = state.learn(plan, &shown, lasted as f64 / 1e9);
+                state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
                 let episodes = shown.episodes.len();
                 line = format!(
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",

@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 const ELECTION_MS: u64 = 500;
 const SLOWDOWN_MAX: u64 = 5;
 
+/// A system that responds slowly counts as one whose elections take as long as so many responses.
+const RESPONSES: u64 = 20;
+
 /// The loads that an adapter supports.
 pub(super) struct Loads {
     /// A register shows a wrong read at once, and in a set no write hides one that was lost.
@@ -21,16 +24,27 @@ pub(super) struct Loads {
     set: Option<Value>,
     /// Each run has one of these.
     others: Vec<Value>,
-    /// Whether requests cross a real network, or even the API server of Kubernetes. Each timeout
-    /// then costs a new connection, so they get the rates and timeouts of a slow system.
-    pub(super) is_remote: bool,
+    pub(super) place: Place,
+}
+
+/// Where the nodes run.
+#[derive(Clone, Copy)]
+pub(super) enum Place {
+    /// raftq starts them.
+    Own,
+    /// They run already, on disks and CPUs of which nothing is known. They count as slow until
+    /// their responses are measured.
+    Running,
+    /// Requests cross a real network, or even the API server of Kubernetes. Each timeout then costs
+    /// a new connection, so they always count as slow.
+    Remote,
 }
 
 impl Loads {
     /// `None` if it supports none.
     pub(super) fn of(adapter: &Adapter) -> Option<Self> {
         let others = removals(adapter).into_iter().collect();
-        let mut loads = Self { register: None, set: None, others, is_remote: false };
+        let mut loads = Self { register: None, set: None, others, place: Place::Own };
         let supported = workloads::ALL.iter().copied().filter(|workload| {
             workload.description().is_hunted && missing(adapter, *workload, &[]).is_empty()
         });
@@ -50,8 +64,19 @@ impl Loads {
     }
 
     /// The loads of the n-th run. In a busy one, a node is often in the middle of a write.
-    pub(super) fn of_run(&self, number: usize, is_busy: bool, election_ms: u64) -> Value {
-        let election_ms = election_ms.max(u64::from(self.is_remote) * SLOWDOWN_MAX * ELECTION_MS);
+    pub(super) fn of_run(
+        &self,
+        number: usize,
+        is_busy: bool,
+        election_ms: u64,
+        response_ms: Option<u64>,
+    ) -> Value {
+        let least_ms = match (self.place, response_ms) {
+            (Place::Remote, _) | (Place::Running, None) => SLOWDOWN_MAX * ELECTION_MS,
+            _ => 0,
+        };
+        let as_election = response_ms.unwrap_or_default().saturating_mul(RESPONSES);
+        let election_ms = election_ms.max(least_ms).max(as_election);
         let slowed = |load: Option<&Value>| {
             let mut load = load?.clone();
             let election_ms = election_ms.clamp(ELECTION_MS, SLOWDOWN_MAX * ELECTION_MS);
@@ -114,12 +139,29 @@ mod tests {
     fn a_slow_system_gets_fewer_operations_except_for_the_writes_of_a_busy_run() {
         let loads = Loads::of(&Adapter::load("etcd").expect("built in")).expect("loads");
         let rates = |is_busy, election_ms| -> Vec<Value> {
-            let all = loads.of_run(0, is_busy, election_ms);
+            let all = loads.of_run(0, is_busy, election_ms, None);
             all.as_array().expect("a list").iter().map(|load| load["rate"].clone()).collect()
         };
         assert_eq!(rates(false, 100), [160, 100, 20]);
         assert_eq!(rates(false, 1000), [80, 50, 10]);
         assert_eq!(rates(false, 60_000), [32, 20, 4]);
         assert_eq!(rates(true, 1000), [80, 400, 10]);
+    }
+
+    #[test]
+    fn rates_and_timeouts_follow_the_time_of_responses() {
+        for (place, response_ms, rate, timeout) in [
+            (Place::Own, None, 160, "150ms"),
+            (Place::Own, Some(5), 160, "150ms"),
+            (Place::Own, Some(50), 80, "330ms"),
+            (Place::Own, Some(u64::MAX), 32, "2s"),
+            (Place::Running, None, 32, "830ms"),
+            (Place::Running, Some(5), 160, "150ms"),
+            (Place::Remote, Some(5), 32, "830ms"),
+        ] {
+            let loads = Loads::of(&Adapter::load("etcd").expect("built in")).expect("loads");
+            let first = &Loads { place, ..loads }.of_run(0, false, 100, response_ms)[0];
+            assert_eq!((&first["rate"], &first["timeout"]), (&rate.into(), &timeout.into()));
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
-use super::loads::Loads;
+use super::loads::{Loads, Place};
 use super::move_choice::{Chosen, Deck, MoveSelection};
 use super::moves::{FAULTS, Needs, openings};
 use super::script::Stage;
@@ -48,6 +48,7 @@ pub(super) struct Measured<'k> {
     /// The number of runs that were planned before.
     pub(super) planned: u64,
     pub(super) election_ms: Option<u64>,
+    pub(super) response_ms: Option<u64>,
     pub(super) kinds: BTreeSet<Kind>,
     /// How many episodes the run should have.
     pub(super) episodes: usize,
@@ -113,7 +114,8 @@ impl Space {
             setup["cluster"]["nodes"] = running.found.node_names().len().into();
         }
         self.loads = self.loads.as_ref().and(Loads::of(&running.adapter));
-        self.loads.iter_mut().for_each(|loads| loads.is_remote = wanted.target.is_remote);
+        let place = if wanted.target.is_remote { Place::Remote } else { Place::Running };
+        self.loads.iter_mut().for_each(|loads| loads.place = place);
         self.has_protocol = running.found.protocol().is_some();
         let is_possible = |name: &&str| {
             let needs_nothing =
@@ -203,7 +205,8 @@ impl Space {
         }
         scenario["seed"] = rng.u32(..).into();
         if let Some(loads) = &self.loads {
-            scenario["load"] = loads.of_run(number, turn == BUSY, stage.election_ms);
+            scenario["load"] =
+                loads.of_run(number, turn == BUSY, stage.election_ms, measured.response_ms);
         }
         yaml::load(scenario)?;
         Ok(plan)

@@ -7,6 +7,7 @@ use super::space::{Measured, Plan};
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use crate::wire::Kind;
 use raftq_common::Error;
+use raftq_harness::clients::Counts;
 use raftq_harness::{input, text};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -24,6 +25,9 @@ pub(super) const HELD: &str = "held";
 
 /// How many of the latest elections count for the timing.
 const ELECTIONS_MAX: usize = 200;
+
+/// The time of responses that is assumed if none has come.
+const UNANSWERED_MS: u64 = 1000;
 
 /// How many episodes the first runs have, which measure the system.
 const FIRST_EPISODES: usize = 8;
@@ -53,6 +57,9 @@ pub(super) struct State {
     /// The kinds of messages that were seen.
     kinds: BTreeSet<String>,
     elections_ms: Vec<u64>,
+    /// How long responses usually took in the last run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    response_ms: Option<u64>,
     /// How long all episodes took, in seconds.
     disturbed: f64,
     /// What version 1 had learnt about its plans, which no longer exist.
@@ -124,6 +131,7 @@ impl State {
         Measured {
             planned: self.count() + self.planned.len() as u64,
             election_ms,
+            response_ms: self.response_ms,
             kinds: Kind::ALL.into_iter().filter(|kind| self.kinds.contains(kind.word())).collect(),
             episodes,
             chosen: &mut self.chosen,
@@ -155,6 +163,14 @@ impl State {
         }
         self.elections_ms.drain(..self.elections_ms.len().saturating_sub(ELECTIONS_MAX));
         self.situations.len() - before
+    }
+
+    /// Takes in the calls of a run's loads. The quickest load counts, since some calls wait by
+    /// design.
+    pub(super) fn learn_responses<'c>(&mut self, loads: impl Iterator<Item = &'c Counts>) {
+        let answered = loads.filter(|counts| counts.totals()[0] > 0);
+        let quickest = answered.map(|counts| counts.p50_us / 1000).min();
+        self.response_ms = Some(quickest.unwrap_or(UNANSWERED_MS));
     }
 
     /// The goals that no run has reached, of those that raftq can see.
