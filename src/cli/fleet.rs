@@ -329,3 +329,23 @@ fn ended(command: &str, result: Result<(), Error>) -> ExitCode {
     status::put(&format!("raftq {command}: {error}\n"));
     ExitCode::from(ENVIRONMENT)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args as _, FromArgMatches as _};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn every_option_is_passed_on_to_another_raftq() {
+        // All at once, although some exclude each other.
+        let command = FleetArgs::augment_args(clap::Command::new("raftq"))
+            .mut_args(|arg| arg.conflicts_with(clap::builder::Resettable::Reset));
+        let options = command.get_arguments().filter_map(clap::Arg::get_long);
+        let given: BTreeSet<String> =
+            options.map(|name| format!("--{name}=1000000000ns")).collect();
+        let matches = command.no_binary_name(true).try_get_matches_from(&given).expect("valid");
+        let words = FleetArgs::from_arg_matches(&matches).expect("valid").words();
+        assert_eq!(BTreeSet::from_iter(words), given);
+    }
+}
