@@ -55,26 +55,26 @@ fn processes_are_stopped_started_paused_resumed_and_rolled() {
 #[test]
 fn members_go_and_come_back_and_leadership_moves() {
     // Each waits for the one before it, however long that takes: etcd refuses changes for some
-    // seconds after its start.
+    // seconds after its start. `for` counts from when raftq begins the fault, so that one is last.
     let rules = "
   - { name: to n1, node: n1, do: transfer, at: 100ms }
-  - { name: out and in, node: n2, do: remove, at: 1s, for: 1s }
-  - { name: replaced, node: n3, do: replace, at: 3s }
-  - { name: to n2, node: n2, do: transfer, at: 4s }
-  - { name: shorter, node: n2, do: compact, at: 5s, optional: true }
+  - { name: replaced, node: n3, do: replace, at: 1s }
+  - { name: to n3, node: n3, do: transfer, at: 2s }
+  - { name: shorter, node: n3, do: compact, at: 3s, optional: true }
+  - { name: out and in, node: n2, do: remove, at: 4s, for: 1s }
 ";
     for adapter in ["embedded", "etcd"] {
         let ran = run_text(&scenario(adapter, rules), &[]);
         assert_eq!(ran.code, Some(0), "{adapter}: {}", ran.said());
         let expected = [
             "n1 transfer done",
+            "n3 replace done",
+            "n3 transfer done",
             "n2 remove done",
             "n2 added back",
-            "n3 replace done",
-            "n2 transfer done",
         ];
         in_order(&ran.events(), &expected);
-        let offered = ran.events().contains("n2 compact done");
+        let offered = ran.events().contains("n3 compact done");
         assert_eq!(offered, adapter == "embedded", "{}", ran.said());
         let left_out = ran.said().contains("`shorter` is left out: the adapter etcd");
         assert_eq!(left_out, adapter == "etcd", "{}", ran.said());

@@ -6,6 +6,7 @@ use raftq_harness::clock::wait_for;
 use raftq_testkit::api::call;
 use raftq_testkit::experiment;
 use raftq_testkit::experiment::{LIMIT, STEP, start_text};
+use raftq_testkit::measure::count;
 use raftq_testkit::metrics::{Exposition, Prometheus, free, must_please_promtool, queries};
 use raftq_testkit::network::{Raftq, await_more};
 use raftq_testkit::probe::What;
@@ -47,6 +48,7 @@ fn what_is_measured_is_what_the_api_says_and_what_it_comes_to() {
     let raftq = Raftq::attach(&net, RULES, &["--json"]);
     let socket = socket(&raftq);
     let first = metrics(&socket);
+    let sent_before = count(&net, 0, "UdpOutDatagrams");
     // It sends requests as long as the test takes, so that some are affected by the cut.
     let mut asker = net.talk("ask", UDP, (0, 1), "--count 100000 --every 5ms --timeout 200ms");
     await_more(&mut asker, What::Answered, MANY, 0);
@@ -54,14 +56,14 @@ fn what_is_measured_is_what_the_api_says_and_what_it_comes_to() {
     let cut = metrics(&socket);
     await_more(&mut asker, What::TimedOut, 3, 0);
     drop(asker);
-    // The last request is delayed for 3 ms and then answered. The stopped client sends no more, but
-    // a packet may be in the queue while metrics are read; it is counted the next time.
+    // The last request may still be in the queue, and is answered when its delay is over.
+    let sent = count(&net, 0, "UdpOutDatagrams") - sent_before;
     let over = |all: &Exposition| {
         let came = |from, to| all.count("raftq_link_segments_total", &[("from", from), ("to", to)]);
-        came("n1", "n2") == came("n2", "n1") && all.count("raftq_held_packets", &[]) == 0
+        [came("n1", "n2"), came("n2", "n1")] == [sent; 2]
     };
-    let idle = wait_for("nothing to come any more", LIMIT, STEP, || {
-        (over(&metrics(&socket)) && over(&metrics(&socket))).then(|| metrics(&socket))
+    let idle = wait_for("all requests to be answered", LIMIT, STEP, || {
+        over(&metrics(&socket)).then(|| metrics(&socket))
     });
     let all = idle.expect("it is over");
     must_please_promtool(&["check", "metrics"], &all.text);
