@@ -65,13 +65,9 @@ impl View {
         });
         let text = self.terminal.text();
         assert_eq!(ended, Ok(Some(code)), "{text}");
-        // The last output may not have reached the screen yet.
-        let back = wait_for("the screen to be given back", LIMIT, STEP, || {
-            (!self.terminal.is_alternate()).then_some(())
-        });
-        assert!(back.is_ok() && self.terminal.is_as_before(), "{text}");
+        assert!(!self.terminal.is_alternate() && self.terminal.is_as_before(), "{text}");
         assert!(!self.terminal.hides_cursor(), "{text}");
-        self.terminal.text()
+        text
     }
 
     fn signal(&self, signal: Signal) {

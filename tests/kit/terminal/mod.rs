@@ -139,10 +139,12 @@ impl Terminal {
         pid.map_or(0, u32::cast_signed)
     }
 
-    /// None while the program runs. Then its exit code, which is none if a signal ended it.
+    /// None until the program has ended and all its output is on the screen. Then its exit code,
+    /// which is none if a signal ended it.
     pub fn ended(&mut self) -> io::Result<Option<Option<u32>>> {
         let Some(child) = &mut self.child else { return Ok(None) };
-        let status = child.try_wait()?;
+        let is_read = self.reader.as_ref().is_none_or(JoinHandle::is_finished);
+        let status = child.try_wait()?.filter(|_| is_read);
         Ok(status.map(|status| status.signal().is_none().then(|| status.exit_code())))
     }
 
