@@ -39,6 +39,7 @@ fn everywhere(test: impl Fn(&Net, Family)) {
 }
 
 fn is_sent_again(net: &Net, family: Family, what: &str, delays: bool) {
+    be_patient(net, 2);
     let (moved, ending) = damaged(net, family, what);
     moved.must_be_intact(BULK);
     // A delay acts on all segments.
@@ -49,6 +50,8 @@ fn is_sent_again(net: &Net, family: Family, what: &str, delays: bool) {
     assert_eq!(discarded(net, 1), (acted, 0), "{ending}");
     assert!(again >= acted, "{again} sent again of {acted}\n{ending}");
     let twice = count(net, 1, "TcpExtTCPDSACKOldSent") + count(net, 1, "TcpExtTCPDSACKOfoSent");
+    // The receiver counts reports, and one of them can cover all segments of a GSO packet.
+    let twice = twice.max(count(net, 0, "TcpExtTCPDSACKRecvSegs"));
     assert!(again - acted <= twice, "{again} again, {acted} damaged, {twice} twice\n{ending}");
 }
 
