@@ -56,12 +56,7 @@ for n in 1 2; do
     ip link add node$n type veth peer eth0 netns node$n
     ip link set node$n master nodes up
     groups=$(new_cgroups node$n)
-    # A node and its pods would otherwise get as much CPU as one thread of the control plane.
-    for group in $groups; do
-        [ -e "$group/cpu.shares" ] || continue
-        mkdir "$group/k8s.io"
-        echo 16384 | tee "$group/cpu.shares" >"$group/k8s.io/cpu.shares"
-    done
+    weigh_cgroups "$groups" k8s.io
     (join_cgroups "$groups" && exec nsenter --net=/run/netns/node$n unshare --cgroup --uts --mount \
         --pid --fork --mount-proc "$LABS/node.sh" $n) >node$n.log 2>&1 &
     within 10 grep . "/proc/$!/task/$!/children"

@@ -14,6 +14,7 @@ if [ "${RAFTQ_SANDBOX:-}" != inside ]; then
     groups=$(new_cgroups "raftq-lab-$$")
     trap 'kill -KILL "$lab" 2>/dev/null || true; remove_cgroups "$groups"' EXIT
     trap 'exit 130' INT TERM
+    weigh_cgroups "$groups" containers
     exec 3<&0
     (join_cgroups "$groups" && exec unshare --cgroup --uts "$LABS/../../tools/sandbox.sh" "$0" "$@") <&3 &
     lab=$!

@@ -23,6 +23,16 @@ new_cgroups() {
     done
 }
 
+# weigh_cgroups FOLDERS CHILD: gives them, and a new child, the CPU weight of 16 threads. All their
+# processes together would otherwise get as much CPU as one thread beside them.
+weigh_cgroups() {
+    for group in $1; do
+        [ -e "$group/cpu.shares" ] || continue
+        mkdir "$group/$2"
+        echo 16384 | tee "$group/cpu.shares" >"$group/$2/cpu.shares"
+    done
+}
+
 join_cgroups() { for group in $1; do echo 0 >"$group/cgroup.procs"; done; }
 
 remove_cgroups() {
