@@ -11,7 +11,7 @@ const SCENARIO: &str = "\
 cluster: { adapter: embedded }
 load: { workload: register, clients: 3, keys: 3, rate: 150, timeout: 300ms }
 seed: 3
-warm_up: 200ms
+warm_up: 1500ms
 settle: 200ms
 groups: { slow_one: }
 phases:
