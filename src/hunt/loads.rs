@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 const ELECTION_MS: u64 = 500;
 const SLOWDOWN_MAX: u64 = 5;
 
-/// A system that responds slowly counts as one whose elections take as long as so many responses.
+/// A system whose median response is slower than this is overloaded: the shortest timeout is near.
+/// It counts as one whose elections take as long as `RESPONSES` responses.
+const OVERLOADED_MS: u64 = 100;
 const RESPONSES: u64 = 20;
 
 /// The loads that an adapter supports.
@@ -75,7 +77,8 @@ impl Loads {
             (Place::Remote, _) | (Place::Running, None) => SLOWDOWN_MAX * ELECTION_MS,
             _ => 0,
         };
-        let as_election = response_ms.unwrap_or_default().saturating_mul(RESPONSES);
+        let slow_ms = response_ms.filter(|ms| *ms > OVERLOADED_MS);
+        let as_election = slow_ms.unwrap_or_default().saturating_mul(RESPONSES);
         let election_ms = election_ms.max(least_ms).max(as_election);
         let slowed = |load: Option<&Value>| {
             let mut load = load?.clone();
@@ -152,8 +155,8 @@ mod tests {
     fn rates_and_timeouts_follow_the_time_of_responses() {
         for (place, response_ms, rate, timeout) in [
             (Place::Own, None, 160, "150ms"),
-            (Place::Own, Some(5), 160, "150ms"),
-            (Place::Own, Some(50), 80, "330ms"),
+            (Place::Own, Some(100), 160, "150ms"),
+            (Place::Own, Some(120), 33, "800ms"),
             (Place::Own, Some(u64::MAX), 32, "2s"),
             (Place::Running, None, 32, "830ms"),
             (Place::Running, Some(5), 160, "150ms"),
