@@ -7,16 +7,13 @@ use raftq_harness::cluster::Cluster;
 use std::sync::Arc;
 
 /// After an interruption, kills the cluster's processes before anything waits for its clients: an
-/// operation without a response would take until its timeout.
+/// operation without a response would take until its timeout. Only for nodes that raftq started.
 pub(super) struct AbortCallsOnDrop(pub(super) Arc<Cluster>);
 
 impl Drop for AbortCallsOnDrop {
     fn drop(&mut self) {
         if interrupted() {
-            for node in 0..self.0.size() {
-                // A process that cannot be killed is gone, or is ended by the cluster's own guards.
-                let _ = self.0.kill(node);
-            }
+            self.0.kill_own();
         }
     }
 }

@@ -78,6 +78,8 @@ pub struct Cluster {
     _watchman: ExitMonitor,
     nodes: Arc<Vec<Mutex<Node>>>,
     deaths: Arc<Deaths>,
+    /// Whether the nodes ran already.
+    is_adopted: bool,
     given_up: AtomicBool,
     places: Vec<NodePlace>,
     adapter: Adapter,
@@ -124,7 +126,8 @@ impl Cluster {
         directory: &Path,
     ) -> Result<Self> {
         let parts = (Net::elsewhere(Vec::new()), Scratch::new("rqdata")?);
-        let cluster = Self::assemble(parts, places, machine, adapter, directory)?;
+        let mut cluster = Self::assemble(parts, places, machine, adapter, directory)?;
+        cluster.is_adopted = true;
         cluster.host.count_pressure();
         (0..cluster.size()).try_for_each(|i| cluster.node(i).adopt())?;
         Ok(cluster)
@@ -180,6 +183,7 @@ impl Cluster {
             _watchman: watchman,
             nodes,
             deaths,
+            is_adopted: false,
             given_up,
             places,
             adapter,
@@ -284,6 +288,14 @@ impl Cluster {
     /// Sends SIGKILL. Returns when the process is reaped and its sockets are closed.
     pub fn kill(&self, i: usize) -> Result<()> {
         self.node(i).kill()
+    }
+
+    /// Kills the nodes that raftq has started, and no others.
+    pub fn kill_own(&self) {
+        for i in (0..self.size()).filter(|_| !self.is_adopted) {
+            // A process that cannot be killed is gone, or is ended by the cluster's own guards.
+            let _ = self.kill(i);
+        }
     }
 
     /// Sends SIGSTOP. Returns when the process has stopped.
