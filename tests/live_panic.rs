@@ -47,7 +47,7 @@ fn attach_and_panic(rules: &Path) {
         secrets: None,
     };
     let mut attached = attach(Arc::new(compiled.table), &options).expect("attached");
-    assert!(attached.gaps().is_empty() && attached.guardian_pid() != 0);
+    assert!(attached.gaps(None).is_empty() && attached.guardian_pid() != 0);
     panic!("on purpose, with {} nodes attached", attached.table.nodes.len());
 }
 

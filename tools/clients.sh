@@ -15,6 +15,16 @@ has curl curl
 # The python3 in the PATH may be in a home directory that other users cannot enter.
 [ -x /usr/bin/python3 ] || install_packages python3
 
+# What the tests of gRPC and RESP call.
+if [ ! -d .tools/grpcio ]; then
+    say "setup: unpacking grpcio into .tools/grpcio"
+    begin_part .tools/grpcio
+    pip install --target "$part/root" grpcio-tools==1.71.0 grpcio-reflection==1.71.0
+    end_part "$part/root" .tools/grpcio
+fi
+# Debian's redis-server is a link to this program, and a service.
+has redis-check-rdb redis-tools
+
 lock=examples/cargo-test/Cargo.lock
 if cmp -s "$lock" .tools/clients/Cargo.lock; then exit 0; fi
 say "setup: unpacking pytest and the crates of the Rust client into .tools/clients"

@@ -7,8 +7,7 @@ cd "$(dirname "$0")/.."
 . tools/lib.sh
 seconds=$1
 shift
-[ $# -gt 0 ] || set -- rules scenario adapter packet netlink tcp embedded etcd hashicorp nats history \
-    capture
+[ $# -gt 0 ] || set -- $(basename -s .rs tests/fuzz/targets/*.rs)
 cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install --profile minimal nightly
 command -v cargo-fuzz >/dev/null || cargo install --quiet --locked cargo-fuzz
 out=${CARGO_TARGET_DIR:-target}/fuzz

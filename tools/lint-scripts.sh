@@ -25,7 +25,8 @@ for tests in examples/pytest "$more"; do
         python3 -m mypy --strict --cache-dir "$cache" clients/python/raftq "$tests"/*.py
 done
 
-if gofmt -d clients/go examples/go-test "$more" | grep .; then exit 1; fi
+if gofmt -d clients/go examples/go-test "$more" tests/systems/strangers | grep .; then exit 1; fi
+go vet tests/systems/strangers/*.go
 for module in clients/go examples/go-test; do
     (cd "$module" && go vet ./...)
 done

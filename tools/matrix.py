@@ -28,6 +28,7 @@ ADAPTERS = [
     "etcd:tls",
     "vault:current-reads",
     "consul",
+    "nomad",
     "ovsdb",
     "openraft",
     "seaweedfs",

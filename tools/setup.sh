@@ -3,32 +3,43 @@
 # nothing is missing, it is quick and does not use apt. `host` is what raftq and its own cluster need,
 # and `dist` adds what packages for other machines need. `user` (the default) adds to `host` the
 # systems that the shipped adapters start, `test` what `make test` needs as well, and `dev` what
-# all tests and lints need: a browser for the report, tshark, promtool, npm for the page's packages, podman with runc for
+# all tests and lints need: a browser for the report, promtool, npm for the page's packages, podman with runc for
 # containers (no image is downloaded), ssh with a server that is not started, and linters of scripts.
+# With --list as the second argument it only prints PACKAGE:BINARY for what it needs of apt.
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
 . tools/packages.sh
 for_whom=${1:-user}
 
-# Prints one package name per line for everything that is missing on this machine.
-missing() {
+# Prints PACKAGE:BINARY, one per line.
+wanted() {
     programs='iptables:iptables-restore nftables:nft iproute2:ip gcc:gcc make:make pkg-config:pkg-config'
     programs="$programs e2fsprogs:mkfs.ext4"
     case $for_whom in
     dist)
         programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq"
         programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
-        [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
         ;;
-    test) programs="$programs xfsprogs:mkfs.xfs curl:curl" ;;
-    dev)
-        programs="$programs chromium:chromium chromium-driver:chromedriver tshark:tshark npm:npm"
-        programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
-        programs="$programs xfsprogs:mkfs.xfs shellcheck:shellcheck openssl:openssl curl:curl"
+    test | dev)
+        programs="$programs xfsprogs:mkfs.xfs curl:curl tshark:tshark xz-utils:xz python3:python3"
+        programs="$programs binutils:readelf procps:ps"
         ;;
     esac
-    for pair in $programs; do
+    case $for_whom in
+    dev)
+        programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
+        programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
+        programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
+        ;;
+    esac
+    printf '%s\n' $programs
+}
+
+# Prints one package name per line for everything that is missing on this machine.
+missing() {
+    [ "$for_whom" != dist ] || [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
+    for pair in $(wanted); do
         command -v "${pair#*:}" >/dev/null || echo "${pair%%:*}"
     done
     # A compiler cannot link without these; the metapackage only recommends them.
@@ -59,9 +70,16 @@ need_nextest() {
         as_user micromamba create -q -y -p "$PWD/.tools/nextest" -c conda-forge --override-channels \
             "cargo-nextest>=$needed" && return
     fi
-    as_user env -u RUSTC_WORKSPACE_WRAPPER cargo install --locked --root .tools/nextest cargo-nextest
+    # Without optimisation and its updater it builds faster. The latest release needs a newer Rust.
+    as_user env -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
+        CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false cargo install --debug --locked --root .tools/nextest \
+        --no-default-features --features default-no-update cargo-nextest@0.9.114
 }
 
+if [ "${2:-}" = --list ]; then
+    wanted
+    exit
+fi
 need_cargo
 to_install=$(missing | tr '\n' ' ')
 if [ -n "$to_install" ]; then

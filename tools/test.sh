@@ -1,6 +1,7 @@
 #!/bin/sh
 # test.sh PROFILE [NEXTEST ARGS...]: builds all tests as the user, and runs one group of them. The
-# profiles are in .config/nextest.toml; `built` only builds.
+# profiles are in .config/nextest.toml; `built` only builds. With RAFTQ_BARE_PATH=1 the tests of
+# `make test` find only the binaries that its setup installs.
 set -eu
 cd "$(dirname "$0")/.."
 # shellcheck source=/dev/null
@@ -19,6 +20,12 @@ host=$(as_user rustc -vV | sed -n 's/^host: //p')
 as_user cargo metadata --format-version 1 --filter-platform "$host" >"$scratch/cargo.json"
 nextest=$(as_user sh -c 'command -v cargo-nextest')
 
+path=$PATH
+if [ "$profile" = default ] && [ -n "${RAFTQ_BARE_PATH:-}" ]; then
+    path=$scratch/bin
+    tools/bare-path.sh "$path"
+fi
+
 who=root
 [ "$profile" != rootless ] || who=user
 # Root's results do not belong into target/.
@@ -26,7 +33,7 @@ chmod -R a+rX "$scratch"
 [ "$who" = root ] || chown "${SUDO_USER:-$(id -u)}" "$scratch"
 printf '[store]\ndir = "%s"\n' "$scratch" >"$scratch/store.toml"
 code=0
-"as_$who" tools/awake.sh "$nextest" nextest run --profile "$profile" \
+"as_$who" env "PATH=$path" tools/awake.sh "$nextest" nextest run --profile "$profile" \
     --tool-config-file "raftq:$scratch/store.toml" \
     --binaries-metadata "$scratch/binaries.json" --cargo-metadata "$scratch/cargo.json" "$@" ||
     code=$?

@@ -12,6 +12,8 @@ protocol:
   calls:
     /protobuf.Raft/OnSendVoteRequest: vote_request
     /protobuf.Raft/OnSendAppendEntriesRequest: append_entries
+    /protobuf.Raft/OnSendSnapshot*: other
+    /master_pb.Seaweed/*: other
   # The first leader has term 0, which raftq takes for none. So terms are one higher than in the logs.
   all: { term: { field: 1, add: 1 } }
   vote_request: { from: 4, last: { index: 2, term: { field: 3, add: 1 } } }
@@ -21,7 +23,7 @@ protocol:
     previous: { index: 2, term: { field: 3, add: 1 } }
     commit: 4
     entries: { each: 6, index: 1, term: { field: 2, add: 1 }, hash: [3, 4] }
-  append_answer: { granted: 4, index: 2 }
+  append_answer: { granted: 4, last_index: 2 }
 
 node:
   program: &weed '{{ tool("seaweedfs/bin/weed") }}'

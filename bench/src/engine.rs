@@ -131,7 +131,7 @@ impl Hook {
     }
 
     fn cluster(self, world: &World) -> String {
-        let mut text = String::from("cluster:\n  nodes:\n");
+        let mut text = String::from("cluster:\n  optional: any\n  nodes:\n");
         let (count, port) = if self == Self::Etcd { (3, ETCD_PORT) } else { (2, PEER_PORT) };
         for (number, netns) in (1..=count).zip([&world.n1, &world.n2, &world.n3]) {
             let at = format!("\"{}.{number}:{port}\"", self.network());

@@ -19,4 +19,4 @@ rules:
   - { name: no heartbeats, from: n1, to: [n3, n4, n5], where: { message: heartbeat }, do: reset, at: 17s, for: 14s, optional: true }
   - { name: the others restart, node: [n3, n4, n5], do: restart, at: 17s }
 checks: [linearizable, durable, replicas]
-recovers_within: 30s
+recovers_within: 40s

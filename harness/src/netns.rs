@@ -189,7 +189,8 @@ impl Stack {
     pub fn new(prefix: &str) -> Result<Self> {
         need_root()?;
         let space = Namespace::new(format!("{}-lo", owner::unique(prefix)))?;
-        ip(Some(&space), "link set lo up\n")?;
+        // A queue copies at most 65,531 bytes of a packet.
+        ip(Some(&space), "link set lo mtu 65520 up\n")?;
         Ok(Self { space })
     }
 

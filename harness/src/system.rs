@@ -7,6 +7,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// One operation of a client. Keys and values are text. A key is absent if it was never written, or
@@ -185,6 +186,15 @@ impl Operation {
 }
 
 impl Request {
+    /// Its word in adapter files.
+    #[must_use]
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Extra(extra, _) => extra.word(),
+            _ => self.operation().map_or("", Operation::word),
+        }
+    }
+
     /// Whether the request changes nothing.
     #[must_use]
     pub fn only_reads(&self) -> bool {
@@ -252,6 +262,15 @@ pub enum Promise {
     Nothing,
 }
 
+impl Promise {
+    /// Whether changes take effect in the order of real time. By default they do.
+    #[must_use]
+    pub fn orders_changes(promises: &BTreeMap<Operation, Self>) -> bool {
+        let is_ordered = |change| promises.get(&change).is_none_or(|it| *it == Self::Linearizable);
+        is_ordered(Operation::Write) && is_ordered(Operation::Cas)
+    }
+}
+
 /// One client's connection to one node. It is used on one thread, which has entered the namespace
 /// of the clients. Connections are kept between operations, and calls are never repeated.
 pub trait Session: Send {
@@ -277,4 +296,6 @@ pub struct NodeStatus {
     pub member: Option<String>,
     /// The node's term.
     pub term: Option<u64>,
+    /// The beginning of its response, for errors.
+    pub response: String,
 }

@@ -81,9 +81,8 @@ fn durable_looks_at_every_workload_that_has_final_reads() {
     ] {
         says(&history(workload, calls), &format!("durable {expected}"));
     }
-    for calls in ["write x 1; read x 1", "write x 1; $read x null stale"] {
-        assert!(!judged(&history("register", calls)).contains("durable"), "{calls}");
-    }
+    assert!(!judged(&history("register", "write x 1; read x 1")).contains("durable"));
+    says(&history("register", "write x 1; $read x null stale"), "durable undecided: the final");
 }
 
 #[test]

@@ -7,10 +7,13 @@ pub mod guardian;
 pub mod node_locations;
 pub(crate) mod one_process;
 pub mod outcome;
+pub mod peer_sockets;
+pub(crate) mod peer_traffic;
 mod queues;
 pub mod remote_hosts;
 pub mod selecting;
 pub mod tls;
+pub(crate) mod unlisted_members;
 
 use crate::attach::attached::Attached;
 use crate::datapath::capture::{self, Names, Pcap};
@@ -186,6 +189,9 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
     let (mut message_reader, watcher) = open_watch(options.wire, &table)?.unzip();
+    if let Some(reader) = message_reader.as_mut().filter(|_| places.is_ok()) {
+        reader.start_program(&table)?;
+    }
     if let (Some(reader), Some(secrets)) = (&mut message_reader, &options.secrets) {
         reader.reader().decrypt(Arc::clone(secrets));
     }
@@ -196,7 +202,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
             let elsewhere = plan.elsewhere(table.nodes.len());
             let reports = reports_out.clone();
             let copies = copies::start(places, &table, elsewhere, stacks, readers, reports);
-            (Some(copies.map_err(failed)?), None)
+            (Some(copies.map_err(failed)?), selecting::all_needed(&table, &plan, options))
         }
         Err(why) => (None, Some(why)),
     };

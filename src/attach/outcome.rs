@@ -2,6 +2,8 @@
 
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::gaps::{Counter, Growth};
+use crate::attach::peer_sockets::PeerSockets;
+use crate::attach::peer_traffic::PeerTraffic;
 use crate::datapath::arrived::{Arrived, Traffic};
 use crate::engine::counters::{Count, Counters};
 use crate::engine::lateness::Lateness;
@@ -9,6 +11,7 @@ use crate::kernel::net::topology::Topology;
 use crate::packet::LinkId;
 use crate::results::capture::{Captured, Traced};
 use crate::results::gap::{Gap, Missing};
+use crate::results::obligations::{Declared, Obligations};
 use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome, Totals};
 use crate::results::run_record::RunRecord;
 use crate::results::wire_outcome::WireOutcome;
@@ -56,6 +59,8 @@ pub struct Circumstances {
     pub gaps: Vec<Gap>,
     /// When counters of missed packets grew.
     pub growth: Growth,
+    /// What sockets have shown of peer ports without packets.
+    pub sockets: PeerSockets,
     /// From when until when raftq was attached, in seconds on the rules' clock.
     pub attached_s: (f64, f64),
     /// Whether copies are read at the devices of the nodes, so that they end with a device.
@@ -83,6 +88,7 @@ impl Circumstances {
             printed: 0,
             gaps: Vec::new(),
             growth: Growth::default(),
+            sockets: PeerSockets::default(),
             attached_s: (Nanos::ZERO.seconds_since(attached.lead), seconds),
             copies_need_devices: attached.queues_all.is_none()
                 && attached.plan.topology != Topology::Bridge,
@@ -90,6 +96,13 @@ impl Circumstances {
             broken: false,
             interrupted: false,
         }
+    }
+
+    /// A gap for each node whose packets were not seen so far.
+    pub(crate) fn unseen_nodes(&self) -> Vec<Gap> {
+        let Self { table, counters, arrived, .. } = self;
+        let traffic = PeerTraffic { table, counters, arrived: arrived.as_deref() };
+        traffic.obligations(&self.sockets).into_gaps(self.attached_s)
     }
 }
 
@@ -154,9 +167,16 @@ impl Outcome {
         run.warnings.extend(warnings(&totals, count.closed.get(), lost, &rules, detached.traced));
         run.warnings.extend(detached.captured.iter().flat_map(uncaptured));
         let names: Vec<String> = run.table.nodes.iter().map(|node| node.name.clone()).collect();
-        let wire = detached.watched.as_ref().map(|ended| ended.outcome(&names));
+        let mut wire = detached.watched.as_ref().map(|ended| ended.outcome(&names));
+        if let Some(wire) = &mut wire {
+            let optional = run.table.names(run.table.optional_nodes);
+            let is_excused = |node: &str| optional.contains(&node) || was_cut_off(node, &links);
+            wire.coverage.silent_nodes.retain(|node| !is_excused(node));
+        }
         run.warnings.extend(wire.iter().filter_map(|wire| wire.unwritten.clone()));
-        let gaps = gaps(&run, &totals, lost, &rules, wire.as_ref(), detached);
+        let mut gaps = gaps(&run, &totals, lost, &rules, wire.as_ref(), detached);
+        let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, run.seconds));
+        gaps.extend(open.inspect(|gap| run.warnings.push(gap.cause.clone())));
         let record = RunRecord { gaps, ..RunRecord::default() };
         let decided = record.decide();
         Self {
@@ -309,10 +329,7 @@ fn warnings(
         "answers to held packets are missing in the trace: they came faster than they could be \
          written",
     );
-    for rule in rules {
-        warnings.extend(rule.leaky());
-        warnings.extend(rule.unmatched());
-    }
+    warnings.extend(rules.iter().filter_map(RuleOutcome::leaky));
     warnings
 }
 
@@ -325,12 +342,26 @@ impl RuleOutcome {
         })
     }
 
-    /// A rule that should have matched, but never did.
-    fn unmatched(&self) -> Option<String> {
-        let never = if self.activations == 0 { ": it never became active" } else { "" };
-        (self.matched == 0 && !self.optional)
-            .then(|| format!("rule `{}` never matched{never}", self.name))
+    /// Whether it has acted on a packet, or why not.
+    pub(crate) fn has_acted(&self) -> Result<(), String> {
+        let Self { name, activations, matched, acted, .. } = self;
+        match (activations, matched, acted) {
+            (0, 0, _) => Err(format!("rule `{name}` never matched: it never became active")),
+            (_, 0, _) => Err(format!("rule `{name}` never matched")),
+            (_, _, 0) => Err(format!("rule `{name}` matched {matched} packets, and acted on none")),
+            _ => Ok(()),
+        }
     }
+}
+
+/// A gap for each rule that had to act in so many seconds, and did not.
+pub(crate) fn idle_rules(rules: &[RuleOutcome], seconds: f64) -> Vec<Gap> {
+    let declared = |rule: &RuleOutcome| Declared::Rule(rule.name.clone());
+    let mut all: Obligations = rules.iter().filter(|rule| !rule.optional).map(declared).collect();
+    for rule in rules {
+        all.observe(&declared(rule), rule.has_acted());
+    }
+    all.into_gaps((0.0, seconds))
 }
 
 /// What is missing in the packet capture. It does not affect the verdict.
@@ -359,6 +390,12 @@ pub(crate) fn uncaptured(captured: &Captured) -> Vec<String> {
     missing
 }
 
+/// Whether rules have dropped packets to or from a node, so that it may have had nothing to respond
+/// to, or no connection.
+fn was_cut_off(node: &str, links: &[LinkOutcome]) -> bool {
+    links.iter().any(|it| (it.from == node || it.to == node) && it.dropped + it.trimmed > 0)
+}
+
 /// Everything that raftq did not see or did not do.
 fn gaps(
     run: &Circumstances,
@@ -380,8 +417,6 @@ fn gaps(
     let hosts = detached.ended.elsewhere.hosts.iter().filter_map(|host| host.lost.clone());
     let after_rules = (run.seconds, run.attached_s.1);
     gaps.extend(hosts.filter(is_new).map(|cause| Gap::new(Missing::Host, cause, after_rules)));
-    let unmatched = rules.iter().filter_map(RuleOutcome::unmatched);
-    gaps.extend(unmatched.map(|cause| Gap::new(Missing::Match, cause, (0.0, run.seconds))));
     gaps.extend(counted(Counter::Lost, Missing::Packets, lost.unseen, LOST));
     let flushed = (lost.flushed > 0).then(|| format!("{} {FLUSHED}", lost.flushed));
     gaps.extend(flushed.map(whole_run(Missing::Packets)));
@@ -395,6 +430,6 @@ fn gaps(
     gaps.extend(counted(Counter::Unreported, Missing::Events, unreported, UNREPORTED));
     let not_copied = totals.not_copied.unwrap_or_default();
     gaps.extend(counted(Counter::NotCopied, Missing::Messages, not_copied, NOT_COPIED));
-    gaps.extend(wire.and_then(WireOutcome::gap).map(whole_run(Missing::Messages)));
+    gaps.extend(wire.iter().flat_map(|wire| wire.coverage.gaps(run.attached_s)));
     gaps
 }

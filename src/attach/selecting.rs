@@ -11,6 +11,7 @@ use crate::datapath::arrived::{Arrived, Traffic};
 use crate::datapath::copies::Place;
 use crate::datapath::mailbox::Order;
 use crate::datapath::monitor::MessageReader;
+use crate::datapath::monitor::counts::Tally;
 use crate::engine::counters::Count;
 use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables::{self, Prepared};
@@ -30,12 +31,14 @@ use std::sync::Arc;
 pub(crate) const AHEAD: Nanos = Nanos::from_millis(500);
 
 /// Why all packets have to be queued. `None` if a selection is possible.
-fn all_needed(table: &Table, plan: &Plan, options: &Options<'_>) -> Option<String> {
+pub(super) fn all_needed(table: &Table, plan: &Plan, options: &Options<'_>) -> Option<String> {
     let drops_unknown =
         table.unattributed == Unattributed::Drop && plan.sites.iter().any(|site| site.shared);
     let by_queue = (options.queue == QueueKind::Nfq).then_some("--queue nfq");
     let by_sender = drops_unknown.then_some("`unattributed: drop`");
-    let why = options.inline.or(by_queue).or(by_sender).map(str::to_owned);
+    // Copies have the fragments of a large datagram, and the queue has all of it.
+    let by_protocol = table.protocol.filter(|it| it.quirks.has_datagrams).map(|_| "`framing: udp`");
+    let why = options.inline.or(by_queue).or(by_sender).or(by_protocol).map(str::to_owned);
     let by_rule = || {
         let (rule, why) = table.needs_all_links()?;
         Some(format!("rule \"{rule}\": {}", why.why()))
@@ -52,7 +55,8 @@ pub(super) fn places(
     plan: &Plan,
     options: &Options<'_>,
 ) -> Result<Vec<Place>, String> {
-    if let Some(why) = all_needed(table, plan, options) {
+    // A decoder program reads copies, also if all packets are queued.
+    if let Some(why) = all_needed(table, plan, options).filter(|_| !table.has_decoder_program()) {
         return Err(why);
     }
     // To read messages, or to capture everything.
@@ -85,7 +89,7 @@ impl Attached {
 
     /// Selects what the first table needs, in rules that are not installed yet.
     pub(super) fn select_first(&mut self, prepared: &mut [Prepared], options: &Options<'_>) {
-        if self.copies.is_none() {
+        if self.queues_all.is_some() {
             return;
         }
         let (links, _) = self.needed(&self.table, Nanos::ZERO, Nanos::ZERO);
@@ -189,7 +193,7 @@ impl Attached {
             links.add(selected.iter());
             self.select(links)?;
         }
-        if needs_messages && !self.listens {
+        if needs_messages && !self.listens && !table.has_decoder_program() {
             self.listen(table)?;
         }
         Ok(())
@@ -202,6 +206,19 @@ impl Attached {
         self.order(Order::Listen(Box::new((MessageReader::alone(table, protocol), known))))?;
         self.listens = true;
         Ok(())
+    }
+
+    /// Lets the terms of leaders begin again, if all nodes have lost their data.
+    pub(crate) fn follow_wipes(&self) -> Result<(), Error> {
+        if self.tally().is_some_and(Tally::take_wiped) { self.all_wiped() } else { Ok(()) }
+    }
+
+    /// Passes on to each reader of leaders that all nodes have lost their data.
+    pub(crate) fn all_wiped(&self) -> Result<(), Error> {
+        if let Some(copies) = &self.copies {
+            copies.all_wiped();
+        }
+        self.order(Order::AllWiped)
     }
 
     /// The traffic of a link so far.

@@ -3,7 +3,7 @@
 //! The verdict loop announces a session when its `ClientHello` passes, which is before its secrets
 //! exist. Only secrets of announced sessions are kept, and only until their keys are derived.
 
-use crate::kernel::process::go_probe::{GoSecrets, Probe, key_log_offset};
+use crate::kernel::process::go_probe::{Function, GoSecrets, Probe, key_log_function};
 use crate::wire::tls::{Label, Random, Secret, Secrets, key_log};
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -47,6 +47,7 @@ impl Logs {
     fn read_new_lines(&mut self) {
         let mut buffer = [0; 8 << 10];
         for log in &mut self.all {
+            let before = log.at;
             while let Ok(len @ 1..) = log.file.read_at(&mut buffer, log.at) {
                 let end = buffer[..len].iter().rposition(|byte| *byte == b'\n').map(|at| at + 1);
                 let Some(end) = end.or((len == buffer.len()).then_some(len)) else { break };
@@ -60,7 +61,7 @@ impl Logs {
                 }
                 log.at += end as u64;
             }
-            if let (true, Ok(len @ 1..)) = (log.is_own, i64::try_from(log.at)) {
+            if let (true, Ok(len @ 1..)) = (log.is_own && log.at > before, i64::try_from(log.at)) {
                 let erase =
                     FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
                 let _ = fallocate(&log.file, erase, 0, len);
@@ -71,8 +72,8 @@ impl Logs {
 
 #[derive(Debug, Default)]
 struct Probes {
-    /// The offset of the function in each binary, by device and inode.
-    offsets: BTreeMap<(u64, u64), Option<u64>>,
+    /// The function in each binary, by device and inode.
+    functions: BTreeMap<(u64, u64), Result<Option<Function>, String>>,
     /// By process and binary.
     active: BTreeMap<(u32, (u64, u64)), Probe>,
 }
@@ -126,12 +127,13 @@ impl PeerSecrets {
         // A process that has ended has no binary.
         let Ok(info) = fs::metadata(&path) else { return Ok(false) };
         let (file, mut probes) = ((info.dev(), info.ino()), lock(&self.probes));
-        let offset =
-            *probes.offsets.entry(file).or_insert_with(|| key_log_offset(&path).ok().flatten());
-        let Some(offset) = offset else { return Ok(false) };
+        let find = || key_log_function(&path).map_err(|e| format!("{}: {e}", path.display()));
+        let Some(function) = probes.functions.entry(file).or_insert_with(find).clone()? else {
+            return Ok(false);
+        };
         probes.active.retain(|(pid, _), _| Stat::of(*pid).is_some());
         if let std::collections::btree_map::Entry::Vacant(free) = probes.active.entry((pid, file)) {
-            let probe = self.go.as_ref().map_err(String::clone)?.probe(pid, &path, offset);
+            let probe = self.go.as_ref().map_err(String::clone)?.probe(pid, &path, function);
             free.insert(probe.map_err(|e| format!("process {pid} cannot be probed ({e})"))?);
         }
         Ok(true)
@@ -165,6 +167,13 @@ impl Secrets for PeerSecrets {
         })
     }
 
+    fn discard_others(&self) {
+        let mut logs = lock(&self.logs);
+        if logs.all.iter().any(|log| log.is_own) {
+            logs.read_new_lines();
+        }
+    }
+
     fn forget(&self, session: &Random) {
         let keeps = lock(&self.logs).kept.as_ref().is_some_and(|kept| kept.len() < KEPT_MAX);
         for (label, _) in Label::ALL.into_iter().filter(|_| keeps) {
@@ -174,5 +183,25 @@ impl Secrets for PeerSecrets {
         }
         self.go.iter().for_each(|go| go.forget(session));
         lock(&self.logs).expected.retain(|it| it.0 != *session);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::Nanos;
+    use crate::wire::{Reader, protocols};
+    use std::sync::Arc;
+
+    #[test]
+    fn secrets_of_other_sessions_are_erased_without_a_handshake_of_peers() {
+        let secrets = Arc::new(PeerSecrets::new(false));
+        let path = secrets.own_key_log().expect("a key log");
+        let line = key_log::line(&[1; 32], Label::Master, &Secret::new(&[7; 48]).expect("one"));
+        fs::write(&path, &line).expect("it is written");
+        let mut reader = Reader::new(protocols::etcd::PROTOCOL, &[]);
+        reader.decrypt(secrets);
+        reader.catch_up(Nanos::ZERO, Nanos::ZERO, &mut |_, _, _, _| ());
+        assert_eq!(fs::read(&path).expect("it is open"), vec![0; line.len()]);
     }
 }

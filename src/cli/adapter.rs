@@ -2,7 +2,7 @@
 
 use super::failed;
 use crate::control::status;
-use crate::experiment::loads;
+use crate::experiment::{leader, loads};
 use crate::kernel::process::rootless;
 use crate::results::directory::Reserved;
 use crate::results::outcome::BAD_INPUT;
@@ -50,32 +50,41 @@ fn check(name: &str) -> Result<bool, Error> {
     let directory = directory.path();
     line("logs", &directory.join("nodes").display().to_string());
     let adapter = adapter.with_logs(directory).with_disk(None, &[]);
-    let options = Options { nodes: 3, topology: Topology::Namespaces, directory: directory.into() };
+    let nodes = adapter.usual_size();
+    let options = Options { nodes, topology: Topology::Namespaces, directory: directory.into() };
     let (mut works, mut missing, mut is_right) = (BTreeSet::new(), Vec::new(), true);
-    let tried = Cluster::start(&adapter, &options).and_then(|cluster| {
-        let program = cluster.program()?;
-        line(
-            "works",
-            &format!("3 nodes of {} follow a leader", program.version.unwrap_or(program.path)),
-        );
-        cluster.try_adapter(&mut |(what, result)| match result {
-            Some(Ok(())) => {
-                line("works", &what);
-                works.extend(what.split(", ").map(str::to_owned));
-            }
-            Some(Err(why)) => {
-                line("FAILS", &format!("{what}: {why}"));
-                is_right = false;
-            }
-            None => missing.push(what),
-        })
-    });
+    let mut failing = Vec::new();
+    let tried =
+        Cluster::start(&adapter.clone().with_protocol(None), &options).and_then(|cluster| {
+            let program = cluster.program()?;
+            let state =
+                if cluster.roles().source().is_some() { "follow a leader" } else { "listen" };
+            let version = program.version.unwrap_or(program.path);
+            line("works", &format!("{nodes} nodes of {version} {state}"));
+            line("leader", leader::source(adapter.leader_source()));
+            cluster.try_adapter(&mut |(what, result)| match result {
+                Some(Ok(())) => {
+                    line("works", &what);
+                    works.extend(what.split(", ").map(str::to_owned));
+                }
+                Some(Err(why)) => {
+                    line("FAILS", &format!("{what}: {why}"));
+                    failing.push(what);
+                    is_right = false;
+                }
+                None => missing.push(what),
+            })
+        });
     adapter.erase_secrets(directory)?;
     tried?;
+    for path in adapter.not_found().iter().filter(|it| !failing.contains(&it.path)) {
+        line("FAILS", &path.cause);
+        is_right = false;
+    }
     for unmatched in adapter.unmatched() {
         line("warning", &unmatched.to_string());
     }
-    missing.extend(adapter.protocol().is_none().then(|| "protocol".to_owned()));
+    missing.extend(adapter.protocol().is_none().then(|| "protocol (a hunt finds it)".to_owned()));
     line("missing", &if missing.is_empty() { "nothing".into() } else { missing.join("; ") });
     allowed(&adapter, &works);
     Ok(is_right)
@@ -109,7 +118,8 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
     line("scenarios", &list(possible.map(|(name, _)| name.as_str()).collect()));
     let of_admin = ["transfer", "add", "compact", "defragment", "add_learner", "promote"];
     let mut faults = vec!["all on packets and hosts"];
-    faults.extend(adapter.protocol().map(|_| "all on messages"));
+    faults
+        .extend(adapter.protocol().filter(|it| !it.quirks.has_program).map(|_| "all on messages"));
     faults.extend(works.contains("kill and restart").then_some("kill, pause, restart"));
     faults.extend(of_admin.into_iter().filter(|it| works.contains(*it)));
     faults.extend(works.contains("add").then_some("remove, replace"));

@@ -18,16 +18,19 @@ use crate::control::{self, Run, status};
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
 use crate::datapath::monitor;
 use crate::discover::survey::Seen;
+use crate::discover::{member_states, pinned};
+use crate::experiment::verdict::adapter_paths;
 use crate::fleet;
 use crate::fleet::controller::Fleet;
 use crate::kernel::firewall::restore::Flavour;
 use crate::nemesis::Hosted;
-use crate::nemesis::allowed_faults::Reach;
+use crate::nemesis::allowed_faults::{Reach, check_reversible};
 use crate::nemesis::discovered::Found;
-use crate::nemesis::foreign_processes::Signalled;
-use crate::nemesis::host::{Host, PacketsOnly};
+use crate::nemesis::host::Host;
+use crate::nemesis::permission::FaultFlags;
 use crate::results::directory::is_free;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, VIOLATED};
+use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, UNDECIDED, VIOLATED};
+use crate::results::ownership;
 use crate::results::summary;
 use crate::rules::{Inputs, SetArg, Source, Table};
 use crate::time::Nanos;
@@ -50,10 +53,8 @@ pub(super) struct Target {
     /// Adapter by which the nodes are asked who leads: a name in adapters/, or a file
     #[arg(long, value_name = "NAME")]
     adapter: Option<String>,
-    /// Allow rules to kill, crash, stop, pause and resume the nodes' processes, to change their
-    /// clocks and limits, and to run commands. Of ended nodes, raftq starts only containers again
-    #[arg(long)]
-    allow_process_faults: bool,
+    #[command(flatten)]
+    allows: FaultFlags,
     /// Set the nodes of a group (repeatable)
     #[arg(long = "set", value_name = "NAME=NODE,...", value_parser = SetArg::parse)]
     sets: Vec<SetArg>,
@@ -166,6 +167,19 @@ fn wire_max(text: &str) -> Result<u64, String> {
 }
 
 impl AttachArgs {
+    /// Rejects an output that is one of the input files.
+    fn refuse_overwriting(&self) -> Result<(), Error> {
+        let file = |path: &PathBuf| path.canonicalize().ok().filter(|path| path.is_file());
+        let adapter = self.target.adapter.as_ref().map(PathBuf::from);
+        let inputs = [&self.rules, &self.target.cluster, &adapter];
+        let inputs: Vec<_> = inputs.into_iter().flatten().filter_map(file).collect();
+        let outputs = [&self.trace, &self.pcap, &self.wire].into_iter().flatten();
+        outputs.filter_map(file).find(|path| inputs.contains(path)).map_or(Ok(()), |path| {
+            let why = format!("{} is an input, and would be overwritten", path.display());
+            Err(Error::input_with_hint(why, "name another file for the output"))
+        })
+    }
+
     /// Why all packets have to be queued, if they have to.
     fn inline(&self) -> Option<&'static str> {
         let reasons = [
@@ -179,9 +193,28 @@ impl AttachArgs {
 
 /// Attaches, and prints the result.
 pub(super) fn run(args: &AttachArgs) -> ExitCode {
-    match perform(args, |table, run| control::run(table, &run)) {
+    for path in [&args.trace, &args.pcap, &args.wire].into_iter().flatten() {
+        ownership::expect_file(path);
+    }
+    let mut nodes = Vec::new();
+    let came = perform(args, |table, run| {
+        nodes.clone_from(&table.nodes);
+        let is_found = args.target.is_given() || nodes.iter().any(|it| it.container().is_some());
+        if is_found && !args.quiet {
+            status::put(&format!("raftq: {}\n", pinned::plan(&table)));
+        }
+        control::run(table, &run)
+    });
+    match came {
         Ok(came) => {
             let printed = came.result.as_ref().map_or(0, |outcome| outcome.printed);
+            let states = match &came.found {
+                _ if args.quiet => None,
+                Some(found) => Some(found.states()),
+                None if args.fleet.is_given() => None,
+                None => member_states::of_containers(&nodes),
+            };
+            status::put(&states.unwrap_or_default());
             came.finish(printed, args.json)
         }
         Err(code) => code,
@@ -192,6 +225,7 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
 struct AttachOutcome {
     result: Result<Outcome, Error>,
     session: Option<Session>,
+    found: Option<Arc<Found>>,
 }
 
 /// Reads all files, and calls `go` to attach. Earlier errors are printed.
@@ -200,6 +234,7 @@ fn perform(
     go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Error>,
 ) -> Result<AttachOutcome, ExitCode> {
     let color = status::color();
+    args.refuse_overwriting().map_err(|e| super::failed(&e))?;
     let asked = discovery::find(args)?;
     let found = asked.found.clone();
     let read = || discovery::read(args, &asked);
@@ -226,22 +261,16 @@ fn perform(
         .map_err(|e| super::failed(&e))?;
     let is_described = table.protocol.is_some_and(|it| it.quirks.is_described);
     let session = open(args, &inputs, &table, found.as_ref())?;
-    let signalled = |found: Option<Arc<Found>>| -> Arc<dyn Host> {
-        match &fleet {
-            Some(fleet) => fleet.acting(found),
-            None => Arc::new(Signalled::new(found, &table.faults)),
-        }
-    };
-    let host: Option<(Arc<dyn Host>, Reach)> = match (args.target.allow_process_faults, &found) {
-        (true, _) => Some((signalled(found.clone()), Reach::of_foreign(&table.nodes))),
-        (false, Some(found)) => Some((Arc::<Found>::clone(found), Reach::Nothing)),
-        // Without `--attach`, the leader is known only from messages on the
-        // wire.
-        (false, None) => Some((Arc::new(PacketsOnly), Reach::Nothing)),
-    };
-    let host = host.map(|(host, reach)| Hosted { host, reach });
+    let allows = args.target.allows;
+    let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
+    let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults);
+    let reach = allows.permission().map_or(Reach::Nothing, |_| Reach::of_foreign(&table.nodes));
+    let host = Some(Hosted { host: Arc::new(host), reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
-        Some(fleet) => fleet.attach(table, options),
+        // Only now can the agents be asked.
+        Some(fleet) => fleet.attach(table, options).and_then(|it| {
+            check_reversible(&it.table, it.table.members(), &foreign, allows).map(|()| it)
+        }),
         None => crate::attach::attach(table, options)
             .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
     };
@@ -263,7 +292,13 @@ fn perform(
                 FlavourArg::Legacy => Flavour::Legacy,
             }),
             trace: args.trace.as_deref(),
-            pcap: pcap.map(|path| Pcap { path, all, max: args.capture_max, title: &title }),
+            pcap: pcap.map(|path| Pcap {
+                path,
+                all,
+                is_survey: false,
+                max: args.capture_max,
+                title: &title,
+            }),
             wire: wire.or(args.wire.as_deref().map(|it| monitor::Copy::File(it, None))),
             inline: args.inline(),
             local: None,
@@ -288,13 +323,20 @@ fn perform(
     if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
         fleet.collect(outcome);
     }
+    if let (Some(found), Ok(outcome)) = (&found, &mut result) {
+        outcome.gaps.extend(adapter_paths::gaps(&found.not_found(), (0.0, outcome.seconds)));
+    }
     if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {
         let term = |node: usize| found.reports().get(node).copied().flatten()?.term;
         let claim = found.leader().map(|node| (names[node].as_str(), term(node)));
         outcome.wire.iter_mut().for_each(|wire| wire.compare(claim));
     }
     let result = result.and_then(|outcome| reading.finish().map(|()| outcome));
-    Ok(AttachOutcome { result: result.map(|outcome| outcome.judged(found.is_none())), session })
+    Ok(AttachOutcome {
+        result: result.map(|outcome| outcome.judged(found.is_none() || asked.cluster.is_none())),
+        session,
+        found,
+    })
 }
 
 impl AttachOutcome {
@@ -313,6 +355,12 @@ impl AttachOutcome {
         };
         for warning in &outcome.warnings[printed..] {
             status::put(&format!("raftq: warning: {warning}\n"));
+        }
+        let is_new = |why: &&String| outcome.warnings.iter().all(|it| !why.contains(it));
+        if let Some(why) = outcome.why.as_ref().filter(is_new)
+            && outcome.exit_code == UNDECIDED
+        {
+            status::put(&format!("raftq: undecided: {why}\n"));
         }
         let mut text = if json {
             serde_json::to_string_pretty(&outcome).unwrap_or_default() + "\n"

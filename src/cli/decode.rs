@@ -43,6 +43,7 @@ pub(super) struct ReadingArgs {
 pub(super) fn run(args: &DecodeArgs) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     let decoded = protocol(&args.protocol).and_then(|protocol| {
+        let (protocol, _program) = crate::datapath::decoder_program::start(protocol, false)?;
         let recording =
             Recording::open(&args.pcap, args.reading.port, args.reading.key_log.as_deref())?;
         decode(&recording, protocol, &mut |line| {

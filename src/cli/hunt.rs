@@ -96,7 +96,7 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     let words: Vec<&str> =
         name.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).take(12).collect();
     // With a running cluster, `--fleet` is passed on to each run instead of spreading the runs.
-    let running = args.running.wanted(args.fleet.is_given());
+    let running = args.running.wanted(args.fleet.is_given(), true);
     let hunt = Hunt {
         out: args.out.unwrap_or_else(|| Path::new("runs").join(words.join("-"))),
         target: args.target,

@@ -2,7 +2,7 @@
 //! mean.
 
 use crate::control::status;
-use crate::discover::names::Offline;
+use crate::discover::offline::Offline;
 use crate::experiment::{repeat, verdict};
 use crate::fleet;
 use crate::nemesis::allowed_faults::Reach;
@@ -11,6 +11,7 @@ use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
 use crate::scenario::{self, Replacements, Scenario};
 use raftq_bus::Access;
 use raftq_harness::adapter::{Adapter, of_scenario};
+use raftq_harness::text::shown;
 use serde_json::json;
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -112,10 +113,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         if scenario::is_scenario(&inputs.rules) {
             return rehearse(inputs.rules, path, sets).and_then(rules);
         }
-        Inputs { sets, locator: Some(Arc::new(Offline)), ..inputs }
-            .compile()
-            .and_then(attachable)
-            .and_then(rules)
+        compile_offline(&Inputs { sets, ..inputs }).and_then(attachable).and_then(rules)
     };
     let files = args.files.iter().map(PathBuf::as_path);
     let results: Vec<(&Path, Result<Valid, Report>)> = files
@@ -153,6 +151,25 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
     print(&out, failed)
 }
 
+/// Compiles rules without asking Kubernetes, for the smallest usual number of pods that fits them.
+fn compile_offline(inputs: &Inputs) -> Result<Compiled, Report> {
+    let cluster = inputs.cluster.as_ref().map_or("", Source::text);
+    let text = format!("{}\n{cluster}\n{:?}", inputs.rules.text(), inputs.sets);
+    let compile = |pods| {
+        let offline = Arc::new(Offline::new(&text, pods));
+        let inputs = Inputs { locator: Some(Arc::<Offline>::clone(&offline)), ..inputs.clone() };
+        (inputs.compile(), offline.assumed().map(|pods| pods.join(", ")))
+    };
+    let mut first = compile(3);
+    if matches!(first, (Err(_), Some(_))) {
+        first = [5, 7].into_iter().map(compile).find(|it| it.0.is_ok()).unwrap_or(first);
+    }
+    if let Some(pods) = first.1 {
+        status::put(&format!("raftq: assuming the pods {}; lint asks no cluster\n", shown(&pods)));
+    }
+    first.0
+}
+
 /// Refuses faults of disks, which a cluster that is running already cannot have.
 fn attachable(compiled: Compiled) -> Result<Compiled, Report> {
     let of_hosts = compiled.table.faults.iter().filter(|fault| fault.host.is_some());
@@ -168,24 +185,26 @@ enum Valid {
     Adapter(String),
 }
 
-/// Whether a text is an adapter. No other file has operations, and every adapter does.
+/// Whether a text is an adapter. No other file has these keys.
 fn is_adapter(source: &Source) -> bool {
-    source.text().lines().any(|line| line.starts_with("operations:"))
+    source.text().lines().any(|line| line.starts_with("node:") || line.starts_with("operations:"))
 }
 
 fn load(path: &Path) -> Result<String, Report> {
     let adapter = Adapter::load(&path.display().to_string())
         .map_err(|e| Report::without_place(vec![Diagnostic::error(e.to_string())]))?;
     let names = adapter.promises().into_keys().map(|one| format!("{one:?}").to_lowercase());
-    Ok(names.collect::<Vec<_>>().join(", "))
+    let names: Vec<_> = names.collect();
+    Ok(if names.is_empty() { "no operation".into() } else { names.join(", ") })
 }
 
 /// Compiles the rules of a scenario for the nodes that it will start.
 fn rehearse(scenario: Source, path: &Path, sets: Vec<SetArg>) -> Result<Compiled, Report> {
     let replace = Replacements { sets, ..Replacements::default() };
-    let (scenario, _) = Scenario::from_source(scenario, path, &replace)?;
-    let adapter = Adapter::load(&of_scenario(&scenario.adapter, path));
-    let adapter = adapter.map_err(|e| scenario.refuse_adapter(&e.to_string()))?;
+    let (mut scenario, _) = Scenario::from_source(scenario, path, &replace)?;
+    scenario.adapter = of_scenario(&scenario.adapter, path);
+    let adapter = scenario.load_adapter().map_err(|e| scenario.refuse_adapter(&e.to_string()))?;
+    scenario.check_adapter(&adapter)?;
     scenario.rehearse(adapter.protocol())
 }
 

@@ -27,6 +27,7 @@ mod welcome;
 use crate::attach::guardian;
 use crate::control::status;
 use crate::results::outcome::BAD_INPUT;
+use crate::results::ownership;
 use clap::{CommandFactory, Parser, Subcommand};
 use log::LevelFilter;
 use std::io::{self, IsTerminal};
@@ -130,6 +131,14 @@ pub fn main() -> ExitCode {
         // It warns of each operation that a file system leaves to the kernel.
         .filter_module("fuser", LevelFilter::Off)
         .init();
+    let code = dispatch();
+    for warning in ownership::hand_over() {
+        status::put(&format!("raftq: warning: {warning}\n"));
+    }
+    code
+}
+
+fn dispatch() -> ExitCode {
     match Cli::try_parse() {
         Ok(Cli { command: Some(Command::Cut(args)), .. }) => attach::cut(args),
         Ok(Cli { command: Some(Command::Exec(args)), .. }) => exec::run(&args),

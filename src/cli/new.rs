@@ -8,8 +8,10 @@ use crate::discover::names::Names;
 use crate::discover::survey;
 use crate::nemesis::discovered::target::Target;
 use crate::results::outcome::ENVIRONMENT;
+use crate::results::ownership;
 use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
+use raftq_harness::text::shown;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::PathBuf;
@@ -17,7 +19,27 @@ use std::process::ExitCode;
 
 const RULES: &str = include_str!("new/rules.yaml");
 const SCENARIO: &str = include_str!("new/scenario.yaml");
-const ADAPTER: &str = include_str!("new/adapter.yaml");
+
+/// How clients call a system.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Client {
+    Http,
+    Grpc,
+    Resp,
+    Command,
+}
+
+impl Client {
+    fn adapter(self) -> String {
+        let operations = match self {
+            Self::Http => include_str!("new/adapter/http.yaml"),
+            Self::Grpc => include_str!("new/adapter/grpc.yaml"),
+            Self::Resp => include_str!("new/adapter/resp.yaml"),
+            Self::Command => include_str!("new/adapter/command.yaml"),
+        };
+        [include_str!("new/adapter/node.yaml"), operations].concat()
+    }
+}
 
 /// Write a commented file to start from.
 #[derive(Clone, Debug, clap::Args)]
@@ -45,15 +67,18 @@ enum FileKind {
         /// The file to write
         #[arg(default_value = "scenario.yaml")]
         file: PathBuf,
-        /// The system to test
-        #[arg(long, value_name = "NAME", default_value = "embedded")]
-        adapter: String,
+        /// The system to test [default: the one that runs on this host, or embedded]
+        #[arg(long, value_name = "NAME")]
+        adapter: Option<String>,
     },
     /// The adapter of your own Raft system
     Adapter {
         /// The file to write
         #[arg(default_value = "adapter.yaml")]
         file: PathBuf,
+        /// How clients call it
+        #[arg(long, value_name = "HOW", default_value = "http", ignore_case = true)]
+        client: Client,
     },
     /// The description of its protocol, proposed from its messages
     Protocol(protocol::ProtocolArgs),
@@ -70,8 +95,9 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
                 Err(error) => return super::failed(&error),
             }
         }
-        FileKind::Scenario { file, adapter } => (file, with_adapter(adapter)),
-        FileKind::Adapter { file } => (file, ADAPTER.to_owned()),
+        FileKind::Scenario { file, adapter: Some(adapter) } => (file, with_adapter(adapter)),
+        FileKind::Scenario { file, adapter: None } => (file, scenario_for_this_host()),
+        FileKind::Adapter { file, client } => (file, client.adapter()),
         FileKind::Protocol(args) if args.file.exists() => (&args.file, String::new()),
         FileKind::Protocol(args) => match protocol::text(args) {
             Ok(text) => (&args.file, text),
@@ -79,6 +105,7 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
         },
     };
     let name = file.display().to_string();
+    ownership::expect_file(file);
     let written = File::create_new(file)
         .and_then(|mut file| file.write_all(text.replace("THIS_FILE", &name).as_bytes()));
     match written {
@@ -138,6 +165,18 @@ fn with_cluster(cluster: &str) -> String {
         .replace("\nrules:\n", "\ngroups:\n  victim: random\n\nrules:\n")
 }
 
+/// The scenario for the cluster that [`for_this_host`] finds.
+fn scenario_for_this_host() -> String {
+    let seen = survey::all().first().map(|seen| (seen.adapter, seen.options()));
+    let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?)));
+    let Some((adapter, options)) = seen.or_else(own) else { return with_adapter("embedded") };
+    let options = shown(&options);
+    status::put(&format!("raftq: found {adapter}; `raftq run` uses it with {options}\n"));
+    let running =
+        format!("run THIS_FILE\n#   sudo raftq run THIS_FILE {options} --allow-process-faults\n");
+    with_adapter(adapter).replacen("run THIS_FILE\n", &running, 1)
+}
+
 /// The scenario, for another system.
 fn with_adapter(name: &str) -> String {
     // A JSON string is also a YAML string.
@@ -180,8 +219,10 @@ mod tests {
         assert_eq!((scenario.adapter.as_str(), warnings.render(false).as_str()), ("etcd:v3.5", ""));
         let directory = tempfile::tempdir().expect("a directory");
         let adapter = directory.path().join("adapter.yaml");
-        std::fs::write(&adapter, ADAPTER).expect("a file");
-        let adapter = Adapter::load(&adapter.display().to_string()).expect("a valid adapter");
-        assert_eq!(adapter.promises().len(), 2);
+        for client in <Client as clap::ValueEnum>::value_variants() {
+            std::fs::write(&adapter, client.adapter()).expect("a file");
+            let adapter = Adapter::load(&adapter.display().to_string()).expect("a valid adapter");
+            assert_eq!(adapter.promises().len(), 2);
+        }
     }
 }

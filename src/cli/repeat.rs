@@ -27,6 +27,9 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
             return ExitCode::from(ENVIRONMENT);
         }
     };
+    if let Some(running) = first.running.as_ref().filter(|_| !job.quiet) {
+        status::put(&format!("raftq: {}\n", running.announcement()));
+    }
     let mut runner = ClusterRunner { first, quiet: job.quiet, job };
     let repeat = match repeat::repeat(&plan, &mut runner) {
         Ok(repeat) => repeat,
@@ -102,6 +105,10 @@ impl Runner for ClusterRunner {
         };
         let took = clock::now_ns().saturating_sub(began);
         Attempt { result, took, interrupted: network_ended || interrupted() }
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.job.running.as_ref()?.budget.ends_series()
     }
 
     fn ended(&mut self, so_far: &Repeat) {

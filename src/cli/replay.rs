@@ -61,6 +61,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         repeats: Some(args.run.display().to_string()),
         trace: recipe.trace || args.trace,
         capture: (args.capture.unwrap_or(recipe.capture), args.capture_max),
+        is_survey: false,
         writes_tls_keys: false,
         listen: None,
         budget: args.budget,

@@ -7,6 +7,7 @@ use crate::kernel::terminal::color;
 use crate::report;
 use crate::report::compare::Comparison;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
+use crate::results::ownership;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io};
@@ -66,6 +67,7 @@ fn several(args: &ReportArgs) -> ExitCode {
     if let Some(path) = &args.html {
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let page = comparison.html(directory.unwrap_or(Path::new(".")));
+        ownership::expect_file(path);
         if let Err(e) = fs::write(path, page) {
             status::put(&format!("raftq: {}: {e}; name another file by --html\n", path.display()));
             return ExitCode::from(ENVIRONMENT);

@@ -41,6 +41,8 @@ pub(super) struct RunArgs {
 
 /// Options of `raftq run`, which `raftq demo` has, too.
 #[derive(Clone, Debug, clap::Args)]
+// In a running cluster, agents have no adapter with which they could call.
+#[command(mut_arg("spread_clients", |it| it.conflicts_with("running")))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct RunOptions {
     /// Use this adapter instead of the scenario's: a name in adapters/ or a file, with variants as
@@ -90,6 +92,9 @@ pub(super) struct RunOptions {
     /// wire.pcapng
     #[arg(long, conflicts_with = "fleet")]
     write_tls_keys: bool,
+    /// Capture all packets between the nodes from their start on, and read none
+    #[arg(long, hide = true)]
+    survey: bool,
     #[command(flatten)]
     budget: BudgetArg,
     /// Print the result as one JSON document on stdout
@@ -108,6 +113,7 @@ pub(super) struct RunOptions {
 const DEMO: &str = include_str!("../../tests/scenarios/demo.yaml");
 
 /// A run, before it is prepared.
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 #[derive(Clone)]
 pub(super) struct Job {
     /// The scenario file.
@@ -124,6 +130,8 @@ pub(super) struct Job {
     pub(super) trace: bool,
     /// Which packets are captured, and the maximum size of the file.
     pub(super) capture: (CaptureWord, u64),
+    /// Whether it only captures packets, from which a protocol is proposed.
+    pub(super) is_survey: bool,
     /// Whether the secrets of TLS are written.
     pub(super) writes_tls_keys: bool,
     /// Where the API is also served during the fault phase.
@@ -139,12 +147,12 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// A scenario of raftq's own, of which all packets are captured.
-    pub(super) fn capturing(name: &Path, text: &'static str, writes_tls_keys: bool) -> Self {
+    /// A run of a scenario from which a protocol is proposed.
+    pub(super) fn survey(name: &Path, text: &'static str) -> Self {
         let command = <RunOptions as clap::Args>::augment_args(clap::Command::new("run"));
-        let matches = command.get_matches_from(["run", "--capture=all"]);
+        let matches = command.get_matches_from(["run", "--survey"]);
         let options = <RunOptions as clap::FromArgMatches>::from_arg_matches(&matches);
-        Self { writes_tls_keys, ..options.expect("they are valid").job(name.into(), Some(text)) }
+        options.expect("they are valid").job(name.into(), Some(text))
     }
 }
 
@@ -176,13 +184,14 @@ impl RunOptions {
             out: self.out.clone(),
             repeats: None,
             trace: self.trace,
-            capture: (self.capture, self.capture_max),
-            writes_tls_keys: self.write_tls_keys,
+            is_survey: self.survey,
+            capture: (if self.survey { CaptureWord::All } else { self.capture }, self.capture_max),
+            writes_tls_keys: self.write_tls_keys || self.survey,
             listen: self.listen.listen(),
             budget: self.budget,
             quiet: self.quiet,
             fleet: self.fleet.settings(),
-            running: self.running.wanted(self.fleet.is_given()),
+            running: self.running.wanted(self.fleet.is_given(), self.repeat.is_some()),
         }
     }
 }
@@ -240,8 +249,9 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>
     let loaded = Scenario::from_source(source, &job.scenario, &replace);
     let (mut scenario, warnings) = loaded.map_err(|report| refuse(&report))?;
     scenario.adapter = own_path(&scenario.adapter);
-    let adapter = Adapter::load(&scenario.adapter)
-        .map_err(|e| refuse(&scenario.refuse_adapter(&e.to_string())))?;
+    let adapter =
+        scenario.load_adapter().map_err(|e| refuse(&scenario.refuse_adapter(&e.to_string())))?;
+    let adapter = if job.is_survey { adapter.with_protocol(None) } else { adapter };
     let mut experiment = experiment(&Job { replace, ..job.clone() }, scenario, adapter, running)?;
     // Other hosts have agents with the privileges that are needed.
     if job.fleet.is_none()
@@ -294,6 +304,7 @@ fn experiment(
         directory: job.out.clone().unwrap_or_else(|| RUNS.into()),
         quiet: job.quiet,
         trace: job.trace,
+        is_survey: job.is_survey,
         capture: job.capture,
         writes_tls_keys: job.writes_tls_keys,
         listen: job.listen,
@@ -309,7 +320,7 @@ fn experiment(
 
 /// Runs a prepared experiment.
 pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), Error> {
-    match experiment.run() {
+    let result = match experiment.run() {
         Ok(summary) => Ok((summary, experiment.directory)),
         Err(why) if why.is_interruption() => {
             let note = if experiment.directory.join("seed").exists() {
@@ -320,7 +331,11 @@ pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), Erro
             Err(ended(format!("{why}\n{note}").trim_end(), UNDECIDED))
         }
         Err(error) => Err(ended(&error.to_string(), error.code)),
+    };
+    if let Some(running) = &experiment.running {
+        status::put(&running.found.states());
     }
+    result
 }
 
 fn refuse(report: &Report) -> Error {

@@ -1,11 +1,14 @@
 //! The options that name a running cluster.
 
 use crate::experiment::running::Wanted;
+use crate::experiment::running::budget::{RUN_MAX, SERIES_MAX, WriteBudget};
 use crate::experiment::running::keys::Left;
 use crate::nemesis::discovered::target::Target;
+use crate::nemesis::permission::FaultFlags;
 use crate::rules::locator::Deployment;
 use raftq_common::Error;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 const HEADING: &str = "A running cluster";
 
@@ -48,23 +51,30 @@ impl DeploymentArgs {
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(group = clap::ArgGroup::new("running")
     .args(["compose", "statefulset", "selector", "attach"]).multiple(true))]
+#[command(mut_arg("allow_process_faults", |it| it.requires("running").help_heading(HEADING)))]
+#[command(mut_arg("disposable", |it| it.requires("running").help_heading(HEADING)))]
 pub(super) struct RunningArgs {
     #[command(flatten)]
     deployment: DeploymentArgs,
     /// The nodes are the members that the node at this URL reports (repeatable)
     #[arg(long, value_name = "URL", help_heading = HEADING)]
     attach: Vec<String>,
-    /// Allow faults of its processes: pause, kill, clocks and limits
-    #[arg(long, requires = "running", help_heading = HEADING)]
-    allow_process_faults: bool,
+    /// The most bytes to write to it [default: 16MB; 256MB for all runs of a hunt or of --repeat]
+    #[arg(long, value_name = "SIZE", requires = "running", help_heading = HEADING,
+        value_parser = crate::rules::size)]
+    write_max: Option<u64>,
+    #[command(flatten)]
+    allows: FaultFlags,
 }
 
 impl RunningArgs {
     /// `None` if raftq is to start the cluster.
-    pub(super) fn wanted(&self, is_remote: bool) -> Option<Wanted> {
+    pub(super) fn wanted(&self, is_remote: bool, is_series: bool) -> Option<Wanted> {
         let target = self.deployment.target(&self.attach, is_remote);
         let is_meant = target.is_named() || !target.urls.is_empty();
-        is_meant.then_some(Wanted { target, allows_faults: self.allow_process_faults })
+        let usual = if is_series { SERIES_MAX } else { RUN_MAX };
+        let budget = Arc::new(WriteBudget::new(self.write_max.unwrap_or(usual)));
+        is_meant.then_some(Wanted { target, budget, allows: self.allows })
     }
 
     /// The same options, for another raftq.
@@ -76,12 +86,17 @@ impl RunningArgs {
         let given = names.into_iter().zip([compose, statefulset, selector, namespace, port]);
         let all = given.chain(self.attach.iter().map(|url| ("attach", Some(url.clone()))));
         let words = all.filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
-        words.chain(self.allow_process_faults.then(|| "--allow-process-faults".into())).collect()
+        words.chain(self.allows.words()).collect()
     }
 }
 
 /// Removes the keys of a killed run, as its record describes them.
 pub(super) fn remove_keys(record: &str) -> ExitCode {
     let left = serde_json::from_str::<Left>(record).map_err(|e| Error::input(e.to_string()));
-    left.and_then(|left| left.remove()).map_or_else(|e| super::failed(&e), |_| ExitCode::SUCCESS)
+    let again = format!("raftq remove-keys '{}'", record.replace('\'', r"'\''"));
+    let hint = |e: Error| {
+        Error::with_hint(e.to_string(), format!("the next run tries again, or: {again}"))
+    };
+    left.and_then(|left| left.remove().map_err(hint))
+        .map_or_else(|e| super::failed(&e), |_| ExitCode::SUCCESS)
 }

@@ -1,5 +1,6 @@
 //! An attached raftq whose rules are over: it detaches, or first goes on reading messages.
 
+use super::evidence::{await_evidence, may_bring_evidence};
 use super::healing::Healing;
 use super::remote::Controller;
 use crate::attach::attached::address_changes::Moved;
@@ -37,6 +38,13 @@ pub struct Observing {
 
 impl RulesEnded {
     pub(super) fn detach(self, controller: Option<&dyn Controller>) -> Outcome {
+        // In a fleet the hosts stop reading with the rules.
+        let is_alone = controller.is_none() && !self.attached.is_elsewhere();
+        if is_alone && may_bring_evidence(&self.attached, &self.circumstances) {
+            // If this fails, detaching tries again, and reports it.
+            let _ = self.attached.paused.close();
+            return self.observe().finish();
+        }
         let detached = self.attached.detach();
         if let Some(controller) = controller {
             controller.ended(&self.circumstances, &detached);
@@ -58,7 +66,7 @@ impl RulesEnded {
 
 impl Observing {
     /// Follows nodes that raftq did not start, and shows `host` where they are if one has moved.
-    pub fn follow(&mut self, host: &dyn Host) {
+    pub fn follow(&mut self, host: &Host) {
         let Ok(attached) = &mut self.attached else { return };
         attached.reports.open();
         let reports: Vec<Report> = std::iter::from_fn(|| attached.reports.take()).collect();
@@ -86,13 +94,14 @@ impl Observing {
         }
     }
 
-    /// Detaches.
+    /// Waits a moment for nodes that were not seen yet, and detaches.
     #[must_use]
     pub fn finish(self) -> Outcome {
         let mut run = self.circumstances;
         let detached = self.attached.map(|mut attached| {
+            await_evidence(&attached, &mut run);
             run.attached_s.1 = clock::now_ns().seconds_since(attached.start);
-            if !attached.gaps().is_empty() {
+            if !attached.gaps(None).is_empty() {
                 let after_rules = (run.seconds, run.attached_s.1);
                 run.gaps.push(Gap::new(Missing::Messages, BYPASSED, after_rules));
                 run.warnings.push(BYPASSED.into());

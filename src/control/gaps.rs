@@ -4,6 +4,7 @@
 use super::{Control, RULES_LOOK};
 use crate::kernel::firewall::bypass_check::Gap;
 use crate::results::gap::{self, Missing};
+use crate::time::Nanos;
 
 /// The most gaps that the main thread records. One is enough for the verdict.
 const GAPS_MAX: usize = 200;
@@ -14,12 +15,17 @@ impl Control<'_> {
         if let Err(error) = self.follow(true) {
             self.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
         }
-        self.look_for_gaps();
+        self.await_added_rules();
+        self.judge_steps();
+        self.look_at_sockets(true);
+        self.look_for_gaps(None);
     }
 
-    /// Looks for changes of raftq's rules by other programs, and for nodes that have moved.
-    pub(super) fn look_for_gaps(&mut self) {
-        let gaps = self.attached.gaps();
+    /// Looks for changes of raftq's rules by other programs, and for nodes that have moved. `due`
+    /// is when the main thread is needed for a fault.
+    pub(super) fn look_for_gaps(&mut self, due: Option<Nanos>) {
+        self.look_at_sockets(false);
+        let gaps = self.attached.gaps(due);
         let removed = gaps.iter().filter(|(_, gap)| *gap == Gap::Removed);
         let removed: Vec<&str> = removed.map(|(place, _)| place.as_str()).collect();
         let mut found = Vec::new();

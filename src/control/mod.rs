@@ -5,7 +5,9 @@ pub(crate) mod activations;
 pub mod after_rules;
 pub mod api;
 mod asked_roles;
+mod disturbing;
 pub(crate) mod event_rules;
+mod evidence;
 mod gaps;
 pub mod healing;
 mod live_snapshot;
@@ -63,7 +65,7 @@ use signal_requests::{Embedding, SignalRequests};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::Arc;
-use switching::{TableCause, Tables};
+use switching::Tables;
 
 /// How often everything is checked that sends no event.
 const TICK: Nanos = Nanos::from_millis(100);
@@ -151,7 +153,7 @@ pub fn apply<T>(
     let sequence = steps::Sequence::new(scheduled, run.host.as_ref())?;
     // Opened before anything is disturbed, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
-    let written = run.end_of(scheduled);
+    let (written, whole) = (run.end_of(scheduled), end_of(scheduled, None));
     let table = Arc::new(parked(table));
     let mut attached = match run.attach {
         Some(attach) => attach(table, &run.options)?,
@@ -211,6 +213,7 @@ pub fn apply<T>(
         commands,
     };
     control.report_warnings();
+    control.warn_of_cut_short(whole);
     if let Err(error) = control.go() {
         // The rules have acted until then, so the run has a result all the same.
         control.end.broken = true;
@@ -276,6 +279,9 @@ struct Reported {
 struct PeriodicChecks {
     next: Nanos,
     growth: Growth,
+    sockets: attach::peer_sockets::PeerSockets,
+    sockets_at: Nanos,
+    unlisted: attach::unlisted_members::UnlistedMembers,
     nodes_moved: bool,
     absences: node_restarts::Absences,
     /// How many terminals there were at the start.
@@ -304,9 +310,7 @@ impl Control<'_> {
                 return Ok(());
             }
             let left = self.end.at.map_or(TICK, |until| until.saturating_sub(now));
-            let due =
-                [self.disturb.poll_at(), self.sequence.poll_at(self.t())].into_iter().flatten();
-            let due = due.min().map_or(TICK, |at| (self.attached.start + at).saturating_sub(now));
+            let due = self.next_due().map_or(TICK, |at| at.saturating_sub(now));
             let tick = if self.attached.is_expecting() { LOOK_EVERY } else { TICK };
             let wait = left.min(tick).min(due).max(Nanos::from_millis(1));
             poller.wait(wait).map_err(unable)?;
@@ -331,18 +335,28 @@ impl Control<'_> {
             self.read_reports();
             self.follow_asked_roles()?;
             self.report_alarms();
+            self.attached.follow_wipes()?;
             self.answer_calls()?;
             self.obey()?;
             self.report_phases();
             self.select_links();
             self.follow(false)?;
             self.disturb()?;
+            if self.disturb.is_halted() {
+                return Ok(());
+            }
             self.take_steps()?;
             self.end_waits();
             if self.look_after(clock::now_ns())? {
                 return Ok(());
             }
         }
+    }
+
+    /// When a fault or a step needs the main thread next, on the host's clock.
+    fn next_due(&self) -> Option<Nanos> {
+        let all = [self.disturb.poll_at(), self.sequence.poll_at(self.t())];
+        all.into_iter().flatten().min().map(|at| self.attached.start + at)
     }
 
     /// Whether the run is over: its time has passed and, unless that was given, no delayed packet
@@ -372,30 +386,6 @@ impl Control<'_> {
             Some(until) => now >= until && (given || !busy || !patient(until)),
             None => !busy && (self.awaited.is_over(table, t) || self.has_only_final_faults_left(t)),
         }
-    }
-
-    /// Starts and ends the rules and faults that the verdict loop does not handle by itself.
-    fn disturb(&mut self) -> Result<(), Error> {
-        let t = clock::now_ns().saturating_sub(self.attached.start);
-        if t == Nanos::ZERO || self.attached.start == Nanos::ZERO || self.is_replaced() {
-            return Ok(());
-        }
-        let changed = self.disturb.work(t, self.tables.switches.file());
-        for order in self.disturb.orders() {
-            self.attached.order(order)?;
-        }
-        for happened in self.disturb.happened() {
-            self.status.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
-            self.announce(&happened);
-        }
-        if let Some(t) = self.disturb.undone() {
-            self.healing.ended(self.attached.start + t);
-        }
-        if let Some(table) = changed {
-            self.tables.switches.replace(Arc::new(table));
-            self.order_table(TableCause::Bound)?;
-        }
-        Ok(())
     }
 
     /// Reports phases when they begin and end. A phase itself does nothing, its rules do.
@@ -466,7 +456,8 @@ impl Control<'_> {
         if self.attached.keep_guarded()? {
             self.warn("the guardian process was gone, and was replaced".into());
         }
-        self.look_for_gaps();
+        // While a fault is being done, something is always due. The check still gets some time.
+        self.look_for_gaps(self.next_due().map(|at| at.max(now + TICK)));
         self.warn_of_silence(false);
         Ok(false)
     }
@@ -559,6 +550,7 @@ impl Control<'_> {
         let seconds = now.saturating_sub(self.attached.start).as_secs_f64();
         let mut circumstances = Circumstances::of(&self.attached, seconds);
         circumstances.growth = self.look.growth.clone();
+        circumstances.sockets = self.look.sockets.clone();
         circumstances.printed = self.reported.warnings;
         circumstances.warnings.append(&mut self.end.warnings);
         circumstances.gaps.append(&mut self.end.gaps);

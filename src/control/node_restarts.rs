@@ -13,6 +13,7 @@ use crate::kernel::process::capabilities::{self, Capability, limit_thread};
 use crate::kernel::recovery::record;
 use crate::nemesis::allowed_faults::Reach;
 use crate::packet::NodeId;
+use crate::results::ownership;
 use crate::rules::table::Rule;
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -154,6 +155,10 @@ pub(super) fn limit_privileges(run: &Run<'_>) {
         return;
     }
     // The directory of results still has to be written, whichever user owns it.
-    let files = run.record.map_or(&[][..], |_| &[Capability::DacOverride]);
+    let files: &[Capability] = match run.record {
+        _ if ownership::is_pending() => &[Capability::DacOverride, Capability::Chown],
+        Some(_) => &[Capability::DacOverride],
+        None => &[],
+    };
     limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::directory()));
 }

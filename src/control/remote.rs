@@ -126,6 +126,7 @@ impl Control<'_> {
                     self.attached.stop_counting(clock::now_ns());
                     self.attached.order(Order::Observe)?;
                 }
+                Command::Order(Order::AllWiped) => self.attached.all_wiped()?,
                 Command::Order(order) => self.attached.order(order)?,
             }
         }

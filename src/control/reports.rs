@@ -57,7 +57,13 @@ impl Control<'_> {
                 self.answer_silence(&silenced);
             }
             Report::SilenceOver(fault, node, at) => self.disturb.silence_over(fault, node, at),
-            Report::Turned(turned) => self.turned(&turned),
+            Report::Turned(turned) => {
+                self.turned(&turned);
+                if self.attached.table.has_decoder_program() && self.attached.copies.is_some() {
+                    // It fails only if the loop has ended, which is reported.
+                    let _ = self.attached.order(crate::datapath::mailbox::Order::Hear(turned));
+                }
+            }
             Report::Moved(node, addresses) => {
                 if let Err(error) = self.moved_elsewhere(node, &addresses) {
                     self.passed_unseen(error.to_string());

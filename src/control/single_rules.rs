@@ -5,6 +5,7 @@
 
 use super::Control;
 use super::api::{Created, To};
+use super::evidence::EVIDENCE_MAX;
 use super::switching::TableCause;
 use super::waits::NO_CALL;
 use crate::attach::one_process;
@@ -14,6 +15,7 @@ use crate::nemesis::binding::parked;
 use crate::nemesis::discovered::cluster_of;
 use crate::rules::table::{Action, RANDOM_RULES_MAX};
 use crate::rules::{Source, Table};
+use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_common::number::to_u16;
 use serde_json::{Map, Value, json};
@@ -39,6 +41,8 @@ struct Added {
     written: Map<String, Value>,
     /// The call whose connection it ends with.
     held_by: Option<u64>,
+    /// When it was first added, on the rules' clock.
+    at: Nanos,
 }
 
 impl SingleRules {
@@ -97,7 +101,7 @@ impl Control<'_> {
             Some(i) => i,
             None => match self.append(&written, wish.as_deref()) {
                 Ok(name) => {
-                    self.single.added.push(Added { name, written, held_by: None });
+                    self.single.added.push(Added { name, written, held_by: None, at: self.t() });
                     self.single.added.len() - 1
                 }
                 Err(response) => return Ok(Some(*response)),
@@ -126,8 +130,6 @@ impl Control<'_> {
         if wish.is_some() || !rule.contains_key("name") {
             rule.insert("name".into(), name.clone().into());
         }
-        // A short cut may meet no packet.
-        rule.entry("optional").or_insert(true.into());
         if !rule.contains_key("on") {
             rule.insert("at".into(), "switch".into());
         }
@@ -155,7 +157,7 @@ impl Control<'_> {
         if self.single.is_removed(&name) || !has(self.tables.switches.file(), &name) {
             return Ok(Some(self.unknown(&name)));
         }
-        if self.disturb.is_beginning(&name) {
+        if self.disturb.is_beginning(&name) || self.awaits_packet(&name) {
             self.single.removing.push((id, by, name));
             return Ok(None);
         }
@@ -163,6 +165,18 @@ impl Control<'_> {
         self.single.removed.insert(name.clone());
         // A process that has been killed stays so.
         Ok(refusal.map(|_| Response::json(200, &self.switched_now(&name, by))))
+    }
+
+    /// Whether a rule that has to act was added so recently that its first packet may still come.
+    pub(super) fn awaits_packet(&self, name: &str) -> bool {
+        let is_recent = |it: &Added| it.name == name && self.t() < it.at + EVIDENCE_MAX;
+        let mut rules = self.attached.table.rules.iter().zip(&self.attached.counters.rules);
+        self.single.added.iter().any(is_recent)
+            && self.status.active(&self.attached.table).any(|active| active == name)
+            && rules.any(|(rule, counts)| {
+                let is_required = !rule.optional && rule.trigger().is_none();
+                rule.name == name && is_required && counts.acted.get() == 0
+            })
     }
 
     /// The client of a call is gone.

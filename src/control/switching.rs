@@ -376,6 +376,9 @@ impl<'a> Control<'a> {
             self.end.gaps.push(Gap::new(Missing::Packets, &cause, (0.0, t.as_secs_f64())));
             self.end.warnings.push(cause);
         }
+        if matches!(why, Some(TableCause::Loaded(..) | TableCause::Reread)) {
+            self.judge_replaced_rules(former);
+        }
         let start = self.attached.start;
         let why = match why {
             Some(TableCause::Loaded(asked, next, end)) => {

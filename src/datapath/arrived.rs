@@ -2,7 +2,9 @@
 
 use super::senders::Between;
 use crate::engine::counters::Count;
-use crate::packet::LinkId;
+use crate::engine::port_use::PortUse;
+use crate::packet::{LinkId, PacketView, Proto};
+use crate::rules::table::Node;
 
 /// The traffic of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub struct Traffic {
 pub struct Arrived {
     /// For each link id, the segments that have arrived and their bytes.
     links: Box<[(Count, Count)]>,
+    /// For each link id, the peer ports that were used.
+    ports: Box<[PortUse]>,
     /// Packets from and to nodes.
     packets: Count,
     /// Those from or to a process that is no node.
@@ -34,9 +38,10 @@ impl Arrived {
     /// Zeroes for so many link ids.
     #[must_use]
     pub fn new(links: usize) -> Self {
+        let ports = (0..links).map(|_| PortUse::default()).collect();
         let links = (0..links).map(|_| Default::default()).collect();
         let (packets, foreign, unidentified, missed) = Default::default();
-        Self { links, packets, foreign, unidentified, missed }
+        Self { links, ports, packets, foreign, unidentified, missed }
     }
 
     /// Counts packets, with their segments and bytes.
@@ -52,6 +57,28 @@ impl Arrived {
             Between::Unknown => self.unidentified.add(packets),
             Between::Stranger => self.foreign.add(packets),
         }
+    }
+
+    /// Notes the ports of segments, whether or not rules apply.
+    #[inline]
+    pub(super) fn note_ports(
+        &self,
+        nodes: &[Node],
+        link: LinkId,
+        view: &PacketView,
+        [segments, bytes]: [u64; 2],
+    ) {
+        let ports = self.ports(link);
+        ports.note(nodes, link, view.proto, [view.src.port, view.dst.port], segments);
+        // Counts have no flags, but the reset of a closed port has only the two headers.
+        let reset = if view.src.socket_addr().is_ipv4() { 40 } else { 60 };
+        ports.note_process(view.proto == Proto::Udp || bytes > segments * reset);
+    }
+
+    /// The peer ports that were used on a link.
+    #[must_use]
+    pub fn ports(&self, link: LinkId) -> &PortUse {
+        &self.ports[usize::from(link.0)]
     }
 
     /// The segments of a link and their bytes.

@@ -20,6 +20,7 @@ use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::{Leaders, Turn};
 use crate::packet::{Endpoint, NodeId, PacketView};
 use crate::rules::Table;
+use crate::rules::table::Node;
 use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use raftq_common::clock;
@@ -110,6 +111,7 @@ pub fn start(
         wall: WallClock::new(clock::now_ns(), since_1970()),
         entered: Entered::new(watches_exits),
         senders: Senders::new(table, shared, stacks),
+        nodes: table.nodes.clone(),
         elsewhere,
         leaders: Arc::clone(&leaders),
         arrived: Arc::clone(&arrived),
@@ -142,6 +144,11 @@ impl Copies {
     /// Sets the start of the rules' clock. Without [`Copies::observe`], nothing is read before.
     pub fn start_clock(&self, start: Nanos) {
         self.orders.start.store(start.0.max(1), Ordering::Release);
+    }
+
+    /// Notes that all nodes have lost their data, so that terms may begin again.
+    pub fn all_wiped(&self) {
+        self.leaders.lock().unwrap_or_else(PoisonError::into_inner).all_wiped();
     }
 
     /// Returns what is known about leaders. From now on the verdict loop reports new ones.
@@ -202,6 +209,8 @@ struct Reader {
     wall: WallClock,
     entered: Entered,
     senders: Senders,
+    /// With their first addresses; only their ports are used.
+    nodes: Vec<Node>,
     /// Nodes on other hosts. Packets to them are counted there, and only read here.
     elsewhere: Vec<NodeId>,
     leaders: Arc<Mutex<Leaders>>,
@@ -299,6 +308,7 @@ impl Reader {
             sources,
             entered,
             senders,
+            nodes,
             elsewhere,
             leaders,
             arrived,
@@ -327,6 +337,9 @@ impl Reader {
                     continue;
                 }
                 let (link, has_rules) = (between.link(), counted.contains(&at));
+                if let Some(link) = link {
+                    arrived.note_ports(nodes, link, &view, [view.segments.into(), view.len.into()]);
+                }
                 if has_rules {
                     arrived.count(between, [1, view.segments.into(), view.len.into()]);
                 }
@@ -340,6 +353,9 @@ impl Reader {
                         let mut leaders = leaders.lock().unwrap_or_else(PoisonError::into_inner);
                         let at = has_rules.then(|| at.saturating_sub(start));
                         report(&mut leaders, from, at, &content, reports);
+                    }
+                    if between == Between::Stranger {
+                        decoding.reader().exclude_stranger();
                     }
                     decoding.pass_on(at, link);
                 }
@@ -361,12 +377,16 @@ impl Reader {
                 let view = PacketView::between(from, to, proto);
                 if self.entered.is_new(&view, leaves)
                     && let Some((between, _)) = self.senders.of(now, &view, to_u16(*site))
-                    && has_rules
                     && between.link().is_none_or(|link| {
                         !self.elsewhere.contains(&link.ends(self.senders.nodes()).1)
                     })
                 {
-                    self.arrived.count(between, [packets, segments, bytes]);
+                    if let Some(link) = between.link() {
+                        self.arrived.note_ports(&self.nodes, link, &view, [segments, bytes]);
+                    }
+                    if has_rules {
+                        self.arrived.count(between, [packets, segments, bytes]);
+                    }
                 }
             }
         }

@@ -65,6 +65,8 @@ pub enum Order {
     /// For other hosts: queue all links until this time of the rules' clock, because a rule is
     /// about to be bound to some.
     QueueAll(Nanos),
+    /// All nodes have lost their data, so terms may begin again.
+    AllWiped,
     /// Another host has observed this change.
     Hear(Turned),
     /// A client has called this node, or was answered.

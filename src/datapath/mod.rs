@@ -8,6 +8,7 @@
 //! stored_packets  bytes of held packets and copies
 //! mailbox         orders to the loop, and its reports
 //! copies          reads packets that are not queued; arrived: their counts
+//! decoder_program the program that decodes those copies, if a description names one
 //! wall_clock      the times of those copies, if the wall clock is stepped
 //! senders         finds out which node sent a packet that is not queued
 //! socket_lookup   looks up which node owns a socket
@@ -20,6 +21,7 @@
 pub mod arrived;
 pub mod capture;
 pub mod copies;
+pub mod decoder_program;
 pub(crate) mod lanes;
 pub mod mailbox;
 pub mod monitor;

@@ -101,6 +101,9 @@ impl PacketPath<'_> {
         };
         let (messages, entries) = message_reader.listen(*now, view, packet.bytes);
         let decision = engine.decide_with(*now, view, &Content { payload, messages, entries });
+        if decision.facts.is_none() && engine.is_of_stranger(view) {
+            message_reader.reader().exclude_stranger();
+        }
         message_reader.pass_on(*now, decision.facts.map(|facts| facts.link));
         decision
     }
@@ -168,7 +171,9 @@ impl PacketPath<'_> {
         if let (Some(copies), Some(facts)) = (decision.extras.copies, decision.facts) {
             self.copy(packet, view, decision, copies, facts);
         }
-        if let Some(tracer) = &mut self.wiring.tracer {
+        if let Some(tracer) = &mut self.wiring.tracer
+            && !(tracer.is_survey && self.engine.is_of_stranger(view))
+        {
             let instead = match bytes {
                 // The RST is recorded by itself.
                 Some(Bytes::Written) if fate != Fate::Reset => Some(self.parcels.written()),

@@ -409,6 +409,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 Order::Relocate(relocation) => self.relocate(*relocation),
                 Order::QueueAll(_) | Order::StartAfter(_) => {}
                 Order::Called(event, node) => self.engine.called(now, event, node),
+                Order::AllWiped => self.engine.all_wiped(),
                 Order::Hear(turned) => self.engine.hear(now, &turned),
                 Order::Silence(fault, nodes, drops_held) => {
                     if !self.engine.silence(now, fault, nodes, drops_held) {
@@ -426,7 +427,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 Order::Observe => {
                     self.drain(now)?;
                     self.engine.observe();
-                    self.idle_tracer = self.wiring.tracer.take().or(self.idle_tracer.take());
+                    let idle = self.wiring.tracer.take_if(|it| !it.is_survey);
+                    self.idle_tracer = idle.or(self.idle_tracer.take());
                     self.send_report(Report::Drained(now));
                 }
                 Order::Drain => {

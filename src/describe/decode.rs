@@ -1,7 +1,8 @@
 //! Prints a capture as Raft messages, with what was not understood and why.
 
 use super::recording::Recording;
-use crate::observe::{adopted_term, member_text};
+use crate::observe::{Doubts, adopted_term, member_text};
+use crate::packet::Endpoint;
 use crate::time::Nanos;
 use crate::wire::{Coverage, Entry, Group, Kind, Member, Message, Protocol};
 use raftq_common::Error;
@@ -11,10 +12,25 @@ use std::fmt::Write as _;
 /// Limit of the leaders and of the causes that are listed.
 const LISTED_MAX: usize = 20;
 
+/// Limit of the messages that are kept.
+const KEPT_MAX: usize = 100_000;
+
+/// A message in a capture.
+#[derive(Debug)]
+pub(super) struct Read {
+    /// Its sender and its receiver.
+    pub(super) ends: [Endpoint; 2],
+    pub(super) message: Message,
+    pub(super) last_entry: Option<Entry>,
+}
+
 /// What was read in a capture.
 #[derive(Debug, Default)]
 pub struct Decoded {
     coverage: Coverage,
+    doubts: Doubts,
+    /// The first messages of Raft.
+    pub(super) messages: Vec<Read>,
     leaders: BTreeSet<(Group, u64, String)>,
     /// Why something was not understood: how often, and the first packet.
     causes: BTreeMap<String, (u64, u64)>,
@@ -30,10 +46,15 @@ pub fn decode(
     let (mut reader, mut decoded, mut end) =
         (recording.reader(protocol), Decoded::default(), Nanos::ZERO);
     reader.explain();
-    recording.each(&mut |number, segment| {
+    recording.each(protocol.quirks.has_datagrams, &mut |number, segment| {
         let mut lines = Vec::new();
         reader.take(segment, &mut |_, message, entries| {
+            decoded.doubts.read(message);
             lines.push(text(message, entries));
+            if message.kind != Kind::Other && decoded.messages.len() < KEPT_MAX {
+                let (ends, last_entry) = ([segment.src, segment.dst], entries.last().copied());
+                decoded.messages.push(Read { ends, message: *message, last_entry });
+            }
             let term = adopted_term(message).filter(|_| message.kind.is_leaders());
             if let Some(term) = term.filter(|_| decoded.leaders.len() <= LISTED_MAX) {
                 let address = segment.src.socket_addr().ip().to_string();
@@ -43,6 +64,9 @@ pub fn decode(
                 decoded.leaders.insert((message.group, term, who));
             }
         });
+        while let Some(note) = reader.fit().next_note(true) {
+            decoded.doubts.see(&note.to_fit());
+        }
         for cause in reader.explanations() {
             lines.push(format!("not understood: {cause}"));
             if decoded.causes.len() < LISTED_MAX || decoded.causes.contains_key(&cause) {
@@ -98,7 +122,14 @@ impl Decoded {
     /// Whether Raft messages were read, and nothing was wrong with them.
     #[must_use]
     pub fn fits(&self) -> bool {
-        self.raft_messages() > 0 && self.coverage.misread == 0 && self.coverage.lost == 0
+        self.raft_messages() > 0 && self.doubts.causes().is_empty() && self.coverage.lost == 0
+    }
+
+    /// Why it does not read everything, if it does not.
+    pub(super) fn flaw(&self) -> Option<String> {
+        let Coverage { lost, last_lost, .. } = self.coverage;
+        let lost = last_lost.filter(|why| lost > 0 && !why.contains("missing"));
+        self.doubts.causes().into_iter().next().or(lost.map(str::to_owned))
     }
 
     /// The sums, the leaders, and why something was not understood.
@@ -122,9 +153,12 @@ impl Decoded {
         for (cause, (count, first)) in &self.causes {
             let _ = writeln!(text, "not understood, {count} times from packet {first} on: {cause}");
         }
+        for doubt in self.doubts.causes().iter().filter(|it| !self.causes.contains_key(*it)) {
+            let _ = writeln!(text, "not found    {doubt}");
+        }
         if unread > 0 && whole_flows < flows {
             text += "Some connections began before the capture. They are read from the first \
-                     certain message on, and with HTTP/2 or TLS not at all.\n";
+                     certain message on, and with HTTP/2, gob or TLS not at all.\n";
         }
         text
     }

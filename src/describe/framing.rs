@@ -170,8 +170,23 @@ fn with_length(starts: &[Start]) -> Option<String> {
     Some(format!("{{ header: {header}, length: {field}{preamble} }}"))
 }
 
+/// Whether a direction begins with the definition of a struct, after the length of that.
+fn is_gob(bytes: &[u8]) -> bool {
+    let begins =
+        |at| matches!(bytes.get(at..), Some([0x7f, 3, 1, ..] | [0xff, 0x81..=0xff, 3, 1, ..]));
+    (1..=3).any(begins)
+}
+
+fn is_resp(bytes: &[u8]) -> bool {
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n').take(8);
+    lines.filter(|it| matches!(it, [b'*' | b'$' | b'+' | b':', .., b'\r', b'\n'])).count() >= 3
+}
+
 /// Returns `framing` as it is written in a description.
 pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
+    if recording.is_udp {
+        return Ok("udp".into());
+    }
     let starts = Arc::<Mutex<Vec<Start>>>::default();
     let own = Arc::clone(&starts);
     let collector = move |connection: &Connection| -> Box<dyn Decoder> {
@@ -182,7 +197,7 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
         })
     };
     let mut reader = recording.reader(Protocol::of(collector));
-    recording.each(&mut |_, segment| {
+    recording.each(false, &mut |_, segment| {
         reader.take(segment, &mut |_, _, _| ());
         true
     })?;
@@ -207,6 +222,12 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
     };
     let word = if starts.iter().any(|start| start.bytes.starts_with(b"PRI * HTTP/2.0")) {
         "grpc"
+    } else if most(&|bytes| has(bytes, b"\x0dServiceMethod\x01")) {
+        "go-rpc"
+    } else if most(&is_gob) {
+        "gob-stream"
+    } else if most(&is_resp) {
+        "resp"
     } else if most(&|bytes| has(bytes, b"HTTP/1.")) {
         "http"
     } else if most(&|bytes| bytes.starts_with(b"{\"") || is_value(Format::Json, bytes)) {
@@ -228,7 +249,7 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
                     "the framing is not recognized; a connection begins with `{}`",
                     first.unwrap_or_default().escape_ascii()
                 ),
-                "write `framing` by docs/protocols.md, and try it with `raftq decode`",
+                super::proposal::HINT,
             )
         });
     };

@@ -7,13 +7,19 @@
 //! samples.rs    the frames of a capture, each as a list of fields
 //! shapes.rs     sorts them by their kind
 //! roles.rs      which field is the term, the commit index and so on
-//! proposal.rs   writes the description
+//! terms.rs      which field is the term, if fields have no names
+//! draft.rs      the text of a description
+//! proof.rs      whether its fields behave as those of Raft
+//! proposal.rs   chooses a protocol that passes that
 //! ```
 
 pub mod decode;
+mod draft;
 mod framing;
+mod proof;
 pub mod proposal;
 pub mod recording;
 mod roles;
 mod samples;
 mod shapes;
+mod terms;

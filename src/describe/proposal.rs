@@ -1,189 +1,174 @@
-//! Proposes the description of the protocol in a capture.
+//! Chooses the protocol of a capture: a built-in one, or else a description that proves itself.
 
-use super::framing;
+use super::decode::{Decoded, decode};
+use super::draft::{self, Sections};
 use super::recording::Recording;
-use super::roles::{self, Fields};
-use super::samples::{self, Leaf, Sample};
-use super::shapes::{self, Selector, Shape};
-use crate::wire::Kind;
+use super::{framing, proof, samples, shapes};
 use crate::wire::described::value::Format;
+use crate::wire::described::{self, PROPOSAL};
+use crate::wire::{Kind, protocols};
 use raftq_common::Error;
-use std::collections::{BTreeMap, BTreeSet};
+use raftq_common::text::on_terminal;
+use raftq_harness::adapter::Protos;
 use std::fmt::Write as _;
+use std::path::Path;
 
-/// The messages of etcd's and tikv's Raft libraries, which many systems embed.
-const RAFTPB: &str = "\
-kind:
-  field: 1
-  values: { 3: append_entries, 4: append_answer, 5: vote_request, 6: vote_answer, 7: snapshot,
-            8: heartbeat, 9: heartbeat_answer, 14: timeout_now, 17: pre_vote_request,
-            18: pre_vote_answer, 2: other, 13: other, 15: other, 16: other }
-all: { to: 2, from: 3, term: 4 }
-vote_request: { previous: { index: 6, term: 5 } }
-vote_answer: { granted: { not: 10 } }
-append_entries:
-  previous: { index: 6, term: 5 }
-  commit: 8
-  entries: { each: 7, term: 2, index: 3, hash: [1, 4] }
-append_answer: { granted: { not: 10 }, index: 6 }
-heartbeat: { commit: 8 }
-";
+/// What to do without a proposal.
+pub(super) const HINT: &str = "a hunt also works without a protocol. To read this one, write a \
+                               description or a decoder program (docs/protocols.md)";
 
-/// The longest example of a message, in characters.
-const EXAMPLE_MAX: usize = 300;
+/// So many messages show a built-in protocol.
+const MESSAGES_MIN: usize = 10;
 
-/// What was found in a capture.
+/// The protocol of a capture.
 #[derive(Debug)]
 pub struct Proposal {
-    /// The description, as YAML of its own.
-    pub description: String,
-    /// The shapes of messages, each with an example.
-    pub shapes: String,
+    /// What follows `protocol:` in a file.
+    value: String,
+    /// What was chosen, in a sentence.
+    pub choice: String,
+    /// The messages that were found and read.
+    pub seen: String,
 }
 
-/// A text as a key of YAML.
-fn key(name: &str) -> String {
-    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte));
-    if is_plain && !name.is_empty() {
-        name.to_owned()
-    } else {
-        serde_json::Value::from(name).to_string()
+impl Proposal {
+    /// The text of a file with it.
+    #[must_use]
+    pub fn file(&self, pcap: &Path, file: &Path) -> String {
+        let command = format!("raftq decode {} --protocol {}", pcap.display(), file.display());
+        format!(
+            "# A proposal. Compare it with the source, and add what the capture did not show, such \
+             as\n# snapshots (docs/protocols.md). Then append it to the adapter.\n#   {}\n\
+             protocol:{}",
+            on_terminal(&command, false).replace('\n', " "),
+            self.value
+        )
     }
 }
 
-fn map(fields: &Fields) -> String {
-    let all: Vec<String> = fields.iter().map(|(key, value)| format!("{key}: {value}")).collect();
-    let line = format!(" {{ {} }}", all.join(", "));
-    if line.len() < 76 { line } else { format!("\n  {}", all.join("\n  ")) }
-}
-
-fn example(sample: &Sample) -> String {
-    let shown =
-        sample.fields.iter().filter(|(path, _)| !path.contains('@')).map(
-            |(path, leaf)| match leaf {
-                Leaf::Null => format!("{path}=null"),
-                Leaf::Bool(is) => format!("{path}={is}"),
-                Leaf::Number(number) => format!("{path}={number}"),
-                Leaf::Text(text) => format!("{path}=\"{}\"", &text[..text.len().min(40)]),
-                Leaf::List(count) => format!("{path}=({count})"),
-            },
-        );
-    let mut text = shown.collect::<Vec<_>>().join(" ");
-    if text.is_empty() {
-        for (at, byte) in sample.bytes.iter().enumerate() {
-            let _ = write!(text, "{}{byte:02x}", if at > 0 && at % 8 == 0 { " " } else { "" });
-        }
+/// The error says what was seen.
+pub fn propose(recording: &Recording, protos: Option<&Protos>) -> Result<Proposal, Error> {
+    if let Some(known) = built_in(recording)? {
+        return Ok(known);
     }
-    text.truncate(EXAMPLE_MAX);
-    text
-}
-
-/// Where the frames have a message of these libraries: the keys of a scope, and its call.
-fn raftpb(samples: &[Sample]) -> Option<String> {
-    let starts: BTreeSet<&str> = samples
-        .iter()
-        .flat_map(|it| it.fields.keys())
-        .filter_map(|path| path.strip_suffix('4'))
-        .collect();
-    let is_at = |start: &str, sample: &Sample| {
-        let [kind, to, from, term] =
-            [1, 2, 3, 4].map(|field| sample.number(&format!("{start}{field}")));
-        matches!(kind, 3 | 4 | 8 | 9) && to != from && to.min(from).min(term) > 0
-    };
-    let is_most =
-        |start: &&str| samples.iter().filter(|it| is_at(start, it)).count() * 2 > samples.len();
-    let start = starts.into_iter().find(is_most)?;
-    let sample = samples.iter().find(|it| is_at(start, it))?;
-    let mut text = sample
-        .call
-        .as_ref()
-        .map_or(String::new(), |call| format!("calls: {{ {}: {{}} }}\n", key(call)));
-    match start.strip_suffix('.').map(|path| path.split_once('.').unwrap_or((path, ""))) {
-        None => {}
-        Some((each, "")) => text.extend(["each: ", each, "\n"]),
-        Some((each, message)) => {
-            let hint = "# With several groups, add their field to `all`, such as `group: $item.1`.";
-            text.extend(["each: ", each, "\nmessage: ", message, "\n", hint, "\n"]);
-        }
-    }
-    Some(text + RAFTPB)
-}
-
-fn kinds(selector: &Selector, shapes: &[Shape]) -> String {
-    let named = shapes
-        .iter()
-        .filter(|it| !it.is_response && (it.kind != Kind::Other || *selector != Selector::Call));
-    let values: Vec<String> =
-        named.map(|shape| format!("{}: {}", key(&shape.name), shape.kind.word())).collect();
-    match selector {
-        Selector::Call => format!("calls:\n  {}\n", values.join("\n  ")),
-        Selector::Field(path) => {
-            format!("kind:\n  field: {path}\n  values:\n    {}\n", values.join("\n    "))
-        }
-        Selector::Present => format!("kind:\n  present:\n    {}\n", values.join("\n    ")),
-    }
-}
-
-fn sections(shapes: &[Shape], format: Format) -> String {
-    // Appends are the most, so they show best which numbers are terms.
-    let mut ordered: Vec<&Shape> =
-        shapes.iter().filter(|shape| shape.kind != Kind::Other).collect();
-    ordered.sort_by_key(|shape| shape.kind != Kind::Append);
-    let (mut sections, mut terms) = (BTreeMap::<Kind, Fields>::new(), BTreeSet::new());
-    for shape in ordered {
-        sections.entry(shape.kind).or_insert_with(|| roles::find(shape, format, &mut terms));
-    }
-    let mut common = sections.values().next().cloned().unwrap_or_default();
-    common.retain(|field| sections.values().all(|own| own.contains(field)));
-    let mut text =
-        if common.is_empty() { String::new() } else { format!("all:{}\n", map(&common)) };
-    for (kind, mut fields) in sections {
-        fields.retain(|field| !common.contains(field));
-        if !fields.is_empty() {
-            let _ = writeln!(text, "{}:{}", kind.word(), map(&fields));
-        }
-    }
-    text
-}
-
-/// Recognizes the framing, the kinds of messages, and their fields.
-pub fn propose(recording: &Recording) -> Result<Proposal, Error> {
     let framing = framing::recognize(recording)?;
-    let (format, samples) = samples::collect(recording, &framing)?;
-    let hint =
-        "capture the peers' ports from before the nodes start, with some writes and an election";
-    let nothing = || {
-        Error::input_with_hint(
-            format!("the framing is `{framing}`, but no kinds of messages were found"),
-            hint,
+    let protos = protos.filter(|_| framing == "grpc");
+    let (format, samples) = samples::collect(recording, &framing, protos)?;
+    let refuse = |why: &str, seen: &str| {
+        Error::input(
+            format!("the framing seems to be `{framing}`, but {why}; {HINT}\n{seen}").trim_end(),
         )
     };
-    let (selector, mut shapes) = shapes::sort(&samples).ok_or_else(nothing)?;
-    let mut description = format!("framing: {framing}\n");
-    if !framing.contains('-') || framing.starts_with('{') {
-        let word = Format::WORDS.iter().find(|(_, own)| *own == format).map_or("fixed", |it| it.0);
-        let _ = writeln!(description, "body: {word}");
+    let (selector, mut shapes) =
+        shapes::sort(&samples).ok_or_else(|| refuse("no kinds of messages were found", ""))?;
+    let mut head = head(&framing, format, protos);
+    let is_name = |path: &String| !path.contains('@') && path.to_lowercase().contains("term");
+    let mut has_names = samples.iter().any(|it| it.fields.keys().any(is_name));
+    let mut guessed = Sections::new();
+    if let Some(known) = draft::raftpb(&samples).filter(|_| format == Format::Protobuf) {
+        (head, has_names) = (head + &known, true);
+        for shape in &mut shapes {
+            shape.kind = Kind::Other;
+        }
+    } else {
+        guessed = draft::sections(&mut shapes);
+        // A snapshot has to be described by the user, if the capture has none.
+        let declared =
+            protos.into_iter().flat_map(Protos::paths).filter(|it| !shapes::is_named(it));
+        let calls = samples.iter().filter_map(|it| it.call.as_deref()).chain(declared).collect();
+        head += &draft::kinds(&selector, &shapes, &calls);
     }
-    match raftpb(&samples).filter(|_| format == Format::Protobuf) {
-        Some(known) => {
-            description += &known;
-            for shape in &mut shapes {
-                shape.kind = Kind::Other;
+    let (trial, listed) = (Trial { recording, head, has_names }, draft::listed(&shapes));
+    let (text, decoded, left_out) = trial.best(&guessed).map_err(|why| refuse(&why, &listed))?;
+    let mut choice =
+        format!("the wire is read by a proposed description, with the framing `{framing}`");
+    let mut value: String = text.lines().flat_map(|line| ["\n  ", line]).collect();
+    for (field, why) in &left_out {
+        let _ = write!(value, "\n  # Left out: {field}, since {why}");
+        let _ = write!(choice, ", without {field}");
+    }
+    let seen = format!("{listed}\nWith the proposed description:\n{}", decoded.summary());
+    Ok(Proposal { value: value + "\n", choice, seen })
+}
+
+fn built_in(recording: &Recording) -> Result<Option<Proposal>, Error> {
+    for protocol in protocols::ALL {
+        let decoded = decode(recording, *protocol, &mut |_| true)?;
+        let leading = decoded.messages.iter().filter(|it| it.message.kind.is_leaders());
+        if leading.count() >= MESSAGES_MIN && decoded.flaw().is_none() {
+            let choice = format!("the wire is read by the built-in protocol `{protocol}`");
+            return Ok(Some(Proposal {
+                value: format!(" {protocol}\n"),
+                choice,
+                seen: decoded.summary(),
+            }));
+        }
+    }
+    Ok(None)
+}
+
+/// The first keys of a description.
+fn head(framing: &str, format: Format, protos: Option<&Protos>) -> String {
+    let mut text = format!("name: {PROPOSAL}\nframing: {framing}\n");
+    if ["http", "grpc", "udp"].contains(&framing) || framing.starts_with('{') {
+        let word = Format::WORDS.iter().find(|(_, own)| *own == format).map_or("fixed", |it| it.0);
+        let _ = writeln!(text, "body: {word}");
+    }
+    if let Some(Protos { files, .. }) = protos {
+        let files: Vec<_> = files.iter().map(|it| draft::key(&it.to_string_lossy())).collect();
+        let _ = writeln!(text, "proto: [{}]", files.join(", "));
+    }
+    text
+}
+
+/// Tries descriptions that differ only in their fields.
+struct Trial<'a> {
+    recording: &'a Recording,
+    head: String,
+    has_names: bool,
+}
+
+/// Fields, each with the reason.
+type LeftOut = Vec<(String, String)>;
+
+impl Trial<'_> {
+    fn prove(&self, sections: &Sections) -> Result<(String, Decoded), String> {
+        let text = self.head.clone() + &draft::text(sections);
+        let protocol = described::from_yaml(&text).map_err(|_| "no leader's term was found")?;
+        let decoded = decode(self.recording, protocol, &mut |_| true).map_err(|e| e.message)?;
+        decoded.flaw().map_or(Ok(()), Err)?;
+        proof::prove(&decoded.messages, self.has_names).map(|()| (text, decoded))
+    }
+
+    /// The terms of requests have to prove themselves. Other fields are left out if they do not.
+    fn best(&self, guessed: &Sections) -> Result<(String, Decoded, LeftOut), String> {
+        let mut taken = guessed.clone();
+        taken.values_mut().for_each(|fields| fields.dedup_by_key(|it| it.0));
+        if let Ok((text, decoded)) = self.prove(&taken) {
+            return Ok((text, decoded, Vec::new()));
+        }
+        for (kind, fields) in &mut taken {
+            fields
+                .retain(|it| !kind.is_response() && ["term", "pre_vote", "group"].contains(&it.0));
+        }
+        let (mut best, mut left_out) = (self.prove(&taken)?, LeftOut::new());
+        let mut open: Vec<_> =
+            guessed.iter().flat_map(|(kind, all)| all.iter().map(move |it| (*kind, it))).collect();
+        // Appends show which entries exist, and `granted` which responses have to repeat a term.
+        open.sort_by_key(|(kind, field)| (*kind != Kind::Append, field.0 != "granted"));
+        for (kind, field) in open {
+            if taken[&kind].iter().any(|it| it.0 == field.0) {
+                continue;
+            }
+            let mut more = taken.clone();
+            more.entry(kind).or_default().push(field.clone());
+            match self.prove(&more) {
+                Ok(proven) => (best, taken) = (proven, more),
+                Err(why) => {
+                    left_out.push((format!("`{}: {}` of {}", field.0, field.1, kind.word()), why))
+                }
             }
         }
-        None => description += &(kinds(&selector, &shapes) + &sections(&shapes, format)),
+        Ok((best.0, best.1, left_out))
     }
-    let mut listed = String::new();
-    for Shape { name, is_response, kind, samples } in &shapes {
-        let fullest = samples.iter().max_by_key(|sample| sample.fields.len());
-        let response = if *is_response { ", response" } else { "" };
-        let kind = if *kind == Kind::Other { String::new() } else { format!(": {}", kind.word()) };
-        let _ = writeln!(
-            listed,
-            "{:>6} x {name}{response}{kind}\n         {}",
-            samples.len(),
-            fullest.map(example).unwrap_or_default()
-        );
-    }
-    Ok(Proposal { description, shapes: listed })
 }

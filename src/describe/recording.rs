@@ -1,4 +1,4 @@
-//! The TCP segments of a capture, to be read with any protocol.
+//! The segments and datagrams of a capture, to be read with any protocol.
 
 use crate::packet::tcp_flags::{ACK, SYN};
 use crate::packet::{Endpoint, PacketView, Proto};
@@ -24,15 +24,20 @@ pub struct Recording {
     /// Only connections at this port are read.
     port: Option<u16>,
     secrets: Arc<dyn Secrets>,
+    /// Whether most of its data is in UDP.
+    pub(super) is_udp: bool,
 }
 
 impl Recording {
     /// Opens a capture, and the key log for its TLS.
     pub fn open(path: &Path, port: Option<u16>, key_log: Option<&Path>) -> Result<Self, Error> {
         let secrets = Arc::new(key_log.map(read_key_log).transpose()?.unwrap_or_default());
-        let mut recording = Self { path: path.to_owned(), peers: Vec::new(), port, secrets };
+        let mut recording =
+            Self { path: path.to_owned(), peers: Vec::new(), port, secrets, is_udp: false };
         let mut dialled = BTreeMap::new();
-        recording.each(&mut |_, segment| {
+        let mut sizes = [0; 2];
+        recording.each(true, &mut |_, segment| {
+            sizes[usize::from(segment.flags == 0)] += segment.payload.len();
             let (src, dst) = (segment.src, segment.dst);
             // Without a SYN, the lower port is taken for the one that listens.
             let known = dialled
@@ -43,10 +48,11 @@ impl Recording {
             }
             true
         })?;
+        recording.is_udp = sizes[1] > sizes[0];
         recording.peers = dialled.into_values().collect::<BTreeSet<_>>().into_iter().collect();
         if recording.peers.is_empty() {
             let at = port.map_or(String::new(), |port| format!(" at port {port}"));
-            return Err(Error::input(format!("{} has no TCP segment{at}", path.display())));
+            return Err(Error::input(format!("{} has no TCP or UDP{at}", path.display())));
         }
         Ok(recording)
     }
@@ -60,6 +66,7 @@ impl Recording {
     /// Passes each segment with the number of its packet to `take`, while that returns true.
     pub(super) fn each(
         &self,
+        with_datagrams: bool,
         take: &mut dyn FnMut(u64, &Segment<'_>) -> bool,
     ) -> Result<(), Error> {
         let named = |error: Error| Error {
@@ -73,7 +80,7 @@ impl Recording {
             let Ok(view) = PacketView::parse(&ip.bytes, ip.len, 0) else { continue };
             let is_wanted =
                 self.port.is_none_or(|port| port == view.src.port || port == view.dst.port);
-            if view.proto == Proto::Tcp
+            if (with_datagrams || view.proto == Proto::Tcp)
                 && is_wanted
                 && !take(packet.number, &Segment::of(at, &view, &ip.bytes))
             {

@@ -4,14 +4,18 @@
 use super::samples::{ITEM, Leaf, Sample};
 use super::shapes::{Shape, plain};
 use crate::wire::Kind;
-use crate::wire::described::value::Format;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The fields of a kind as they are written in a description, in order.
+/// The fields of a kind as they are written in a description, in order. A key that comes twice
+/// has a second choice.
 pub(super) type Fields = Vec<(&'static str, String)>;
 
 /// Words in the names of fields that are about something other than the sender.
 const NOT_OWN: [&str; 6] = ["prev", "last", "commit", "request", "conflict", "match"];
+
+/// Words in the names of fields of an entry that a node changes after it has appended it.
+const MUTABLE: [&str; 9] =
+    ["commit", "appl", "ack", "replicat", "count", "vote", "time", "status", "done"];
 
 struct Finder<'s> {
     samples: &'s [Sample],
@@ -93,12 +97,17 @@ impl<'s> Finder<'s> {
         self.samples.iter().filter(|sample| holds(sample)).count()
     }
 
-    fn entries(&mut self, term: Option<&str>, previous: Option<&str>) -> Option<String> {
+    fn entries(&mut self, term: Option<&str>, previous: Option<&str>) -> Option<Vec<String>> {
         let is_list = |path: &&str| self.leaves(path).any(|leaf| matches!(leaf, Leaf::List(1..)));
         let varies =
             |path: &&str| self.count(|it| it.number(path) == 0) > 0 || has(path, &["entr", "log"]);
         let list = self.free.iter().copied().filter(is_list).find(varies)?;
-        let start = if self.has_names { format!("{list}.{ITEM}.") } else { format!("{list}.") };
+        let start = format!("{list}.{ITEM}.");
+        let start = if self.free.iter().any(|it| it.starts_with(&start)) {
+            start
+        } else {
+            format!("{list}.")
+        };
         let filled: Vec<&Sample> = self.samples.iter().filter(|it| it.number(list) > 0).collect();
         let inner: Vec<&str> =
             self.free.iter().filter_map(|path| path.strip_prefix(&start)).collect();
@@ -111,10 +120,10 @@ impl<'s> Finder<'s> {
                     * 2
                     > filled.len()
             };
-            inner
-                .iter()
-                .copied()
-                .find(|path| if self.has_names { last_step(path) == name } else { follows(path) })
+            inner.iter().copied().find(|path| {
+                let own = last_step(path);
+                if own.contains(char::is_alphabetic) { own.contains(name) } else { follows(path) }
+            })
         };
         let index = find("index", &|it| Some(it.number(previous?) + 1));
         let term = find("term", &|it| Some(it.number(term?))).filter(|term| Some(*term) != index);
@@ -122,29 +131,33 @@ impl<'s> Finder<'s> {
         let own: Vec<String> = [index, term].into_iter().flatten().map(first_step).collect();
         let others: BTreeSet<String> =
             inner.iter().map(|path| first_step(path)).filter(|it| !own.contains(it)).collect();
-        let hash = if self.has_names {
-            "$entry".to_owned()
-        } else {
-            format!("[{}]", others.into_iter().collect::<Vec<_>>().join(", "))
+        let lasting: Vec<&str> =
+            others.iter().map(String::as_str).filter(|it| !has(it, &MUTABLE)).collect();
+        let hash = match &lasting[..] {
+            all if self.has_names && all.len() == others.len() => ", hash: $entry".to_owned(),
+            [] => String::new(),
+            all => format!(", hash: [{}]", all.join(", ")),
         };
-        let mut text = format!("{{ each: {list}");
-        text.extend(
-            [("term", term), ("index", index)]
-                .iter()
-                .filter_map(|(key, path)| Some(format!(", {key}: {}", (*path)?))),
-        );
+        let [term, index] = [("term", term), ("index", index)]
+            .map(|(key, path)| path.map_or(String::new(), |path| format!(", {key}: {path}")));
         self.free.retain(|path| !path.starts_with(&start));
-        Some(text + &format!(", hash: {hash} }}"))
+        let mut choices = vec![[&*term, &index, &hash].concat(), term + &hash, String::new()];
+        choices.dedup();
+        Some(choices.iter().map(|keys| format!("{{ each: {list}{keys} }}")).collect())
     }
 
     fn granted(&mut self, to: Option<&str>) -> Option<String> {
         if let Some(path) = self.named(|path| has(&last_step(path), &["reject", "denied"])) {
             return Some(format!("{{ not: {path} }}"));
         }
-        if let Some(path) = self.named(|it| {
-            has(&last_step(it), &["granted", "success", "accepted"]) || last_step(it) == "ok"
-        }) {
+        if let Some(path) = self
+            .named(|it| has(&last_step(it), &["grant", "succe", "accept"]) || last_step(it) == "ok")
+        {
             return Some(self.written(path));
+        }
+        let is_flag = |path: &&'s str| self.leaves(path).all(|it| matches!(it, Leaf::Bool(_)));
+        if let [only] = self.free.iter().copied().filter(is_flag).collect::<Vec<_>>()[..] {
+            return Some(self.written(only));
         }
         // The response may name the member that got the vote.
         if let Some((path, to)) =
@@ -178,15 +191,16 @@ fn course(samples: &[Sample], path: &str) -> (usize, usize) {
     )
 }
 
-/// `terms` are those of the kinds before it; this adds its own.
-pub(super) fn find(shape: &Shape, format: Format, terms: &mut BTreeSet<u64>) -> Fields {
+/// `terms` are those of the kinds before it; this adds its own. `likely` is the field that behaves
+/// as its term.
+pub(super) fn find(shape: &Shape, likely: Option<&str>, terms: &mut BTreeSet<u64>) -> Fields {
     let (kind, samples) = (shape.kind, shape.samples.as_slice());
     let paths: BTreeSet<&str> =
         samples.iter().flat_map(|it| it.fields.keys()).map(String::as_str).collect();
     let mut free: Vec<&str> = paths.into_iter().collect();
     free.sort_by_key(|path| (path.matches('.').count(), path.len()));
-    let mut finder =
-        Finder { samples, free, has_names: matches!(format, Format::Json | Format::Msgpack) };
+    let has_names = free.iter().any(|it| !it.contains('@') && it.contains(char::is_alphabetic));
+    let mut finder = Finder { samples, free, has_names };
     let sum = |path: &str| samples.iter().map(|it| it.number(path)).sum::<u64>();
     let is_own = |path: &str, names: &[&str]| {
         names.contains(&last_step(path).as_str()) && !has(path, &NOT_OWN)
@@ -195,6 +209,13 @@ pub(super) fn find(shape: &Shape, format: Format, terms: &mut BTreeSet<u64>) -> 
     // largest.
     let term = finder
         .named(|it| is_own(it, &["term", "currentterm", "leaderterm", "candidateterm", "epoch"]))
+        .or_else(|| {
+            finder.named(|it| {
+                has(&last_step(it), &["term"]) && !has(it, &["prev", "last", "log", "conflict"])
+            })
+        })
+        .or_else(|| finder.named(|it| Some(it) == likely))
+        .or_else(|| finder.best(|it| (Some(it) == likely).then_some(())))
         .or_else(|| {
             finder.best(|path| {
                 let (falls, values) = course(samples, path);
@@ -225,13 +246,13 @@ pub(super) fn find(shape: &Shape, format: Format, terms: &mut BTreeSet<u64>) -> 
     if kind.is_response() {
         fields.extend(finder.granted(to).map(|it| ("granted", it)));
     }
-    let word = if kind == Kind::Append { "prev" } else { "last" };
+    let words: &[&str] = if kind == Kind::Append { &["pre", "base"] } else { &["last", "log"] };
     let is_position = |path: &str, ends: &[&str]| {
-        has(path, &[word]) && ends.iter().any(|end| plain(path).ends_with(end))
+        has(path, words) && ends.iter().any(|end| plain(path).ends_with(end))
     };
     if matches!(kind, Kind::Append | Kind::VoteRequest | Kind::PreVoteRequest | Kind::Snapshot) {
         let index = finder
-            .named(|it| is_position(it, &["index", "idx", "entry"]))
+            .named(|it| is_position(it, &["index", "idx", "entry", "len", "length"]))
             .or_else(|| finder.best(|it| Some((course(samples, it).1, sum(it)))));
         let near = |path: &str| {
             samples
@@ -247,7 +268,9 @@ pub(super) fn find(shape: &Shape, format: Format, terms: &mut BTreeSet<u64>) -> 
             ));
         }
         if kind == Kind::Append {
-            fields.extend(finder.entries(term, index).map(|it| ("entries", it)));
+            fields.extend(
+                finder.entries(term, index).into_iter().flatten().map(|it| ("entries", it)),
+            );
         }
     }
     if matches!(kind, Kind::Append | Kind::Heartbeat) {

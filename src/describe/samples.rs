@@ -2,17 +2,19 @@
 
 use super::framing::format_of;
 use super::recording::Recording;
+use super::shapes::is_named;
 use crate::packet::Endpoint;
 use crate::wire::described::frames::{Frame, Interpreter};
 use crate::wire::described::value::{Format, Value};
 use crate::wire::{Connection, Emit, Shared, described};
 use raftq_common::Error;
+use raftq_harness::adapter::Protos;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Limits: the frames that are looked at, their size, and the fields and levels of one.
 const SAMPLES_MAX: usize = 20_000;
-const FRAME_MAX: usize = 8 << 10;
+const FRAME_MAX: usize = 16 << 10;
 const FIELDS_MAX: usize = 200;
 const DEPTH_MAX: usize = 6;
 
@@ -59,7 +61,10 @@ impl Sample {
         let printable = |bytes: &[u8]| bytes.iter().all(|byte| (b' '..=b'~').contains(byte));
         let leaf = match value {
             Value::Bool(is) => Leaf::Bool(is),
+            // It is negative, and stands for "none".
+            Value::Number(0xffff_ffff_0000_0000..) => Leaf::Null,
             Value::Number(number) => Leaf::Number(number),
+            Value::Text(_) if value.number().is_some() => Leaf::Number(value.number().unwrap_or(0)),
             Value::Nested(Format::Protobuf, bytes)
                 if depth > 0 && (printable(bytes) || Format::Protobuf.body(bytes).is_none()) =>
             {
@@ -71,7 +76,9 @@ impl Sample {
             Value::Text(bytes) | Value::Nested(_, bytes) => {
                 Leaf::Text(bytes.escape_ascii().to_string())
             }
-            Value::Absent | Value::Default | Value::Null | Value::Cut(..) => Leaf::Null,
+            Value::Absent | Value::Default | Value::Null | Value::Negative(_) | Value::Cut(..) => {
+                Leaf::Null
+            }
         };
         if self.fields.len() < FIELDS_MAX {
             self.fields.entry(path.to_owned()).or_insert(leaf);
@@ -82,7 +89,8 @@ impl Sample {
         let below =
             |step: &str| if path.is_empty() { step.to_owned() } else { format!("{path}.{step}") };
         // The arguments of a remote call are fields by their place.
-        if value.is_list() && !["", "params", "args"].contains(&path) {
+        let is_tuple = path.ends_with(ITEM) || ["", "params", "args"].contains(&path);
+        if value.is_list() && !is_tuple {
             self.fields.insert(path.to_owned(), Leaf::List(value.children().count() as u64));
             return value
                 .children()
@@ -139,7 +147,7 @@ struct Collector {
 }
 
 impl Interpreter for Collector {
-    fn call(&mut self, path: &[u8]) -> Option<usize> {
+    fn call(&mut self, path: &[u8], _: &mut Shared) -> Option<usize> {
         let path = path.escape_ascii().to_string();
         let known = self.calls.iter().position(|own| *own == path);
         known.or_else(|| {
@@ -173,6 +181,7 @@ impl Interpreter for Collector {
 pub(super) fn collect(
     recording: &Recording,
     framing: &str,
+    protos: Option<&Protos>,
 ) -> Result<(Format, Vec<Sample>), Error> {
     let samples = Arc::<Mutex<Vec<Sample>>>::default();
     let own = Arc::clone(&samples);
@@ -183,12 +192,16 @@ pub(super) fn collect(
     };
     let mut reader =
         recording.reader(described::frames_only(framing, collector).map_err(Error::new)?);
-    recording.each(&mut |_, segment| {
+    recording.each(recording.is_udp, &mut |_, segment| {
         reader.take(segment, &mut |_, _, _| ());
         true
     })?;
     let mut samples = std::mem::take(&mut *samples.lock().unwrap_or_else(PoisonError::into_inner));
-    let format = format_of(&samples.iter().map(|it| &it.bytes[it.header..]).collect::<Vec<_>>());
+    // Other calls may have any body.
+    let of_raft = samples.iter().filter(|it| it.call.as_deref().is_some_and(is_named));
+    let judged: Vec<&Sample> = of_raft.collect();
+    let judged = if judged.is_empty() { samples.iter().collect() } else { judged };
+    let format = format_of(&judged.iter().map(|it| &it.bytes[it.header..]).collect::<Vec<_>>());
     let is_little = framing.contains("le@");
     for sample in &mut samples {
         if format == Format::Fixed {
@@ -196,6 +209,11 @@ pub(super) fn collect(
             continue;
         }
         let body = sample.bytes[sample.header..].to_vec();
+        let named = |it: &Protos| it.json(sample.call.as_ref()?, sample.is_response, &body);
+        let (format, body) = match protos.and_then(named) {
+            Some(json) => (Format::Json, json.into_bytes()),
+            None => (format, body),
+        };
         format.body(&body).into_iter().for_each(|body| sample.add("", body, 0));
         sample.add_fixed("$header.", sample.header, is_little);
     }

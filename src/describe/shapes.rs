@@ -13,7 +13,7 @@ pub(super) enum Selector {
     /// In the path of HTTP or gRPC.
     Call,
     Field(String),
-    /// The message is the value of the only key.
+    /// The message is the value of one of several keys.
     Present,
 }
 
@@ -40,13 +40,20 @@ fn text(leaf: &Leaf) -> Option<String> {
     }
 }
 
-fn kind_of(name: &str, is_response: bool) -> Kind {
-    let name = plain(name.rsplit('/').next().unwrap_or(name));
+pub(super) fn kind_of(name: &str, is_response: bool) -> Kind {
+    // The name of a service says nothing about its methods.
+    let mut parts = name.rsplit(['/', '.']).filter(|part| part.contains(char::is_alphabetic));
+    let name = plain(parts.next().unwrap_or(name));
     let has = |words: &[&str]| words.iter().any(|word| name.contains(word));
     let request = match () {
+        () if has(&["client", "putappend", "forward", "voter"])
+            && !has(&["voterequest", "voteres", "voterep", "voterpc", "votereq"]) =>
+        {
+            Kind::Other
+        }
         () if has(&["prevote"]) => Kind::PreVoteRequest,
-        () if has(&["vote"]) => Kind::VoteRequest,
-        () if has(&["append", "replicate"]) => Kind::Append,
+        () if has(&["vote", "campaign"]) => Kind::VoteRequest,
+        () if has(&["append", "replicate", "logre"]) => Kind::Append,
         () if has(&["heartbeat"]) => Kind::Heartbeat,
         () if has(&["snapshot"]) => Kind::Snapshot,
         () if has(&["timeoutnow", "becomeleader"]) => Kind::TimeoutNow,
@@ -57,15 +64,24 @@ fn kind_of(name: &str, is_response: bool) -> Kind {
     if responds { request.response().unwrap_or(Kind::Other) } else { request }
 }
 
+/// The path of the message in a frame that is one variant of an enum, or has one.
+fn variant(sample: &Sample) -> Option<&str> {
+    let paths = || sample.fields.keys().filter(|path| !path.starts_with('$'));
+    let mut maps = paths().flat_map(|path| path.match_indices('.').map(|it| &path[..it.0]));
+    maps.find(|map| is_named(map)).or_else(|| paths().find_map(|it| it.split('.').next()))
+}
+
+/// Whether it is the name of a message of Raft.
+pub(super) fn is_named(name: &str) -> bool {
+    kind_of(name, false) != Kind::Other
+}
+
 /// The field whose values name kinds of messages, or else best predict their other fields.
 fn selector(samples: &[Sample]) -> Option<Selector> {
-    let is_named = |name: &str| kind_of(name, false) != Kind::Other;
     if samples.iter().any(|sample| sample.call.as_deref().is_some_and(is_named)) {
         return Some(Selector::Call);
     }
-    let has_named_key = |it: &&Sample| {
-        it.fields.keys().all(|path| path.split_once('.').is_some_and(|it| is_named(it.0)))
-    };
+    let has_named_key = |it: &&Sample| variant(it).is_some_and(is_named);
     if samples.iter().filter(has_named_key).count() * 2 > samples.len() {
         return Some(Selector::Present);
     }
@@ -77,7 +93,7 @@ fn selector(samples: &[Sample]) -> Option<Selector> {
             let layout =
                 (sample.fields.keys().filter(|it| !it.contains('.')).count(), sample.is_response);
             *layouts.entry(value).or_default().entry(layout).or_default() += 1;
-            if layouts.len() > KINDS_MAX {
+            if layouts.len() > KINDS_MAX && !layouts.keys().any(|name| is_named(name)) {
                 return None;
             }
         }
@@ -146,23 +162,30 @@ fn by_behaviour(shapes: &mut [Shape], order: &[(usize, &Sample)]) {
 pub(super) fn sort(samples: &[Sample]) -> Option<(Selector, Vec<Shape>)> {
     let selector = selector(samples)?;
     let (mut shapes, mut order) = (Vec::<Shape>::new(), Vec::new());
+    let mut requests = BTreeMap::new();
     for sample in samples {
         let mut own = sample.clone();
         let name = match &selector {
             Selector::Call => sample.call.clone(),
             Selector::Field(path) => own.fields.remove(path).as_ref().and_then(text),
             Selector::Present => {
+                let name = variant(sample).unwrap_or_default();
                 let inner = |(path, leaf): (&String, &Leaf)| {
-                    Some((path.split_once('.')?.1.to_owned(), leaf.clone()))
+                    let within = path.strip_prefix(name).and_then(|it| it.strip_prefix('.'));
+                    (within.map_or_else(|| format!("$.{path}"), str::to_owned), leaf.clone())
                 };
-                own.fields = sample.fields.iter().filter_map(inner).collect();
-                sample.fields.keys().find_map(|path| Some(path.split_once('.')?.0.to_owned()))
+                let of_body = sample.fields.iter().filter(|it| !it.0.starts_with('$'));
+                own.fields = of_body.map(inner).collect();
+                (!name.is_empty()).then(|| name.to_owned())
             }
         };
-        let Some(name) = name else { continue };
-        let is_response = selector == Selector::Call && sample.is_response;
+        // A response may not say what it is.
+        let asked = requests.get(&[sample.ends[1], sample.ends[0]]).filter(|_| sample.is_response);
+        let is_response = sample.is_response && (selector == Selector::Call || name.is_none());
+        let Some(name) = name.or_else(|| asked.cloned()) else { continue };
+        requests.insert(sample.ends, name.clone());
         let known = shapes.iter().position(|it| it.name == name && it.is_response == is_response);
-        if known.is_none() && shapes.len() < 2 * KINDS_MAX {
+        if known.is_none() && (shapes.len() < 2 * KINDS_MAX || is_named(&name)) {
             shapes.push(Shape {
                 kind: kind_of(&name, is_response),
                 name,

@@ -36,7 +36,10 @@ pub struct Forward {
 impl Forward {
     /// Forwards a free port of 127.0.0.1 to a port of `pod/NAME` or `service/NAME`.
     pub fn start(namespace: &str, object: &str, port: u16) -> Result<Self, Error> {
-        Self::by(("kubectl", &["port-forward", "--address=127.0.0.1"]), namespace, object, port)
+        let pinned = super::kubernetes::pinning_options()?;
+        let mut options = vec!["port-forward", "--address=127.0.0.1"];
+        options.extend(pinned.iter().map(String::as_str));
+        Self::by(("kubectl", &options), namespace, object, port)
     }
 
     fn by(

@@ -1,6 +1,7 @@
 //! The API of Kubernetes: with kubectl and its credentials, or inside a pod with that pod's service
 //! account.
 
+use super::pinned::{self, Context};
 use crate::kernel::net::container;
 use crate::rules::locator::Deployment;
 use crate::time::Nanos;
@@ -12,6 +13,7 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 /// Where a pod has the files of its service account.
@@ -33,15 +35,58 @@ pub struct Pod {
     pub programs: Vec<String>,
 }
 
-/// Whether this process runs in a pod with a service account.
+/// Whether this process uses the service account of its pod. Like kubectl, it prefers a kubeconfig.
 #[must_use]
 pub fn is_inside() -> bool {
-    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() && Path::new(ACCOUNT).is_dir()
+    static IS_INSIDE: OnceLock<bool> = OnceLock::new();
+    let set = |name| std::env::var_os(name).filter(|it| !it.is_empty());
+    let has_config = || {
+        set("KUBECONFIG").is_some()
+            || set("HOME").is_some_and(|home| Path::new(&home).join(".kube/config").exists())
+    };
+    *IS_INSIDE.get_or_init(|| {
+        set("KUBERNETES_SERVICE_HOST").is_some() && Path::new(ACCOUNT).is_dir() && !has_config()
+    })
 }
 
-/// Runs kubectl, and returns what it prints.
+/// The context that kubectl had when raftq first needed it.
+fn context() -> Result<Context, Error> {
+    let mut pinned = pinned::lock();
+    if let Some(context) = &pinned.context {
+        return Ok(context.clone());
+    }
+    let mut view = Command::new("kubectl");
+    let config =
+        run(view.args(["config", "view", "--output=json"]).stdin(Stdio::null()), REQUEST_MAX)?;
+    let config: Value = serde_json::from_str(&config).context(|| "kubectl config view".into())?;
+    let entry = |kind: &str, name: &Value| {
+        let found = items(&config[format!("{kind}s")]).find(|it| it["name"] == *name);
+        found.map_or(Value::Null, |it| it[kind].clone())
+    };
+    let name = &config["current-context"];
+    let own = entry("context", name);
+    let context = Context {
+        name: text(name).into(),
+        server: text(&entry("cluster", &own["cluster"])["server"]).into(),
+        namespace: text(&own["namespace"]).into(),
+    };
+    Ok(pinned.context.insert(context).clone())
+}
+
+/// The options that keep kubectl in that context, also if its name is given to another cluster.
+pub(super) fn pinning_options() -> Result<Vec<String>, Error> {
+    let Context { name, server, .. } = context()?;
+    let known = [("context", name), ("server", server)].into_iter().filter(|it| !it.1.is_empty());
+    Ok(known.map(|(option, value)| format!("--{option}={value}")).collect())
+}
+
+/// Runs kubectl in the pinned context, and returns what it prints.
 pub fn kubectl(args: &[&str], input: Stdio, limit: Nanos) -> Result<String, Error> {
-    let done = container::call(Command::new("kubectl").args(args).stdin(input), limit);
+    run(Command::new("kubectl").args(pinning_options()?).args(args).stdin(input), limit)
+}
+
+fn run(kubectl: &mut Command, limit: Nanos) -> Result<String, Error> {
+    let done = container::call(kubectl, limit);
     let done = done.ok_or_else(|| Error::new("kubectl is not in the PATH"))?;
     let hint = "check kubectl's context; sudo needs --preserve-env=KUBECONFIG";
     done.map_err(|why| match why.to_string() {
@@ -84,8 +129,7 @@ fn default_namespace() -> String {
     let own = if is_inside() {
         fs::read_to_string(Path::new(ACCOUNT).join("namespace")).ok()
     } else {
-        let args = ["config", "view", "--minify", "--output=jsonpath={..namespace}"];
-        kubectl(&args, Stdio::null(), REQUEST_MAX).ok()
+        context().ok().map(|it| it.namespace)
     };
     own.map(|it| it.trim().to_owned()).filter(|it| !it.is_empty()).unwrap_or("default".into())
 }

@@ -2,6 +2,7 @@
 
 use super::forward::Forward;
 use super::kubernetes::{self, Pod};
+use super::pinned;
 use crate::kernel::net::container::{self, Container, Proxy};
 use crate::kernel::net::owners::Owners;
 use crate::kernel::net::{links, topology};
@@ -11,10 +12,15 @@ use crate::rules::table::{Node, Place};
 use raftq_common::Error;
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The name of the Compose project of the current directory.
 pub const THIS_PROJECT: &str = ".";
+
+/// The files that Compose looks for.
+const COMPOSE_FILES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /// Finds nodes on this host, or with a fleet through the API of Kubernetes.
 #[derive(Debug, Default)]
@@ -23,24 +29,6 @@ pub struct Names {
     is_remote: bool,
     known: Mutex<HashMap<Wanted, Vec<Located>>>,
     forwards: Mutex<HashMap<(String, u16), Forward>>,
-}
-
-/// Looks up no single node, so that a file can be checked while its cluster does not run.
-#[derive(Debug)]
-pub struct Offline;
-
-impl Locator for Offline {
-    fn locate(&self, wanted: &Wanted) -> Result<Vec<Located>, Error> {
-        let (name, place) = match wanted {
-            Wanted::All(deployment, _) => {
-                let is_remote = !matches!(deployment, Deployment::Compose(_));
-                return Names::new(is_remote).locate(wanted);
-            }
-            Wanted::Container(name) => (name.clone(), Place::Container(name.clone())),
-            Wanted::Host(name, _) => (name.clone(), Place::Unsaid),
-        };
-        Ok(vec![Located { name, addresses: vec![Ipv4Addr::UNSPECIFIED.into()], place }])
-    }
 }
 
 impl Locator for Names {
@@ -211,20 +199,35 @@ fn of_name(name: &str) -> Result<Located, Error> {
     with_address(Located { name: name.into(), addresses, place: Place::Container(name.into()) })
 }
 
+/// The containers that Compose has started from the current directory, or else from the nearest
+/// one with a Compose file. `None` if there is no such directory.
+pub(super) fn of_this_directory() -> Option<Vec<Container>> {
+    let (here, mut all) = (std::env::current_dir().ok()?, Container::all());
+    let origin = |one: &Container| one.service.as_ref()?.directory.canonicalize().ok();
+    let runs_here = all.iter().any(|one| origin(one).as_ref() == Some(&here));
+    let has_file = |directory: &Path| COMPOSE_FILES.iter().any(|it| directory.join(it).exists());
+    let directory = here.ancestors().find(|it| runs_here || has_file(it))?;
+    all.retain(|one| origin(one).as_deref() == Some(directory));
+    Some(all)
+}
+
 /// The containers of a Compose project.
 pub(super) fn project(name: &str) -> Result<Vec<Container>, Error> {
-    let here = std::env::current_dir().unwrap_or_default();
-    let is_meant = |one: &Container| {
-        one.service.as_ref().is_some_and(|service| match name {
-            THIS_PROJECT => service.directory.canonicalize().unwrap_or_default() == here,
-            _ => service.project == name,
-        })
+    let known = pinned::lock().project.clone().filter(|_| name == THIS_PROJECT);
+    let name = known.as_deref().unwrap_or(name);
+    let is_meant = |one: &Container| one.service.as_ref().is_some_and(|it| it.project == name);
+    let all = match name {
+        THIS_PROJECT => of_this_directory().unwrap_or_default(),
+        _ => Container::all().into_iter().filter(is_meant).collect(),
     };
-    let all: Vec<Container> = Container::all().into_iter().filter(is_meant).collect();
     let projects: BTreeSet<&str> =
         all.iter().flat_map(|it| &it.service).map(|it| &*it.project).collect();
     let projects: Vec<&str> = projects.into_iter().collect();
     let (why, hint) = match (projects.len(), name) {
+        (1, THIS_PROJECT) => {
+            pinned::lock().project = Some(projects[0].to_owned());
+            return Ok(all);
+        }
         (1, _) => return Ok(all),
         (0, THIS_PROJECT) => ("no Compose project of this directory runs".into(), "start it"),
         (0, _) => {

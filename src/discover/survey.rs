@@ -2,7 +2,7 @@
 //! port of a shipped adapter. No request is sent to any of them.
 
 use super::kubernetes::Pod;
-use super::names::{self, THIS_PROJECT};
+use super::names;
 use crate::kernel::net::container::{Container, Runtime};
 use crate::rules::locator::Deployment;
 use crate::rules::table::Place;
@@ -45,17 +45,22 @@ fn deployment(one: &Container) -> Option<Deployment> {
     Some(Deployment::StatefulSet { name: name.into(), namespace: Some(namespace.into()) })
 }
 
-/// All clusters. If the current directory has a Compose project with one, only those.
+/// Whether the current directory belongs to a Compose project. No other cluster is taken then.
 #[must_use]
-pub fn all() -> Vec<Seen> {
-    let here = among(names::project(THIS_PROJECT).unwrap_or_default());
-    if here.is_empty() { among(Container::all()) } else { here }
+pub fn is_in_project() -> bool {
+    names::of_this_directory().is_some()
 }
 
-/// Where a program of this host listens at the port that etcd has for clients.
+/// The clusters of the current directory's Compose project; without a project, all clusters.
+#[must_use]
+pub fn all() -> Vec<Seen> {
+    among(names::of_this_directory().unwrap_or_else(Container::all))
+}
+
+/// Outside of a project: where a program of this host listens at etcd's port for clients.
 #[must_use]
 pub fn etcd() -> Option<std::net::SocketAddr> {
-    crate::kernel::net::listeners::at_port(2379)
+    crate::kernel::net::listeners::at_port(2379).filter(|_| !is_in_project())
 }
 
 fn among(containers: Vec<Container>) -> Vec<Seen> {

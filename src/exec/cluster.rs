@@ -38,6 +38,9 @@ const LOG: &str = "log";
 /// on.
 const FIRST_CHECK: Nanos = Nanos::from_millis(500);
 
+/// The most reasons that are given for a cluster. Its report has all.
+const GAPS_MAX: usize = 8;
+
 /// A cluster that raftq is attached to, or is attaching to.
 pub(super) struct Cluster {
     pub(super) name: String,
@@ -83,14 +86,12 @@ impl Cluster {
         let wish: String = wish.map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
         let name = format!("{number}-{wish}");
         let (protocol, mut args) = take_adapter(&mut fields)?;
-        let mut text = "rules: []\ncluster:\n".to_owned();
-        for (key, value) in &fields {
-            let _ = writeln!(text, "  {}: {value}", json!(key));
-        }
-        text.extend(protocol.map(|protocol| format!("  protocol: {protocol}\n")));
-        let source = Source::new("the cluster", text.clone());
+        let source = Source::new("the cluster", rule_file(&fields, protocol.as_deref()));
         let inputs = Inputs { locator: Some(Names::new(false)), ..Inputs::of(source) };
-        let nodes = inputs.compile().map_err(|it| Error::input(it.render(false)))?.table.nodes;
+        let table = inputs.compile().map_err(|it| Error::input(it.render(false)))?.table;
+        // As compiled, it contains the files that it names relative to the working directory.
+        fields.remove("protocol");
+        let (text, nodes) = (rule_file(&fields, table.protocol.map(|it| it.yaml())), table.nodes);
         others.iter().try_for_each(|other| other.refuse_same_address(&nodes))?;
         one_process::check(&nodes, &topology::plan(&nodes)?)?;
         let directory = parent.join(&name);
@@ -199,21 +200,35 @@ impl Cluster {
                 (RunVerdict::Violated, violated.map(|it| it.detail).collect())
             }
             Ok(SessionSummary { verdict, network, findings, .. }) => {
-                let unseen = "no packet between the nodes was seen; are these their peer ports?";
+                // The clients know no verdict for a rule that never matched.
+                let is_open = self.indistinct.is_some() || verdict == RunVerdict::NeverMatched;
+                let verdict = if is_open { RunVerdict::Undecided } else { verdict };
                 let own = self.indistinct.iter().map(ToString::to_string);
-                let own: Vec<_> =
-                    own.chain(network.links.is_empty().then(|| unseen.into())).collect();
-                let verdict = if own.is_empty() { verdict } else { RunVerdict::Undecided };
+                let mut why: Vec<String> = own.chain(network.why).collect();
+                for gap in network.gaps.into_iter().filter(|_| verdict != RunVerdict::Holds) {
+                    if why.len() < GAPS_MAX && why.iter().all(|said| !said.contains(&gap.cause)) {
+                        why.push(gap.cause);
+                    }
+                }
                 let is_checked = findings.iter().any(|it| it.verdict == CheckVerdict::Holds);
                 let unchecked = "no invariant was checked: that needs messages in a `protocol`";
                 let unchecked =
                     (verdict == RunVerdict::Holds && !is_checked).then(|| unchecked.into());
-                (verdict, own.into_iter().chain(network.why).chain(unchecked).collect())
+                (verdict, why.into_iter().chain(unchecked).collect())
             }
         };
         let report = Some(self.directory.join("report.html")).filter(|path| path.exists());
         Judged { name: self.name.clone(), verdict, why, report, directory: self.directory.clone() }
     }
+}
+
+fn rule_file(cluster: &Map<String, Value>, protocol: Option<&str>) -> String {
+    let mut text = "rules: []\ncluster:\n".to_owned();
+    for (key, value) in cluster {
+        let _ = writeln!(text, "  {}: {value}", json!(key));
+    }
+    text.extend(protocol.map(|protocol| format!("  protocol: {protocol}\n")));
+    text
 }
 
 /// Takes `adapter` and `urls` out of a cluster. Returns the adapter's protocol, unless the cluster

@@ -17,6 +17,7 @@ use crate::kernel::process::rootless;
 use crate::kernel::process::signals::{SignalRequest, Signals};
 use crate::results::directory::is_free;
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
+use crate::results::ownership;
 use crate::results::verdicts::RunVerdict;
 use crate::time::Nanos;
 use cluster::{Cluster, Judged};
@@ -50,6 +51,7 @@ pub fn run(words: &[OsString], out: Option<&Path>) -> Result<u8, Error> {
     }
     let own = format!("runs/{}-exec-{}", clock::stamp(), std::process::id());
     let directory = std::path::absolute(out.unwrap_or(own.as_ref())).context(|| "--out".into())?;
+    ownership::expect_directory(&directory);
     let ids = format!("--ids={}:{}", geteuid(), getegid());
     let is_rootless = rootless::enter_own_network()?;
     links::set_loopback_up().context(|| "cannot set up the loopback device".into())?;

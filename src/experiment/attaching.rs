@@ -38,7 +38,9 @@ impl Experiment {
             let why = "rules apply to `clients` only in a cluster that raftq starts";
             return Err(self.scenario.refuse_rule(why, "leave such rules out"));
         }
-        let is_apart = self.scenario.topology == TopologyWord::Namespaces && self.fleet.is_none();
+        let is_apart = self.scenario.topology == TopologyWord::Namespaces
+            && self.fleet.is_none()
+            && !self.adapter.needs_localhost();
         if table.clients().is_some() && !is_apart {
             let why = "rules apply to `clients` only if each node has a namespace on this host";
             return Err(self.scenario.refuse_rule(why, "leave out `topology` and --fleet"));
@@ -91,7 +93,8 @@ impl RunState<'_> {
         let run = self.run;
         let mut scenario = run.scenario.clone();
         if let Some((netns, address)) = cluster.loads_apart() {
-            let ports = run.adapter.ports().values();
+            let ports = cluster.places().iter().flat_map(|it| it.ports.values());
+            let ports = ports.collect::<std::collections::BTreeSet<_>>().into_iter();
             let at: Vec<_> = ports.map(|port| SocketAddr::new(address, *port)).collect();
             scenario = scenario.with_clients(&at, &netns.path());
         }
@@ -110,8 +113,11 @@ impl RunState<'_> {
         });
         let pcap = run.capture_to(&pcap);
         let needs_all = run.trace || pcap.is_some_and(|it| it.all) || secrets.is_some();
+        // A short connection is closed before a copy of its packets is read.
+        let by_socket =
+            run.adapter.needs_localhost().then_some("senders are known by their sockets");
         let options = Options {
-            inline: needs_all.then_some("each packet is recorded or decrypted"),
+            inline: needs_all.then_some("each packet is recorded or decrypted").or(by_socket),
             trace: run.trace.then_some(&trace),
             pcap,
             wire: Some(monitor::Copy::File(&wire, None)),

@@ -3,21 +3,23 @@
 //! What is found here only ends the steps. The checks at the end of the run then find it again,
 //! with their evidence.
 
+use super::catch_up::{CatchUp, EXTENSION};
 use super::{Experiment, loads, replicas};
 use crate::nemesis::host::Judge;
 use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_harness::check::{Budget, Verdict};
-use raftq_harness::clients::{Sessions, Successes, layered};
-use raftq_harness::clock::{Deadline, now, pause, since};
+use raftq_harness::clients::{Gate, Sessions, Successes};
+use raftq_harness::clock::{now, pause, since};
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Request, Response};
 use raftq_harness::workloads::judge_watched;
 use serde_json::Value;
+use std::cell::Cell;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -36,36 +38,6 @@ const LASTING: Duration = Duration::from_secs(2);
 const SHARE: u32 = 10;
 const JUDGING_MAX: Duration = Duration::from_secs(2);
 
-/// Holds back the requests of clients, as long as any [`Closed`] of it exists.
-#[derive(Clone, Default)]
-pub(super) struct Gate(Arc<AtomicUsize>);
-
-struct Closed(Gate);
-
-impl Gate {
-    /// The same sessions, whose requests wait while the gate is closed.
-    pub(super) fn before(&self, sessions: &Sessions) -> Sessions {
-        let closed = Arc::clone(&self.0);
-        layered(sessions, move |_, request, call| {
-            while closed.load(Ordering::Relaxed) > 0 {
-                pause(STEP);
-            }
-            call(request)
-        })
-    }
-
-    fn close(&self) -> Closed {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        Closed(self.clone())
-    }
-}
-
-impl Drop for Closed {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 pub(super) struct Episodes {
     cluster: Arc<Cluster>,
     /// Sessions that read from the called node, if the adapter can.
@@ -77,7 +49,8 @@ pub(super) struct Episodes {
     histories: Vec<PathBuf>,
     budget: Budget,
     epoch: Duration,
-    /// How long the cluster may take for each part of its recovery.
+    /// How long the cluster may take for its first write, and for each other part of its recovery.
+    first_write: Duration,
     limit: Duration,
     /// The histories are not judged again before this time.
     next_judging: Mutex<Duration>,
@@ -85,10 +58,11 @@ pub(super) struct Episodes {
 }
 
 /// What the steps have found out, so that the checks at the end do not wait for it again.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(super) struct StepFindings {
     /// Since when a member has not caught up, on the host's clock.
     pub(super) behind_since: Option<Duration>,
+    pub(super) catch_up: CatchUp,
     /// Whether a violation has ended the steps.
     pub(super) is_violated: bool,
 }
@@ -111,7 +85,8 @@ impl Episodes {
             histories: (0..run.scenario.loads.len()).map(|i| loads::path(run, i)).collect(),
             budget: run.budget,
             epoch,
-            limit: run.adapter.recovers_within().max(run.scenario.recovers_within.into()),
+            first_write: run.scenario.recovery_limit(&run.adapter).into(),
+            limit: run.scenario.recovery_timeout(&run.adapter).into(),
             next_judging: Mutex::default(),
             known: Mutex::default(),
         }
@@ -125,10 +100,10 @@ impl Episodes {
     fn wait(
         &self,
         stop: &AtomicBool,
-        limit: Duration,
+        limit: impl Fn() -> Duration,
         mut missing: impl FnMut() -> Option<String>,
     ) -> Result<(), Error> {
-        let (cluster, began, deadline) = (&self.cluster, now(), Deadline::after(limit));
+        let (cluster, began) = (&self.cluster, now());
         loop {
             cluster.mend()?;
             let has_exited = |i: &usize| matches!(cluster.state(*i), NodeState::Died(_));
@@ -136,7 +111,8 @@ impl Episodes {
                 return Err(Error::new(format!("{} has exited", cluster.name(node))));
             }
             let Some(why) = missing() else { return Ok(()) };
-            if deadline.passed() || stop.load(Ordering::Relaxed) {
+            let limit = limit();
+            if since(began) >= limit || stop.load(Ordering::Relaxed) {
                 return Err(Error::new(format!("{why} after {limit:?}")));
             }
             // A cluster that has gone wrong may never recover.
@@ -155,54 +131,71 @@ impl Episodes {
         (self.sessions)(node).ok()?.call(request, CALL).ok()
     }
 
-    fn await_commit(&self, stop: &AtomicBool) -> Result<(), Error> {
+    fn await_commit(&self, stop: &AtomicBool, limit: Duration) -> Result<(), Error> {
         let began = now().into();
         let missing = || (!self.has_committed(began)).then(|| "no write succeeded".into());
-        self.wait(stop, self.limit, missing)
+        self.wait(stop, || limit, missing)
     }
 
     /// Waits until all members have caught up, and compares them. The clients wait meanwhile.
     fn await_members(&self, stop: &AtomicBool) -> Result<(), Error> {
-        self.await_commit(stop)?;
+        self.await_commit(stop, self.first_write)?;
         let closed = self.compares_replicas.then(|| self.gate.close());
         self.known().behind_since = Some(now());
         self.await_catching_up(stop)?;
         self.known().behind_since = None;
+        self.known().catch_up.reset();
         closed.map_or(Ok(()), |_closed| self.compare_replicas(stop))
     }
 
-    /// Waits until each member has a new write, or without local reads until all have one leader.
+    /// Waits until each member has a new write, and without `local_read` until all have one leader.
     fn await_catching_up(&self, stop: &AtomicBool) -> Result<(), Error> {
         let (cluster, members) = (&self.cluster, self.members());
         let limit = self.limit.max(cluster.adapter().start_within());
-        if !cluster.adapter().has(Extra::LocalRead) {
+        let (adapter, is_local) = (cluster.adapter(), cluster.adapter().has(Extra::LocalRead));
+        if !is_local {
             let missing = || cluster.roles().agreed(&members).is_none();
-            return self
-                .wait(stop, limit, || missing().then(|| "not all follow one leader".into()));
+            self.wait(stop, || limit, || missing().then(|| "not all follow one leader".into()))?;
+        }
+        if !adapter.reads_locally() || !adapter.has_write() {
+            return Ok(());
         }
         let value = since(self.epoch).as_micros().to_string();
         let write = Request::Write { key: KEY.into(), value: value.clone() };
         let takes = |node: &usize| self.call(*node, &write) == Some(Response::Done);
         let (read, value) = (Request::Read { key: KEY.into() }, Response::Value(Some(value)));
         let mut behind = members.clone();
-        self.wait(stop, limit, || {
+        let (mut catch_up, advances) = (self.known().catch_up.clone(), Cell::new(false));
+        let limit = || if advances.get() { limit + EXTENSION } else { limit };
+        let caught_up = self.wait(stop, limit, || {
             // It is written again each time, since some leaders pass a commit on only with the
             // next.
             let leader = cluster.roles().leader().map(|(node, _)| node);
             leader.iter().chain(&members).any(takes);
-            behind.retain(|node| self.call(*node, &read).as_ref() != Some(&value));
+            // Followers may refuse ordinary reads.
+            behind.retain(|node| self.call(*node, &read).map_or(is_local, |it| it != value));
+            let stalled =
+                behind.iter().filter(|node| !catch_up.advances(cluster, &self.sessions, **node));
+            advances.set(stalled.count() == 0);
             behind.first().map(|node| format!("{} has not caught up", cluster.name(*node)))
-        })
+        });
+        self.known().catch_up = catch_up;
+        caught_up
     }
 
     fn compare_replicas(&self, stop: &AtomicBool) -> Result<(), Error> {
         let (members, digest) = (self.members(), Request::Extra(Extra::Digest, Value::Null));
         // Only a local read has shown that all have caught up.
         let limit = if self.cluster.adapter().has(Extra::LocalRead) { LASTING } else { self.limit };
-        self.wait(stop, limit, || {
-            let all: Vec<_> = members.iter().filter_map(|node| self.call(*node, &digest)).collect();
-            all.iter().any(|one| *one != all[0]).then(|| "the replicas differ".into())
-        })
+        self.wait(
+            stop,
+            || limit,
+            || {
+                let all: Vec<_> =
+                    members.iter().filter_map(|node| self.call(*node, &digest)).collect();
+                all.iter().any(|one| *one != all[0]).then(|| "the replicas differ".into())
+            },
+        )
     }
 
     /// Judges what the histories have so far.
@@ -228,7 +221,7 @@ impl Episodes {
 
 impl Judge for Episodes {
     fn has_committed(&self, since: Nanos) -> bool {
-        self.successes.first_since(since.saturating_sub(self.epoch.into()).0).is_some()
+        self.successes.any_since(since.saturating_sub(self.epoch.into()).0)
     }
 
     fn pause_load(&self) -> Box<dyn std::any::Any> {
@@ -242,7 +235,7 @@ impl Judge for Episodes {
             if cluster.has_leaving() {
                 // A cluster that has gone wrong may not get its members back.
                 self.judge_histories(stop)?;
-                cluster.restore_members(|| self.await_commit(stop))?;
+                cluster.restore_members(|| self.await_commit(stop, self.limit))?;
             }
             cluster.clients().inside(|| self.await_members(stop))??;
             self.judge_histories(stop)

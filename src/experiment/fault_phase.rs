@@ -12,8 +12,10 @@ use super::verdict::Expected;
 use crate::attach::Options;
 use crate::control::after_rules::{Observing, RulesEnded};
 use crate::control::{self, Progress, Run};
+use crate::datapath::monitor::counts::Tally;
 use crate::nemesis::allowed_faults::Reach;
-use crate::nemesis::cluster_host::{ClusterHost, check_offered};
+use crate::nemesis::cluster_host::check_offered;
+use crate::nemesis::host::Host;
 use crate::nemesis::{Happened, Hosted};
 use crate::results::facts::Fact;
 use crate::rules::{Diagnostic, Report, Table};
@@ -70,7 +72,7 @@ impl RunState<'_> {
     pub(super) fn disturb(
         &self,
         Attachment { attached, table, scenario, cluster_yaml: yaml }: Attachment,
-        host: &Arc<ClusterHost>,
+        host: &Arc<Host>,
         loads: &Loads,
         episodes: &Episodes,
     ) -> Result<Disturbed, Error> {
@@ -80,6 +82,7 @@ impl RunState<'_> {
                 .is_none_or(|end| end == Nanos::ZERO && table.steps.is_empty())
                 .then(|| last_start(&table) + LASTS)
         });
+        episodes.known().catch_up.wire = attached.tally().map(Tally::lagging).unwrap_or_default();
         let done = RefCell::new(Vec::new());
         let reach = RefCell::new(Reachability::default());
         if self.run.scenario.progress_within.is_some() {
@@ -108,7 +111,8 @@ impl RunState<'_> {
             }
         };
         let beside = |progress: &Progress| {
-            let writable = !recorder.has_failed() && loads.failure().is_none();
+            let writable =
+                !recorder.has_failed() && loads.failure().is_none() && self.exhausted().is_none();
             writable.then(|| {
                 ProgressLine {
                     phase: "faults",
@@ -147,7 +151,7 @@ impl RunState<'_> {
             }),
             listen: self.run.listen,
             host: Some(Hosted {
-                host: Arc::<ClusterHost>::clone(host),
+                host: Arc::clone(host),
                 reach: self.run.running.as_ref().map_or(Reach::Everything, Running::reach),
             }),
             record: Some(recorder),
@@ -168,7 +172,7 @@ impl RunState<'_> {
         let start = recorder.timeline().rules_start_ns.unwrap_or_default();
         let (done, partitions) = (done.take(), reach.take().partitions(start));
         let (cuts, expected, fast_clocks) = (cuts.get(), expected.take(), fast_clocks.take());
-        let known = *episodes.known();
+        let known = episodes.known().clone();
         Ok(Disturbed { observing, partitions, done, fast_clocks, cuts, expected, known })
     }
 }

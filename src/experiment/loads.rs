@@ -4,11 +4,15 @@ use crate::experiment::Experiment;
 use crate::scenario::Load as Spec;
 use crate::time::Nanos;
 use raftq_common::Error;
-use raftq_harness::adapter::Adapter;
-use raftq_harness::clients::{self, Counts, HistoryWriter, Load, Plan, Sessions};
+use raftq_common::check::CheckName;
+use raftq_harness::adapter::{Adapter, Preflight};
+use raftq_harness::clients::{
+    self, Barrier, Counts, Gate, HistoryWriter, Load, Plan, Sessions, Sticky,
+};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::history::{Function, Header, VERSION};
-use raftq_harness::system::{Extra, Operation};
+use raftq_harness::system::{Extra, Operation, Promise};
+use raftq_harness::workloads::register::WrittenOnce;
 use raftq_harness::workloads::{Keys, Workload};
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -21,9 +25,18 @@ const SPAN: Nanos = Nanos::from_secs(1);
 /// Time limit for the final reads if the system has not answered a single call.
 const MUTE: Duration = Duration::from_secs(2);
 
+/// The shortest time for which a request is tried before the run.
+const PREFLIGHT_MIN: Duration = Duration::from_secs(5);
+
+/// The history of the keys that are written once, and the writes per second to each node.
+const ONCE: &str = "history-once.jsonl";
+const ONCE_RATE: u32 = 10;
+
 /// All running loads. Dropping it stops them.
 pub(crate) struct Loads {
     running: Vec<Running>,
+    /// How long a replica may be behind.
+    lasting: Duration,
     /// When calls were last counted, and how many had been answered by then.
     counted: Cell<(Nanos, u64)>,
     rate: Cell<u64>,
@@ -52,6 +65,7 @@ pub(crate) struct LoadResults {
 /// Path of the history of load `i`.
 pub(crate) fn path(run: &Experiment, i: usize) -> PathBuf {
     run.directory.join(match run.scenario.loads.len() {
+        loads if i == loads => ONCE.to_owned(),
         1 => "history.jsonl".to_owned(),
         _ => format!("history-{}.jsonl", i + 1),
     })
@@ -64,15 +78,18 @@ pub(crate) fn sessions(cluster: &Arc<Cluster>) -> Sessions {
 }
 
 impl Loads {
-    /// Starts all loads of the scenario.
+    /// Tries the adapter, and starts all loads of the scenario.
     pub(crate) fn start(
         run: &Experiment,
         cluster: &Cluster,
         sessions: &Sessions,
+        gate: &Gate,
         epoch: Duration,
     ) -> Result<Self, Error> {
-        let mut running = Vec::new();
-        for (i, spec) in run.scenario.loads.iter().enumerate() {
+        let lasting = run.adapter.recovers_within().max(run.scenario.recovers_within.into());
+        preflight(run, cluster, lasting.max(PREFLIGHT_MIN))?;
+        let (mut running, once) = (Vec::new(), written_once(run, cluster));
+        for (i, spec) in run.scenario.loads.iter().chain(&once).enumerate() {
             let path = path(run, i);
             let header = Header {
                 raftq_history: VERSION,
@@ -89,7 +106,7 @@ impl Loads {
             let earlier = run.scenario.loads[..i]
                 .iter()
                 .filter(|it| it.workload.name() == spec.workload.name());
-            let plan = plan(spec, earlier.count(), cluster, seed, epoch);
+            let plan = plan(spec, earlier.count(), cluster, gate, seed, epoch);
             let workload = plan.workload;
             if plan.earlier > 0 && workload.description().is_exclusive {
                 let name = workload.name();
@@ -100,7 +117,7 @@ impl Loads {
             let timeout = spec.timeout.into();
             running.push(Running { workload, load, value_size, timeout, writer, path });
         }
-        Ok(Self { running, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })
+        Ok(Self { running, lasting, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })
     }
 
     /// Calls answered per second in the last measured interval.
@@ -149,10 +166,21 @@ impl Loads {
             // Unless the run is in a hurry, each node gets the time for one read.
             let each = timeout.saturating_mul(u32::try_from(names.len()).unwrap_or(u32::MAX));
             let limit = if limit > MUTE { limit.max(each) } else { limit };
-            let read =
-                clients::read_back(workload, keys, sessions, &recorder, from, process, limit);
+            let read = if path.ends_with(ONCE) {
+                // Its many keys are read only behind the barrier.
+                Ok(true)
+            } else {
+                clients::read_back(workload, keys, sessions, &recorder, from, process, limit)
+            };
             drop(recorder);
             writer.finish()?;
+            let is_marked = matches!(read, Ok(true));
+            if limit > MUTE && read.is_ok() && needs_barrier(cluster.adapter(), workload, is_marked)
+            {
+                let (calls, lasting) = (workload.final_calls(keys), self.lasting);
+                Barrier { workload, calls, sessions, from, process, limit, lasting }
+                    .read_into(&path)?;
+            }
             let unread = read.err().map(|e| e.to_string());
             ended.push(LoadResults {
                 workload,
@@ -164,6 +192,53 @@ impl Loads {
         }
         Ok(ended)
     }
+}
+
+/// Shows that the requests of the loads have their effect.
+fn preflight(run: &Experiment, cluster: &Cluster, limit: Duration) -> Result<(), Error> {
+    let (adapter, loads) = (cluster.adapter(), &run.scenario.loads);
+    let operations = |spec: &Spec| {
+        spec.workload.for_extras(|it| adapter.has(it)).operations(&mix(spec, adapter))
+    };
+    let preflight = Preflight {
+        adapter,
+        nodes: cluster.places(),
+        leader: cluster.roles().leader().map_or(0, |(node, _)| node),
+        used: loads.iter().flat_map(operations).collect(),
+        compares_replicas: run.wants(CheckName::Replicas),
+        limit: loads.iter().map(|spec| spec.timeout.into()).fold(limit, Duration::max),
+    };
+    cluster.clients().inside(|| preflight.run())?
+}
+
+/// Whether the final reads of a workload may be stale, by the adapter or because a response
+/// `is_marked` so, and a later write shows that a node has caught up.
+fn needs_barrier(adapter: &Adapter, workload: &dyn Workload, is_marked: bool) -> bool {
+    let promises = adapter.promises();
+    let is_stale = |it| is_marked || promises.get(&it) == Some(&Promise::Stale);
+    Promise::orders_changes(&promises) && workload.operations(&[]).into_iter().any(is_stale)
+}
+
+/// One more load, if a lost write could be overwritten before a current read sees that. It has a
+/// client at each node, so that a leader that is cut off gets writes, too.
+fn written_once(run: &Experiment, cluster: &Cluster) -> Option<Spec> {
+    let (adapter, loads) = (cluster.adapter(), &run.scenario.loads);
+    let overwrites = |spec: &&Spec| {
+        let operations = spec.workload.operations(&[]);
+        [Operation::Read, Operation::Write].iter().all(|it| operations.contains(it))
+    };
+    let (first, clients) = (loads.iter().find(overwrites)?, u32::try_from(cluster.size()).ok()?);
+    let is_stale = needs_barrier(adapter, &WrittenOnce, adapter.may_be_stale(Operation::Read));
+    (is_stale && run.wants(CheckName::Durable)).then(|| Spec {
+        workload: &WrittenOnce,
+        clients,
+        rate: Some(first.rate.unwrap_or(u32::MAX).clamp(clients, clients * ONCE_RATE)),
+        mix: Vec::new(),
+        think: Nanos::ZERO,
+        sticky: Sticky::All,
+        value_size: 0,
+        ..first.clone()
+    })
 }
 
 /// The weights of a load. If the scenario sets none, calls that the system does not have are left
@@ -194,7 +269,14 @@ pub(crate) fn needed(workload: &dyn Workload, mix: &[(Function, u32)]) -> Vec<&'
     operations.chain(workload.extras(mix).into_iter().map(Extra::word)).collect()
 }
 
-fn plan(spec: &Spec, earlier: usize, cluster: &Cluster, seed: u64, epoch: Duration) -> Plan {
+fn plan(
+    spec: &Spec,
+    earlier: usize,
+    cluster: &Cluster,
+    gate: &Gate,
+    seed: u64,
+    epoch: Duration,
+) -> Plan {
     Plan {
         workload: spec.workload.for_extras(|it| cluster.adapter().has(it)),
         earlier,
@@ -210,6 +292,7 @@ fn plan(spec: &Spec, earlier: usize, cluster: &Cluster, seed: u64, epoch: Durati
         per_key: u64::from(spec.per_key),
         seed,
         epoch,
+        gate: gate.clone(),
         netns: Some(cluster.loads_apart().map_or(cluster.clients(), |apart| apart.0).path()),
         nodes: cluster.places().iter().map(|place| place.name.clone()).collect(),
     }

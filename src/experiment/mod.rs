@@ -5,6 +5,7 @@
 //! after an error or Ctrl-C. What happened until then is in the run's directory.
 
 mod attaching;
+mod catch_up;
 mod data_loss;
 mod description;
 mod episodes;
@@ -12,7 +13,9 @@ mod fast_clocks;
 mod fault_phase;
 mod interrupt;
 pub mod judge;
+pub(crate) mod leader;
 pub(crate) mod loads;
+pub(crate) mod notes;
 pub mod partitions;
 pub(crate) mod progress;
 mod recording;
@@ -44,21 +47,21 @@ use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::poll;
 use crate::kernel::process::sched;
 use crate::kernel::process::signals::Signals;
-use crate::nemesis::cluster_host::{ClusterHost, check_offered};
+use crate::nemesis::cluster_host::check_offered;
 use crate::nemesis::host::Host;
 use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
 use crate::scenario::Scenario;
 use crate::time::Nanos;
-use episodes::{Episodes, Gate, StepFindings};
+use episodes::{Episodes, StepFindings};
 use fault_phase::Disturbed;
 use interrupt::AbortCallsOnDrop;
 use raftq_common::check::CheckName;
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch};
-use raftq_harness::clients::{Probe, Sessions};
+use raftq_harness::clients::{Gate, Probe, Sessions};
 use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, Death};
 use raftq_harness::workloads::judge_watched;
@@ -99,6 +102,7 @@ pub use fault_phase::HAPPENED_MAX;
 pub const TLS_KEYS: &str = "tls-keys.log";
 
 /// An experiment, and its options.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 #[derive(Debug)]
 pub struct Experiment {
     /// The scenario to run.
@@ -116,6 +120,8 @@ pub struct Experiment {
     /// Which packets of the fault phase are written with their bytes, and the largest size of the
     /// file.
     pub capture: (CaptureWord, u64),
+    /// Whether it only captures packets, from which a protocol is proposed.
+    pub is_survey: bool,
     /// Whether the secrets of TLS between the nodes are written to the directory.
     pub writes_tls_keys: bool,
     /// A loopback address at which the API is served during the fault phase.
@@ -135,6 +141,7 @@ impl Experiment {
         upgraded.map_err(|e| {
             self.scenario.refuse_rule(&e.to_string(), "`upgrade_to` names a variant")
         })?;
+        self.check_cluster()?;
         for load in &self.scenario.loads {
             let missing = loads::missing(&self.adapter, load.workload, &load.mix);
             if !missing.is_empty() {
@@ -151,7 +158,8 @@ impl Experiment {
         let rehearsal = self.scenario.rehearse(self.protocol())?;
         self.check_clients(&rehearsal.table)?;
         let pause = rehearsal.table.steps.all.iter().find(|step| step.pauses_load());
-        if let Some(step) = pause.filter(|_| self.scenario.limits_outages()) {
+        let is_named = self.scenario.checks.contains(&CheckName::Available);
+        if let Some(step) = pause.filter(|_| is_named || self.scenario.progress_within.is_some()) {
             let why = format!("`{}` pauses the load, which would count as an outage", step.name);
             let help = "leave out the checks `available` and `progress`, and use `expect: commit`";
             return Err(self.scenario.refuse_rule(&why, help));
@@ -182,6 +190,7 @@ impl Experiment {
         };
         let result = course.phases();
         course.status.borrow_mut().clear();
+        self.running.iter().for_each(|it| it.budget().end_run(&self.directory));
         let phase = course.phase.get();
         let failed_start = result.is_err() && phase == STARTING;
         let no_node = failed_start && (course.directory.get().is_none() || self.has_no_logs());
@@ -208,8 +217,9 @@ impl Experiment {
     }
 
     fn interrupted_while(&self, phase: &str) -> String {
+        let stopped = if self.running.is_some() { "the load" } else { "everything" };
         let mut text =
-            format!("interrupted while {phase}: everything was stopped, and nothing was judged");
+            format!("interrupted while {phase}: {stopped} was stopped, and nothing was judged");
         if self.directory.join(NODES).exists() {
             let _ =
                 write!(text, "; what was recorded until then is in {}", self.directory.display());
@@ -225,7 +235,8 @@ impl Experiment {
     fn capture_to<'a>(&'a self, path: &'a Path) -> Option<Pcap<'a>> {
         let (word, max) = self.capture;
         let title = &self.scenario.name;
-        let pcap = Pcap { path, all: word == CaptureWord::All, max, title };
+        let pcap =
+            Pcap { path, all: word == CaptureWord::All, is_survey: self.is_survey, max, title };
         (word != CaptureWord::None).then_some(pcap)
     }
 
@@ -235,6 +246,7 @@ impl Experiment {
         let Scenario { checks, default_checks, .. } = &self.scenario;
         // A cluster has not recovered while a member is missing.
         let is_implied = check == CheckName::Rejoins && checks.contains(&CheckName::Recovers);
+        let is_implied = is_implied || self.scenario.limits().any(|(_, of)| of == check);
         (*default_checks && check != CheckName::Available) || checks.contains(&check) || is_implied
     }
 }
@@ -254,7 +266,7 @@ struct RunState<'a> {
     /// The attached raftq after the fault phase.
     observing: RefCell<Option<Observing>>,
     /// What acts on the nodes of a cluster that ran already.
-    foreign: RefCell<Option<Arc<dyn Host>>>,
+    foreign: RefCell<Option<Host>>,
 }
 
 impl RunState<'_> {
@@ -281,9 +293,10 @@ impl RunState<'_> {
             Arc::new(self.prepare_cluster(fleet.as_ref(), secrets.as_ref(), keys.as_ref())?);
         raftq_harness::process::on_spawning_thread(sched::prefer_forks);
         let attachment = self.attach(&cluster, fleet.as_ref(), secrets.as_ref())?;
-        let (program, host) = self.start_cluster(&cluster, &recorder, keys.as_mut())?;
+        let (program, host) =
+            self.start_cluster(&cluster, &attachment.attached, &recorder, keys.as_mut())?;
         let mut sampler = recording::sample(&run.directory, &cluster, &recorder)?;
-        let sessions = loads::sessions(&cluster);
+        let sessions = self.sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
         let (loads, probe, episodes) =
@@ -291,9 +304,12 @@ impl RunState<'_> {
         let hurry = AbortCallsOnDrop(Arc::clone(&cluster));
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
-        description::check(&cluster, &attachment.attached)?;
+        let disagreement = description::check(&cluster, &attachment.attached)?;
+        let is_ambiguous = cluster.roles().is_ambiguous();
+        let misses_leader = is_ambiguous && leader::is_needed(&attachment.table);
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
+        probe.allow_latency(partitions::added_latency(&attachment.table).into());
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
         let from = since(epoch);
@@ -303,7 +319,8 @@ impl RunState<'_> {
         let listening = Listening::start(&signals)?;
         let mut findings =
             Findings { done, fast_clocks, program, partitions, expected, ..Findings::default() };
-        (findings.interrupted, findings.faults_ns) = (observing.interrupted, (from, to));
+        (findings.interrupted, findings.faults_ns) =
+            (self.is_cut_short(observing.interrupted), (from, to));
         let healed = observing.healed.map_or(to, |at| nanos_since(epoch, at));
         self.observing.replace(Some(observing));
         let lost = || fleet.as_ref().and_then(Fleet::lost);
@@ -313,7 +330,7 @@ impl RunState<'_> {
             self.say(
                 "interrupted: judging the operations made until now (press again to skip this)",
             );
-        } else if lost().is_none() {
+        } else if lost().is_none() && cluster.roles().source().is_some() {
             let healed = (mended?.unwrap_or(healed), known.is_violated);
             findings.recovery = Some(self.settle(&cluster, &probe, healed, &loads)?);
         }
@@ -330,25 +347,20 @@ impl RunState<'_> {
             (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
-        findings.lost = lost();
+        (findings.lost, findings.notes) = (lost(), notes::of(&cluster, is_ambiguous));
+        findings.missed_leader = misses_leader.then_some(leader::AMBIGUOUS);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
-        if run.adapter.protocol().is_some_and(|it| it.quirks.is_described) {
-            let claim = findings.reported.as_deref().and_then(verdict::claims::last_leader);
-            let claim = claim.map(|it| (cluster.name(it.0), it.1));
-            outcome.wire.iter_mut().for_each(|wire| wire.compare(claim));
-        }
+        description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;
         }
         drop((host, episodes, hurry, sessions, spread, cluster, self.foreign.take()));
-        outcome.warnings.extend(keys.and_then(|mut keys| self.remove_keys(&mut keys)));
-        if let Some(fleet) = fleet {
-            fleet.collect(&mut outcome);
-        }
+        self.remove_keys(keys, &mut outcome);
+        drop(fleet.inspect(|fleet| fleet.collect(&mut outcome)));
         let timeline = recorder.timeline();
         self.phase.set("judging");
-        self.say("everything is stopped; judging");
+        self.say(if run.running.is_some() { "judging" } else { "everything is stopped; judging" });
         for LoadResults { workload, counts, history, unread, .. } in ended {
             let mut status = self.status.borrow_mut();
             let (file, budget) = (history.clone(), run.budget);
@@ -366,15 +378,21 @@ impl RunState<'_> {
     fn start_clients(
         &self,
         cluster: &Arc<Cluster>,
-        host: &ClusterHost,
+        host: &Host,
         sessions: &Sessions,
         spread: Option<&Sessions>,
     ) -> Result<(Loads, Probe, Arc<Episodes>), Error> {
         let (run, epoch, gate) = (self.run, self.epoch, Gate::default());
-        let observed = host.calls.observe(spread.unwrap_or(sessions));
-        let loads = Loads::start(run, cluster, &gate.before(&observed), epoch)?;
+        let observed =
+            host.calls().expect("it is an experiment").observe(spread.unwrap_or(sessions));
         let netns = cluster.clients().path();
-        let probe = Probe::start(cluster.size(), &gate.before(sessions), Some(&netns), epoch)?;
+        let probed = if run.adapter.has_write() {
+            Arc::clone(sessions)
+        } else {
+            leader::confirmations(cluster)
+        };
+        let probe = Probe::start(cluster.size(), &probed, Some(&netns), epoch, gate.clone())?;
+        let loads = Loads::start(run, cluster, &probe.observe(&observed), &gate, epoch)?;
         let episodes = Arc::new(Episodes::new(run, cluster, (probe.successes(), gate), epoch));
         host.judge.get_or_init(|| Arc::<Episodes>::clone(&episodes));
         Ok((loads, probe, episodes))
@@ -418,7 +436,7 @@ impl RunState<'_> {
         (cut_for, known): (Nanos, StepFindings),
         findings: &mut Findings,
     ) -> Result<(), Error> {
-        let has_recovered = findings.has_recovered();
+        let (has_recovered, is_violated) = (findings.has_recovered(), known.is_violated);
         if findings.recovery.is_some() && self.run.wants(CheckName::Rejoins) {
             findings.rejoined =
                 Some(self.rejoins(cluster, sessions, (cut_for, known), has_recovered)?);
@@ -426,7 +444,7 @@ impl RunState<'_> {
         if has_recovered {
             // With a violation the result is known, and a node that is behind has had its time.
             let is_decided =
-                known.is_violated || findings.rejoined.as_ref().is_some_and(Rejoined::is_violated);
+                is_violated || findings.rejoined.as_ref().is_some_and(Rejoined::is_violated);
             findings.replicas = replicas::check(self.run, cluster, sessions, ended, is_decided)?;
         }
         for i in 0..cluster.size() {

@@ -72,6 +72,19 @@ fn impact(fault: &Fault) -> Impact {
     }
 }
 
+/// How much longer a write may take because of the longest delay that a rule or a fault adds: a
+/// follower passes it to the leader, which may first wait for the responses to an earlier one.
+pub(super) fn added_latency(table: &Table) -> Nanos {
+    const HOPS: u64 = 8;
+    let Reachability { rules, faults, .. } = Reachability::new(table);
+    let of_faults = faults.into_values().filter_map(|impact| match impact {
+        Impact::Slow(delay) => Some(delay),
+        _ => None,
+    });
+    let longest = rules.into_values().map(|(_, _, delay)| delay).chain(of_faults).max();
+    Nanos(longest.unwrap_or_default().0.saturating_mul(HOPS))
+}
+
 impl Reachability {
     pub(super) fn new(table: &Table) -> Self {
         let rules = table.rules.iter().enumerate().map(|(place, rule)| {

@@ -28,12 +28,6 @@ impl RunState<'_> {
         Ok((!mended.is_empty()).then(|| since(self.epoch)))
     }
 
-    /// The longest time from healing to the first write. A system that needs longer by design must
-    /// not fail because of a scenario's default.
-    pub(super) fn recovery_limit(&self) -> Nanos {
-        self.run.scenario.recovers_within.max(self.run.adapter.recovers_within().into())
-    }
-
     /// How starved the host was from a time of the run's clock until now.
     pub(super) fn starved_since(&self, cluster: &Cluster, from: u64) -> Starved {
         cluster.host().within(self.epoch + Duration::from_nanos(from), raftq_harness::clock::now())
@@ -42,7 +36,9 @@ impl RunState<'_> {
     /// Whether a limit has passed since `from`, and a starved host is no reason to wait longer.
     pub(super) fn is_late(&self, cluster: &Cluster, from: u64, limit: u64) -> bool {
         let waited = since(self.epoch).saturating_sub(from);
-        waited >= limit && !self.starved_since(cluster, from).explains(waited, limit)
+        // A thread that is waiting right now has not yet recorded that.
+        let margin = limit / 20;
+        waited >= limit && !self.starved_since(cluster, from).explains(waited, limit + margin)
             || waited >= limit.saturating_mul(TIMEOUT)
     }
 
@@ -58,10 +54,14 @@ impl RunState<'_> {
     ) -> Result<Recovery, Error> {
         self.enter("settling");
         self.say("healed; waiting for writes to succeed");
-        let limit_ns = self.recovery_limit().0;
-        let is_hopeless = |from| {
-            let is_over = is_violated && since(self.epoch).saturating_sub(from) >= limit_ns;
-            is_over || self.is_late(cluster, from, limit_ns) || is_dead(cluster)
+        let (scenario, adapter) = (&self.run.scenario, &self.run.adapter);
+        let (limit_ns, timeout) =
+            (scenario.recovery_limit(adapter).0, scenario.recovery_timeout(adapter).0);
+        let pauses = probe.pauses();
+        let is_hopeless = |from: u64| {
+            let from = from + pauses.within(from, since(self.epoch));
+            let is_over = is_violated && since(self.epoch).saturating_sub(from) >= timeout;
+            is_over || self.is_late(cluster, from, timeout) || is_dead(cluster)
         };
         // A node may exit just after the fault that it exits for.
         let first = loop {
@@ -73,8 +73,10 @@ impl RunState<'_> {
             }
             self.wait(STEP, "healed", cluster, loads)?;
         };
-        let after_ns = first.map(|at| at.saturating_sub(healed_ns));
-        let waited_ns = first.is_none().then(|| since(self.epoch).saturating_sub(healed_ns));
+        let end = first.unwrap_or_else(|| since(self.epoch));
+        let paused_ns = pauses.within(healed_ns, end);
+        let took = end.saturating_sub(healed_ns + paused_ns);
+        let (after_ns, waited_ns) = (first.map(|_| took), first.is_none().then_some(took));
         self.wait(self.run.scenario.settle, "settling", cluster, loads)?;
         let mut settled = since(self.epoch);
         let unsteady_ns = loop {
@@ -87,7 +89,7 @@ impl RunState<'_> {
             }
             self.wait(STEP, "settling", cluster, loads)?;
         };
-        Ok(Recovery { healed_ns, after_ns, limit_ns, waited_ns, unsteady_ns })
+        Ok(Recovery { healed_ns, paused_ns, after_ns, limit_ns, waited_ns, unsteady_ns })
     }
 }
 

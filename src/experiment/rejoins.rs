@@ -1,5 +1,6 @@
 //! The check `rejoins`: at the end each member runs, follows the leader, and has caught up.
 
+use super::catch_up::{CatchUp, EXTENSION};
 use super::episodes::StepFindings;
 use super::recovery::STEP;
 use super::starved_host::weigh;
@@ -10,8 +11,9 @@ use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_common::{Error, clock};
+use raftq_harness::adapter::LeaderSource;
 use raftq_harness::clients::Sessions;
-use raftq_harness::clock::interrupted;
+use raftq_harness::clock::{interrupted, since as elapsed};
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Operation, Promise, Request, Response};
 use std::time::Duration;
@@ -65,6 +67,8 @@ enum Absence {
     Dead(String),
     /// It may still come back.
     Late(String),
+    /// It is behind, and makes progress.
+    CatchingUp(String),
     /// raftq cannot see whether it is back.
     Unknown(String),
 }
@@ -77,6 +81,7 @@ struct Inspection<'a> {
     /// Older responses to status requests do not count.
     since: Duration,
     is_written: bool,
+    catch_up: CatchUp,
 }
 
 impl RunState<'_> {
@@ -91,10 +96,16 @@ impl RunState<'_> {
     ) -> Result<Rejoined, Error> {
         // After a cut, TCP may stay silent for as long again.
         let start = Nanos::from(self.run.adapter.start_within());
-        let limit = (self.recovery_limit().max(start) + cut_for.min(BACKOFF_MAX)).0;
+        let timeout = self.run.scenario.recovery_timeout(&self.run.adapter);
+        let limit = (timeout.max(start) + cut_for.min(BACKOFF_MAX)).0;
         let sessions = replicas::local(cluster.adapter(), sessions);
-        let mut nodes =
-            Inspection { cluster, sessions, since: clock::now_ns().into(), is_written: false };
+        let mut nodes = Inspection {
+            cluster,
+            sessions,
+            since: clock::now_ns().into(),
+            is_written: false,
+            catch_up: known.catch_up,
+        };
         let (asked, mut is_announced) = (since(self.epoch), false);
         let behind_since = known.behind_since.map(|at| Nanos::from(at.saturating_sub(self.epoch)));
         let mut began = behind_since.map_or(asked, |at| at.0);
@@ -103,9 +114,15 @@ impl RunState<'_> {
                 (began, nodes.since) = (now, clock::now_ns().into());
             }
             let is_late = self.is_late(cluster, began, limit) || !has_recovered;
-            let absences = cluster.clients().inside(|| nodes.absences(has_recovered))?;
+            let absences = cluster.clients().inside(|| nodes.absences(has_recovered, is_late))?;
+            let advances = absences.iter().all(|it| matches!(it, Absence::CatchingUp(_)));
+            let is_extended =
+                advances && since(self.epoch) - asked < limit + Nanos::from(EXTENSION).0;
             let is_enough = known.is_violated && since(self.epoch) - asked > BRIEFLY.0;
-            if is_late || is_enough || absences.iter().all(|it| matches!(it, Absence::Dead(_))) {
+            if (is_late && !is_extended)
+                || is_enough
+                || absences.iter().all(|it| matches!(it, Absence::Dead(_)))
+            {
                 break absences;
             }
             if interrupted() {
@@ -134,7 +151,9 @@ impl RunState<'_> {
             let sentence = format!("{}; raftq waited {seconds:.1} s", listed(&absences));
             weigh(sentence, waited, limit, &self.starved_since(cluster, began))
         } else if !absences.is_empty() {
-            (CheckVerdict::Undecided, listed(&absences))
+            let is_slow = has(|it| matches!(it, Absence::CatchingUp(_)));
+            let hint = if is_slow { "; a longer `recovers_within` waits for it" } else { "" };
+            (CheckVerdict::Undecided, listed(&absences) + hint)
         } else {
             let members = (0..cluster.size()).filter(|&i| cluster.is_member(i)).count();
             (CheckVerdict::Holds, format!("all members ({members}) follow one leader"))
@@ -144,14 +163,14 @@ impl RunState<'_> {
 }
 
 fn listed(absences: &[Absence]) -> String {
-    let text =
-        |(Absence::Dead(it) | Absence::Late(it) | Absence::Unknown(it)): &Absence| it.clone();
+    use Absence::{CatchingUp, Dead, Late, Unknown};
+    let text = |(Dead(it) | Late(it) | CatchingUp(it) | Unknown(it)): &Absence| it.clone();
     absences.iter().map(text).collect::<Vec<_>>().join("; ")
 }
 
 impl Inspection<'_> {
     /// The members that are not back. Unless the nodes are `asked`, only those without a process.
-    fn absences(&mut self, asked: bool) -> Vec<Absence> {
+    fn absences(&mut self, asked: bool, is_late: bool) -> Vec<Absence> {
         let cluster = self.cluster;
         let (mut running, mut all) = (Vec::new(), Vec::new());
         for node in (0..cluster.size()).filter(|&i| cluster.is_member(i)) {
@@ -159,47 +178,70 @@ impl Inspection<'_> {
                 NodeState::Died(how) => {
                     all.push(Absence::Dead(format!("{} has exited ({how})", cluster.name(node))));
                 }
+                // Until then, its runtime may start it again.
+                NodeState::Running if is_late && cluster.host().has_exited(node) => {
+                    all.push(Absence::Dead(format!("{} has exited", cluster.name(node))));
+                }
                 NodeState::Running | NodeState::Paused | NodeState::Down => running.push(node),
             }
         }
         if !asked || running.is_empty() {
             return all;
         }
-        self.is_written = self.is_written || running.iter().any(|&node| self.writes(node));
+        self.is_written = self.is_written
+            || !cluster.adapter().has_write()
+            || running.iter().any(|&node| self.writes(node));
         if !self.is_written {
             all.push(Absence::Unknown("no node took a last write".into()));
             return all;
         }
-        let roles = cluster.roles();
-        let leader = roles.leader().and_then(|(node, _)| Some((node, roles.fresh(node)?.leader?)));
-        all.extend(running.into_iter().filter_map(|node| self.absence(node, leader.as_ref())));
+        let leader = cluster.roles().leader().map(|(node, _)| node);
+        for node in running {
+            let absence = self.absence(node, leader);
+            // Without local reads, only the wire shows that a node is behind.
+            let lags = !cluster.adapter().has(Extra::LocalRead)
+                && self.catch_up.wire.position(node).is_some();
+            let is_behind = lags || matches!(absence, Some(Absence::Late(_)));
+            if is_behind && self.catch_up.advances(cluster, &self.sessions, node) {
+                all.push(Absence::CatchingUp(format!(
+                    "{} is still catching up",
+                    cluster.name(node)
+                )));
+            } else if lags && absence.is_none() && elapsed(self.since) < Duration::from(BRIEFLY) {
+                all.push(Absence::Unknown(format!("{} may be behind", cluster.name(node))));
+            } else {
+                all.extend(absence);
+            }
+        }
         all
     }
 
-    /// `leader` has the index and the id of the node that reports that it leads.
-    fn absence(&self, node: usize, leader: Option<&(usize, String)>) -> Option<Absence> {
+    fn absence(&self, node: usize, leader: Option<usize>) -> Option<Absence> {
         let (roles, name) = (self.cluster.roles(), self.cluster.name(node));
-        let Some(status) = roles.fresh(node).filter(|_| roles.view(node).at >= self.since) else {
-            let why = format!("{name} does not report its status ({})", roles.last_word(node));
+        if roles.fresh(node).is_none() || roles.view(node).at < self.since {
+            let has_status = roles.source() == Some(LeaderSource::Status);
+            let what = if has_status { "report its status" } else { "respond" };
+            let why = format!("{name} does not {what} ({})", roles.last_word(node));
             return Some(if self.writes(node) {
                 Absence::Unknown(format!("{why}, although it takes writes"))
             } else {
                 Absence::Late(why)
             });
-        };
-        let Some((leader, id)) = leader else {
+        }
+        let Some(leader) = leader else {
             let why =
                 format!("{name} has no leader that reports its status, but a write succeeded");
             return Some(Absence::Unknown(why));
         };
-        if status.leader.as_ref() != Some(id) {
-            let (leader, reported) = (self.cluster.name(*leader), roles.last_word(node));
+        if !roles.follows(node, leader) {
+            let (leader, reported) = (self.cluster.name(leader), roles.last_word(node));
             return Some(Absence::Late(format!("{name} does not follow {leader} ({reported})")));
         }
         let adapter = self.cluster.adapter();
         let is_local = adapter.has(Extra::LocalRead);
         let is_promised = |promise: &Promise| *promise != Promise::Nothing;
-        if !is_local && !adapter.promises().get(&Operation::Read).is_some_and(is_promised) {
+        let reads = is_local || adapter.promises().get(&Operation::Read).is_some_and(is_promised);
+        if !reads || !adapter.has_write() {
             return None;
         }
         match self.call(node, &Request::Read { key: KEY.into() }) {

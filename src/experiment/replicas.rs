@@ -55,7 +55,7 @@ pub(super) fn check(
             calls,
         }
     });
-    let limit = adapter.recovers_within().max(run.scenario.recovers_within.into());
+    let limit = Duration::from(run.scenario.recovery_timeout(adapter));
     let comparison = Comparison {
         reads: reads.collect(),
         sessions,
@@ -118,14 +118,26 @@ pub(super) fn local(adapter: &Adapter, sessions: &Sessions) -> Sessions {
     })
 }
 
+/// How many bytes of two long texts to leave out, so that their first difference is shown.
+fn common_start(one: &str, other: &str) -> usize {
+    const CONTEXT: usize = 20;
+    if shortened(one.into()) != shortened(other.into()) {
+        return 0;
+    }
+    let equal = one.chars().zip(other.chars()).take_while(|(a, b)| a == b).count();
+    one.chars().take(equal.saturating_sub(CONTEXT)).map(char::len_utf8).sum()
+}
+
 fn describe(
     Difference { key, odd, usual }: &Difference,
     cluster: &Cluster,
     loads: &[LoadResults],
 ) -> String {
+    let common = common_start(&shape::text(&odd.1), &shape::text(&usual.1));
     let value = |value: &Value| match value {
         Value::Null => "nothing".into(),
         Value::Array(all) => format!("{} elements", all.len()),
+        other if common > 0 => shortened(format!("...{}", &shape::text(other)[common..])),
         other => shortened(shape::text(other)),
     };
     let (node, other) = (cluster.name(odd.0), cluster.name(usual.0));
@@ -148,4 +160,16 @@ fn describe(
         format!("; {node} is missing `{}` ({when})", loads[*load].workload.describe(call, true))
     });
     format!("{node} differs in {key}: {both}{}", write.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_difference_in_the_middle_of_long_values_is_shown() {
+        let [one, other] = ["1", "2"].map(|middle| format!("{0}{middle}{0}", "ä".repeat(100)));
+        assert!(shortened(format!("...{}", &one[common_start(&one, &other)..])).contains('1'));
+        assert_eq!(common_start("a1", "a2"), 0);
+    }
 }

@@ -2,16 +2,23 @@
 
 use super::running::Running;
 use super::running::keys::Keys;
-use super::{Experiment, RunState};
+use super::{Experiment, RunState, description, leader};
+use crate::attach::attached::Attached;
 use crate::attach::tls::PeerSecrets;
+use crate::discover::pinned;
 use crate::fleet::controller::Fleet;
-use crate::nemesis::cluster_host::{ClusterHost, leave_out};
+use crate::nemesis::cluster_host::leave_out;
+use crate::nemesis::host::Host;
+use crate::results::gap::{Gap, Missing};
+use crate::results::obligations::{Declared, Obligations};
+use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
 use crate::rules::{Report, Table};
 use crate::scenario::TopologyWord;
 use crate::wire::Protocol;
 use raftq_common::Error;
 use raftq_harness::adapter::Program;
+use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, Topology};
 use std::sync::Arc;
 
@@ -21,12 +28,44 @@ impl Experiment {
         self.running.as_ref().map_or(self.adapter.protocol(), |running| running.found.protocol())
     }
 
+    /// Refuses a cluster that cannot be started, or in which nothing could be judged.
+    pub(super) fn check_cluster(&self) -> Result<(), Report> {
+        let Self { scenario, adapter, .. } = self;
+        scenario.check_adapter(adapter)?;
+        if adapter.needs_localhost() && self.fleet.is_some() && self.running.is_none() {
+            let why = "these nodes reach each other only on localhost";
+            return Err(scenario.refuse_rule(why, "leave out --fleet, or see `node.localhost`"));
+        }
+        if adapter.leader_source().is_none() && !self.is_survey {
+            let why = "without `status`, `write` or `protocol`, nothing shows the leader";
+            let help = format!("`raftq new protocol --adapter {}` finds the last", adapter.name());
+            return Err(scenario.refuse_rule(why, &help));
+        }
+        Ok(())
+    }
+
     /// Disables the faults that cannot be done. Returns a sentence about each.
     pub(super) fn leave_out(&self, table: &mut Table) -> Vec<String> {
         match &self.running {
             Some(running) => running.leave_out(table),
             None => leave_out(table, &self.adapter),
         }
+    }
+
+    /// The faults that have to be done, and were left out. Steps report that themselves.
+    pub(super) fn impossible_faults(&self) -> Obligations {
+        let mut all = Obligations::default();
+        let Ok(written) = self.scenario.rehearse(self.protocol()) else {
+            return Obligations::from_iter([Declared::Fault(self.scenario.name.clone())]);
+        };
+        let mut table = written.table.clone();
+        self.leave_out(&mut table);
+        for (written, now) in written.table.own_faults().iter().zip(&table.faults) {
+            if now.optional && !written.optional {
+                all.declare(Declared::Fault(written.name.clone()));
+            }
+        }
+        all
     }
 
     /// Refuses faults that the user has not allowed, and a scenario of which none is left.
@@ -40,7 +79,8 @@ impl Experiment {
         let allowed = running.reach().check(&table.faults);
         allowed.map_err(|e| {
             self.scenario.refuse_rule(&e.message, "pass --allow-process-faults to allow it")
-        })
+        })?;
+        running.check_reversible(&table).map_err(|e| self.scenario.refuse_rule(&e.message, &e.hint))
     }
 }
 
@@ -64,9 +104,10 @@ impl RunState<'_> {
     ) -> Result<Cluster, Error> {
         let (run, scenario) = (self.run, &self.run.scenario);
         if let Some((running, keys)) = run.running.as_ref().zip(keys) {
-            let host = running.host(fleet, &scenario.rehearse(run.protocol())?.table.faults);
             let adapter = keys.adapter.clone().with_logs(&run.directory);
-            return running.adopt(&adapter, self.foreign.borrow_mut().insert(host), &run.directory);
+            let (cluster, host) = running.adopt(&adapter, fleet, &run.directory)?;
+            self.foreign.replace(Some(host));
+            return Ok(cluster);
         }
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol())?.table;
@@ -95,12 +136,17 @@ impl RunState<'_> {
     pub(super) fn start_cluster(
         &self,
         cluster: &Arc<Cluster>,
+        attached: &Attached,
         recorder: &Arc<Recorder>,
         keys: Option<&mut Keys>,
-    ) -> Result<(Program, Arc<ClusterHost>), Error> {
+    ) -> Result<(Program, Arc<Host>), Error> {
         let adapter = &self.run.adapter;
+        leader::follow_wire(cluster, attached);
         if let Some((running, keys)) = self.run.running.as_ref().zip(keys) {
             self.say(&running.announcement());
+            let mut table = self.run.scenario.rehearse(self.run.protocol())?.table;
+            running.leave_out(&mut table);
+            self.say(&pinned::plan(&table));
             cluster.wait_for_leader(adapter.start_within())?;
             let earlier = keys.begin(running)?;
             if earlier > 0 {
@@ -108,24 +154,65 @@ impl RunState<'_> {
             }
         } else {
             self.say(&format!("starting {} nodes of {}", cluster.size(), adapter.name()));
-            cluster.start_nodes()?;
+            match cluster.start_nodes() {
+                // That may be why no leader is followed, and is judged like any other violation.
+                Err(error) if !error.is_interruption() && description::is_violated(attached) => {
+                    self.status.borrow_mut().warn(error.message.lines().next().unwrap_or_default());
+                }
+                started => started?,
+            }
+            self.say(leader::source(adapter.leader_source()));
         }
-        let mut host = ClusterHost::new(cluster, recorder)?;
-        host.foreign.clone_from(&self.foreign.borrow());
+        let host =
+            self.foreign.borrow().clone().unwrap_or_default().in_experiment(cluster, recorder)?;
         Ok((cluster.program()?, Arc::new(host)))
     }
 
     /// After the fault phase, follows the nodes of a running cluster to new addresses.
     pub(super) fn follow(&self) {
         let (mut observing, host) = (self.observing.borrow_mut(), self.foreign.borrow());
-        if let Some((observing, host)) = observing.as_mut().zip(host.as_deref()) {
+        if let Some((observing, host)) = observing.as_mut().zip(host.as_ref()) {
             observing.follow(host);
         }
     }
 
-    /// Returns a warning if keys are left.
-    pub(super) fn remove_keys(&self, keys: &mut Keys) -> Option<String> {
-        let removed = keys.remove().map(|count| self.say(&format!("removed its {count} keys")));
-        removed.err().map(|error| error.to_string())
+    /// The sessions of all clients.
+    pub(super) fn sessions(&self, cluster: &Arc<Cluster>) -> Sessions {
+        let sessions = super::loads::sessions(cluster);
+        match &self.run.running {
+            Some(running) => running.limit(sessions),
+            None => sessions,
+        }
+    }
+
+    /// Why raftq writes no more to a running cluster, if that is so.
+    pub(super) fn exhausted(&self) -> Option<String> {
+        self.run.running.as_ref()?.budget().exhausted()
+    }
+
+    /// Whether only the operations made until the end of the faults are judged.
+    pub(super) fn is_cut_short(&self, is_interrupted: bool) -> bool {
+        if is_interrupted {
+            self.run.running.iter().for_each(Running::hurry);
+        }
+        is_interrupted || self.exhausted().is_some()
+    }
+
+    /// Removes the keys from a running cluster, and reports if raftq had to stop writing them.
+    pub(super) fn remove_keys(&self, keys: Option<Keys>, outcome: &mut Outcome) {
+        let Some(mut keys) = keys else { return };
+        self.enter("removing keys");
+        if let Some(why) = self.exhausted() {
+            // From then on writes have failed because of raftq, as after a fault that stays.
+            outcome.gaps.push(Gap::new(Missing::Healing, &why, (0.0, outcome.seconds)));
+            outcome.warnings.push(why);
+        }
+        match keys.remove() {
+            Ok(count) => self.say(&format!("removed its {count} keys")),
+            Err(error) => {
+                self.status.borrow_mut().warn(&error.to_string());
+                outcome.warnings.push(error.to_string());
+            }
+        }
     }
 }

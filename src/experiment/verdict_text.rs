@@ -183,6 +183,9 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
             let _ = writeln!(text, "  {painted} {}", counted(&checks));
         }
     }
+    for note in &summary.notes {
+        let _ = writeln!(text, "  note      {}", on_terminal(note, false));
+    }
     let _ = writeln!(text, "  {next}");
     let paths = summary.histories.iter().map(|(history, _)| format!("{directory}/{history}"));
     let wire = summary.network.wire.is_some().then(|| format!("{directory}/{WIRE}"));

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Counted {
     rules: Vec<[u64; 6]>,
     links: Vec<(u16, [u64; 7])>,
+    #[serde(default)]
+    ports: Vec<(u16, [u64; 4])>,
     totals: Vec<u64>,
     late: (Vec<u64>, u64),
     arrived: Option<[u64; 4]>,
@@ -45,10 +47,15 @@ impl Counted {
             all.iter_mut().zip(both).for_each(|(all, count)| *all = count);
             (all != [0; 7]).then_some((link.0, all))
         };
+        let ports = (0..counters.links.len()).map(LinkId::at).flat_map(|link| {
+            let both = [Some(&counters.link(link).ports), arrived.map(|all| all.ports(link))];
+            both.into_iter().flatten().map(move |ports| (link.0, ports.read()))
+        });
         let (buckets, sum) = counters.totals.late.read();
         Self {
             rules: counters.rules.iter().map(|rule| rule.each().map(Count::get)).collect(),
             links: counters.links.iter().enumerate().filter_map(link).collect(),
+            ports: ports.filter(|(_, used)| *used != [0; 4]).collect(),
             totals: counters.totals.each().map(Count::get).to_vec(),
             late: (buckets.to_vec(), sum),
             arrived: arrived.map(|all| all.totals().map(Count::get)),
@@ -79,6 +86,11 @@ pub(super) fn add_up(hosts: &[&Counted], counters: &Counters, arrived: &Arrived)
         if usize::from(link.0) < counters.links.len() {
             set(&counters.link(link).each(), &counts[..5]);
             set(&arrived.link(link), &counts[5..]);
+        }
+    }
+    for (link, used) in hosts.iter().flat_map(|host| &host.ports) {
+        if let Some(counts) = counters.links.get(usize::from(*link)) {
+            counts.ports.merge(*used);
         }
     }
     let totals = counters.totals.each();
@@ -122,6 +134,7 @@ mod tests {
         let one = Counted {
             rules: vec![[5, 4, at(Nanos(30)), at(Nanos(70)), 2, 1]],
             links: vec![(1, [10, 900, 4, 0, 0, 12, 950])],
+            ports: vec![(1, [1, 0, 9, 1]), (1, [2, 1, 4, 0])],
             totals: (0..18).collect(),
             late: (vec![1; BOUNDS.len() + 1], 100),
             arrived: Some([20, 1, 0, 0]),
@@ -138,6 +151,7 @@ mod tests {
         let rule = counters.rules[0].each().map(Count::get);
         assert_eq!(rule, [12, 4, at(Nanos(10)), at(Nanos(70)), 2, 1]);
         assert_eq!(counters.link(LinkId(1)).each().map(Count::get), [10, 900, 4, 0, 0]);
+        assert_eq!(counters.link(LinkId(1)).ports.read(), [3, 1, 9, 1]);
         assert_eq!(arrived.link(LinkId(2)).map(Count::get), [3, 60]);
         assert_eq!(counters.totals.held_most.get(), 2, "not at the same time");
         assert_eq!(counters.totals.unreported.get(), 34);

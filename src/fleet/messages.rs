@@ -17,17 +17,18 @@ use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::round_trips::RoundTrip;
 use crate::kernel::net::topology::Nearness;
 use crate::kernel::queue::losses::Losses;
+use crate::nemesis::foreign::NodeRequest;
 use crate::packet::NodeId;
 use crate::results::capture::Captured;
 use crate::results::gap::Gap;
 use crate::rules::Table;
-use crate::rules::host_faults::Activation;
-use crate::rules::table::{Event, Node, NodeBits, ProcessAction};
+use crate::rules::table::{Event, Node, NodeBits};
 use crate::time::Nanos;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use raftq_common::Error;
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
+use raftq_harness::cluster::NodeAction;
 use raftq_harness::system::{self, Failure, Promise, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -112,10 +113,8 @@ pub(super) enum RequestBody {
     Start(Nanos),
     /// Send your news again, from this number on.
     Repeat(u64),
-    /// Do something to the process of a node that raftq did not start, or undo it.
-    Act { action: ProcessAction, node: usize, undo: bool },
-    /// The same for a fault of its host.
-    Inject { fault: Activation, node: usize, undo: bool },
+    /// Do this for a node that raftq did not start.
+    Node(usize, NodeRequest),
     /// Send the captured packets from this byte on. Returns a [`Part`].
     Capture(u64),
     /// Get ready to run one of these nodes, and clients of all.
@@ -156,16 +155,8 @@ pub(super) struct Finished {
 pub(super) enum Step {
     Path(Joining),
     Program,
-    Start(Joining),
-    /// Returns how the node has exited, if it did so before.
-    Kill,
-    /// Returns a remark, and the same.
-    Stop,
-    Pause,
-    Resume,
-    Wipe,
-    Inject(Activation),
-    End(String),
+    /// Returns a remark, and how the node has exited, if it did so by itself.
+    Act(NodeAction),
     /// Send the node's log from this byte on. Returns a [`Part`], and how the node has exited.
     Log(u64),
     /// Make a client's call, over the connection with this number. Returns [`Called`].
@@ -246,6 +237,8 @@ pub(super) enum ControllerCommand {
     Moved(NodeId, Vec<IpAddr>),
     /// Queue all links until this time of the rules' clock.
     QueueAll(Nanos),
+    /// All nodes have lost their data, so terms may begin again.
+    AllWiped,
     /// A client has called this node, or was answered.
     Called(Event, NodeId),
     /// Start the rules' clock so long after the time of [`RequestBody::Start`].

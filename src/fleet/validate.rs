@@ -5,6 +5,7 @@
 
 use super::messages::{ControllerCommand, HostEvent, RequestBody, Step};
 use crate::engine::Turned;
+use crate::nemesis::foreign::NodeRequest;
 use crate::packet::{LinkId, NODES_MAX, NodeId};
 use crate::rules::host_faults::{HostFault, Needs};
 use crate::rules::table::{
@@ -15,6 +16,7 @@ use crate::rules::table::{
 use crate::rules::{Table, VALUES_MAX};
 use crate::time::Nanos;
 use raftq_common::text::is_hidden;
+use raftq_harness::cluster::NodeAction;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::path::{Component, Path};
@@ -48,7 +50,7 @@ pub(super) fn request(asked: &RequestBody) -> Valid {
             let title = attach.capture.as_ref().map_or(0, |capture| capture.title.len());
             must(u16::try_from(title).is_ok(), "the title of the capture")
         }
-        RequestBody::Inject { fault, .. } => {
+        RequestBody::Node(_, NodeRequest::Act(_, NodeAction::Inject(fault))) => {
             let needs = fault.fault.get().properties().needs;
             must(needs == Needs::Nothing, "a disk fault of a node that raftq did not start")?;
             host_fault(&fault.fault)
@@ -61,7 +63,7 @@ pub(super) fn request(asked: &RequestBody) -> Valid {
             })
         }
         RequestBody::Fetch { file, .. } => file_of_run(file),
-        RequestBody::Experiment(Step::Inject(fault)) => host_fault(&fault.fault),
+        RequestBody::Experiment(Step::Act(NodeAction::Inject(fault))) => host_fault(&fault.fault),
         RequestBody::Experiment(Step::Call { limit, .. }) => {
             must(*limit <= TIME_MAX, "the timeout")
         }
@@ -85,9 +87,10 @@ pub(super) fn order(order: &ControllerCommand, count: usize) -> Valid {
         ControllerCommand::StartAfter(time) => {
             must(Duration::from(*time) <= TIME_MAX, "the time of the start")
         }
-        ControllerCommand::QueueAll(_) | ControllerCommand::Observe | ControllerCommand::End => {
-            Ok(())
-        }
+        ControllerCommand::QueueAll(_)
+        | ControllerCommand::AllWiped
+        | ControllerCommand::Observe
+        | ControllerCommand::End => Ok(()),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::observe::Event;
 use crate::observe::file::{Header, Reader};
 use crate::rules::Table;
 use crate::time::Nanos;
-use crate::wire::Coverage;
+use crate::wire::{Balance, Coverage};
 use crossbeam_channel::{Sender, TrySendError};
 use std::collections::VecDeque;
 
@@ -30,6 +30,8 @@ struct Source {
     waiting: VecDeque<Event>,
     until: Nanos,
     lines: u64,
+    /// Whether its balance has arrived.
+    has_ended: bool,
 }
 
 /// The messages of all hosts.
@@ -37,6 +39,7 @@ pub(super) struct Merged {
     hosts: Vec<Source>,
     header: Header,
     coverage: Coverage,
+    balance: Balance,
     to: Sender<Event>,
     /// Messages for which there was no room.
     missed: u64,
@@ -52,6 +55,7 @@ impl Merged {
             hosts: (0..hosts).map(|_| Source::default()).collect(),
             header: Header::of(table.protocol?, nodes),
             coverage: Coverage::default(),
+            balance: Balance::default(),
             to,
             missed: 0,
             error: Nanos::ZERO,
@@ -80,6 +84,10 @@ impl Merged {
             source.lines += 1;
             match reader.event(line).map_err(|e| e.to_string())? {
                 Some(Event::Coverage(coverage)) => self.coverage.add(&coverage),
+                Some(Event::Balance(balance)) => {
+                    balance.unread.into_iter().for_each(|one| self.balance.add(one));
+                    source.has_ended = true;
+                }
                 Some(Event::Seen(mut seen)) => {
                     seen.flow |= (host as u64 + 1) << FLOWS;
                     source.waiting.push_back(Event::Seen(seen));
@@ -107,13 +115,16 @@ impl Merged {
         }
     }
 
-    /// Passes on what is left, and how much could be read.
+    /// Passes on what is left. The end mark follows only if each host has sent its own.
     pub(super) fn finish(mut self) {
         (0..self.hosts.len()).for_each(|host| self.lose(host));
         if self.missed > 0 {
             let _ = self.to.send(Event::Missed { at: self.last, messages: self.missed });
         }
-        let _ = self.to.send(Event::Coverage(self.coverage));
+        let _ = self.to.send(Event::Balance(self.balance));
+        if self.hosts.iter().all(|host| host.has_ended) {
+            let _ = self.to.send(Event::Coverage(self.coverage));
+        }
     }
 
     fn pass_on(&mut self) {
@@ -169,6 +180,7 @@ mod tests {
             let at = |heard| match heard {
                 Event::Missed { messages, .. } => format!("{messages} missed"),
                 Event::ClockError(error) => format!("±{}", error.0),
+                Event::Balance(_) => "balance".into(),
                 event => event.at().map_or("end".into(), |at| at.0.to_string()),
             };
             heard.try_iter().map(at).collect::<Vec<_>>().join(" ")
@@ -183,7 +195,7 @@ mod tests {
         assert_eq!(times(), "28");
         merged.trust(Nanos(2));
         merged.finish();
-        assert_eq!(times(), "±2 end");
+        assert_eq!(times(), "±2 balance", "no host has sent its end mark");
     }
 
     #[test]

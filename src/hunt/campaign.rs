@@ -1,19 +1,22 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 use super::move_choice::MoveSelection;
-use super::runs::{Ended, Runs, first_line, violated, write};
+use super::runs::{Ended, Runs, violated, write};
 use super::space::{Plan, Space};
-use super::state::{Found, HELD, State};
+use super::state::{Found, HELD, State, whole_line};
 use super::yaml;
-use super::{page, situations};
+use super::{page, situations, survey};
 use crate::control::status::{self, Status};
+use crate::experiment::notes::IN_MEMORY;
 use crate::experiment::running::Wanted;
 use crate::fleet::agent::hunting::default_jobs;
 use crate::fleet::controller::Settings;
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
+use crate::nemesis::permission::ONLY_MINORITY;
 use crate::report::cause::figure;
 use crate::report::cause::records::happenings;
 use crate::results::facts::Fact;
+use crate::results::gap::Missing;
 use crate::results::outcome::{BAD_INPUT, HOLDS};
 use crate::results::verdict_stored::Summary;
 use crate::results::verdicts::CheckVerdict;
@@ -67,31 +70,52 @@ impl Hunt {
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         self.choice.check()?;
         let mut space = self.space()?;
-        if let Some((wanted, _)) = &self.running {
-            space.fit_to(wanted)?.iter().for_each(|sentence| status.say(sentence));
-        }
+        let Some((wanted, _)) = &self.running else { return self.search(&mut space, status) };
+        let (running, left_out) = space.fit_to(wanted)?;
+        status.say(&running.announcement());
+        status.say(&left_out);
+        let last_look = running.into_last_look();
+        let result = self.search(&mut space, status);
+        status.clear();
+        status::put(&last_look());
+        result
+    }
+
+    /// The further options of the next run.
+    fn options(&self, space: &Space) -> Vec<String> {
+        let Some((wanted, options)) = &self.running else { return Vec::new() };
+        let mut options = options.clone();
+        options.push(format!("--write-max={}B", wanted.budget.left()));
+        options.extend(space.spares_majority.then(|| ONLY_MINORITY.into()));
+        options
+    }
+
+    fn search(&self, space: &mut Space, status: &mut Status) -> Result<u8, Error> {
+        space.remarks().for_each(|remark| status.say(remark));
         let mut cluster = space.setups[0]["cluster"].clone();
         if let Some((wanted, _)) = &self.running {
             cluster["running"] = serde_json::json!(wanted.target);
         }
         let mut state = State::open(&self.out, cluster)?;
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        runs.options = self.running.iter().flat_map(|(_, options)| options.clone()).collect();
+        let known = state.found.len();
+        state.save(&self.out)?;
+        self.find_protocol(space, &mut state, &mut runs, status)?;
+        adapt(space, &mut state, status);
         if let Some(fleet) = self.fleet.clone() {
             runs.spread(fleet, self.jobs)?;
         }
         let own = self.jobs.map_or_else(default_jobs, usize::from);
         let jobs = |runs: &Runs<Plan>| runs.capacity().unwrap_or(own);
-        let (seconds, known) = (state.seconds, state.found.len());
+        let seconds = state.seconds;
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
         let faults = space.faults.iter().copied().collect::<Vec<_>>().join(", ");
         status
             .say(&format!("hunting, {} at a time; Ctrl-C ends it. Faults: {faults}", jobs(&runs)));
-        if state.count() > 0 {
+        if state.episodes > 0 {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
         let mut waiting = VecDeque::from(state.planned.clone());
-        state.save(&self.out)?;
         let (began, mut failures) = (now(), FAILURES_MAX - 2);
         while !(self.wants_one && state.found.len() > known) {
             // Read once, so that every job gets a run however long planning takes.
@@ -104,6 +128,7 @@ impl Hunt {
                     state.planned.push(plan.clone());
                     plan
                 };
+                runs.options = self.options(space);
                 runs.start(plan.clone(), &plan.scenario)?;
             }
             let show = || {
@@ -112,7 +137,22 @@ impl Hunt {
                 }
             };
             let Some((plan, ended)) = runs.wait(show) else { break };
+            let no_room = self.running.as_ref().and_then(|(wanted, _)| {
+                wanted.budget.add_run(&ended.run());
+                wanted.budget.ends_series()
+            });
             state.seconds = seconds + since(began).as_secs_f64();
+            if let Err(error) = &ended.result
+                && error.message.contains("exited by itself")
+                && space.leave_out_size(&plan)
+            {
+                let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
+                state.notes.insert(format!(
+                    "no cluster of {nodes} nodes starts (see `node.sizes`): {why}"
+                ));
+                state.planned.retain(|it| *it != plan);
+                continue;
+            }
             failures = if ended.result.is_ok() { 0 } else { failures + 1 };
             if let Err(error) = &ended.result
                 && (failures >= FAILURES_MAX || error.code == BAD_INPUT)
@@ -120,8 +160,22 @@ impl Hunt {
                 return Err(error.clone());
             }
             status.say(&self.record(&mut state, &plan, &ended)?);
+            adapt(space, &mut state, status);
             state.save(&self.out)?;
             page::save(&state, &self.out)?;
+            if let Some(why) = no_room {
+                status.warn(&format!("the hunt ends here: {why}"));
+                break;
+            }
+            if let Some(why) = self.left_fault(&ended) {
+                let error =
+                    Error::with_hint(format!("the hunt ends here: {why}"), "check the nodes");
+                if state.found.is_empty() {
+                    return Err(error);
+                }
+                status.warn(&error.to_string());
+                break;
+            }
         }
         let is_lost = jobs(&runs) == 0;
         drop(runs);
@@ -131,6 +185,60 @@ impl Hunt {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
         }
         Ok(state.exit_code())
+    }
+
+    /// Lets the runs of an adapter without a protocol read the wire, if one proves itself.
+    fn find_protocol(
+        &self,
+        space: &mut Space,
+        state: &mut State,
+        runs: &mut Runs<Plan>,
+        status: &mut Status,
+    ) -> Result<(), Error> {
+        let Some(adapter) = space.unread.take() else { return Ok(()) };
+        let (file, kept) = (self.out.join(survey::FILE), self.out.join(survey::RUN));
+        if !file.exists() && state.count() == 0 {
+            status.say("the adapter has no `protocol`: capturing writes and elections to find it");
+            let scenario =
+                survey::scenario(&adapter, &state.cluster, space.faults.contains("kill"));
+            runs.options = vec!["--survey".into()];
+            runs.start(Plan { scenario: scenario.clone(), moves: Vec::new() }, &scenario)?;
+            let Some((plan, ended)) = runs.wait(|| ()) else { return Ok(()) };
+            let described = match &ended.result {
+                // The nodes of a fleet need not run here.
+                Err(error) if self.fleet.is_none() => return Err(error.clone()),
+                Err(error) => Err(error.clone()),
+                Ok(summary) => {
+                    state.is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY);
+                    survey::keep_capture(&ended.run(), &kept)?;
+                    if violated(summary).next().is_some() {
+                        status.say(&self.record(state, &plan, &ended)?);
+                    }
+                    survey::describe(&adapter, &self.out)
+                }
+            };
+            let note = match described {
+                Ok(proposal) => format!("{}; it is in {}", proposal.choice, file.display()),
+                Err(error) if adapter.leader_source().is_none() => return Err(error),
+                Err(error) => format!("the wire is not read, and moves aim at packets: {error}"),
+            };
+            status.say(&note);
+            state.notes = [note].into();
+            state.save(&self.out)?;
+        }
+        survey::known(&self.out)?.into_iter().for_each(|protocol| space.read_with(protocol));
+        Ok(())
+    }
+
+    /// Why a fault of this run may still be in force in the running cluster.
+    fn left_fault(&self, ended: &Ended) -> Option<String> {
+        self.running.as_ref()?.0.allows.permission()?;
+        match &ended.result {
+            Ok(it) => {
+                Some(it.gaps.iter().find(|gap| gap.missing == Missing::Healing)?.cause.clone())
+            }
+            Err(error) => Some(error.to_string()),
+        }
     }
 
     fn progress(&self, state: &State, lasted: Duration) -> Line {
@@ -179,6 +287,10 @@ impl Hunt {
                 let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
                 let new = state.learn(plan, &shown, lasted as f64 / 1e9);
                 state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
+                state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
+                state
+                    .notes
+                    .extend(summary.notes.iter().filter(|it| !is_panic(it)).take(4).cloned());
                 let episodes = shown.episodes.len();
                 line = format!(
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
@@ -199,8 +311,11 @@ impl Hunt {
         {
             let text = format!("{why}\n\n{}", yaml::text(&plan.scenario));
             write(&self.out.join(format!("{number}-{word}.txt")), &text)?;
+            if ended.result.is_ok() {
+                ended.keep(&self.out.join(format!("{number}-{word}")))?;
+            }
         }
-        let why = why.map(|why| format!(": {}", first_line(&why))).unwrap_or_default();
+        let why = why.map(|why| format!(": {}", whole_line(&why))).unwrap_or_default();
         Ok(format!("{line}, {word}{why}"))
     }
 
@@ -226,6 +341,22 @@ impl Hunt {
     }
 }
 
+/// Each restart of a system that stores nothing would show only that, once more.
+fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
+    let has_forgotten = |it: &Found| it.cause == "terms_hold" || it.checks.contains("data");
+    let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;
+    if state.is_in_memory && is_shown && space.leave_out_restarts() {
+        let note = "the nodes seem to store nothing, so later runs restarted none";
+        status.say(note);
+        state.notes.insert(note.into());
+    }
+}
+
+/// Whether a note of a run is from the log of a node.
+fn is_panic(note: &str) -> bool {
+    note.contains(".log:")
+}
+
 /// The violation of a run, if it has one.
 fn found(summary: &Summary, number: u64, seconds: f64, moves: Vec<String>) -> Option<Found> {
     let first = violated(summary).next()?;
@@ -240,6 +371,7 @@ fn found(summary: &Summary, number: u64, seconds: f64, moves: Vec<String>) -> Op
         detail: first.detail.clone(),
         seconds,
         moves,
+        panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
         cause: alarms.map(|alarm| alarm.invariant.word().to_owned()).next().unwrap_or_default(),
     })
 }

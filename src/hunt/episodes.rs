@@ -111,7 +111,8 @@ mod tests {
         ];
         let mut rest = without(&steps, &(1..3));
         tidy(&mut rest);
-        let expected = "steps:\n  - { name: a, between: [leader, rest], do: cut }\n  \
+        let expected = "optional_steps: true\nsteps:\n  \
+                        - { name: a, between: [leader, rest], do: cut }\n  \
                         - { end: a, let: { x: leader, y: random }, node: x, do: kill }\n  - heal\n";
         assert_eq!(yaml::text(&json!({ "steps": rest })), expected);
         assert_eq!(without(&steps, &(0..5)), [json!("heal")]);

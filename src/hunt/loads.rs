@@ -43,7 +43,7 @@ pub(super) enum Place {
 }
 
 impl Loads {
-    /// `None` if it supports none.
+    /// `None` if it has several operations, and they make up no workload.
     pub(super) fn of(adapter: &Adapter) -> Option<Self> {
         let others = removals(adapter).into_iter().collect();
         let mut loads = Self { register: None, set: None, others, place: Place::Own };
@@ -62,7 +62,7 @@ impl Loads {
             }
         }
         let has_any = loads.register.is_some() || loads.set.is_some() || !loads.others.is_empty();
-        has_any.then_some(loads)
+        (has_any || adapter.promises().len() < 2).then_some(loads)
     }
 
     /// The loads of the n-th run. In a busy one, a node is often in the middle of a write.

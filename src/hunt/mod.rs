@@ -6,6 +6,7 @@
 //! ```text
 //! campaign.rs         makes one run after the other, and keeps the violations
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
+//! survey.rs     finds the protocol of an adapter that has none
 //! space.rs            the clusters of runs;  loads.rs  their clients
 //! move_choice.rs      chooses the moves of episodes
 //! moves/              what each move does
@@ -34,6 +35,7 @@ pub mod shrink;
 mod situations;
 mod space;
 mod state;
+pub mod survey;
 mod survivable;
 mod target_messages;
 mod violation_rate;

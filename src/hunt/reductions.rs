@@ -49,9 +49,12 @@ pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
     all.found
 }
 
-/// The rules of a scenario, if it is valid and has clients.
+/// The rules of a scenario, if it is valid and fits its adapter.
 fn table_of(scenario: &Value) -> Option<Table> {
-    let scenario = yaml::load(scenario).ok().filter(|it| !it.loads.is_empty())?;
+    let scenario = yaml::load(scenario).ok()?;
+    if scenario.loads.is_empty() || scenario.adapter.contains('/') {
+        scenario.check_adapter(&scenario.load_adapter().ok()?).ok()?;
+    }
     Some(scenario.rehearse(Some(crate::wire::protocols::MOST_GENERAL)).ok()?.table)
 }
 

@@ -1,7 +1,9 @@
 //! Several runs at a time, each a `raftq run` of its own.
 
 use super::yaml;
-use crate::control::end_of;
+use crate::control::{end_of, status};
+use crate::discover::pinned;
+use crate::experiment::running::keys;
 use crate::experiment::signal_watch::Listening;
 use crate::fleet::agent::hunting::launch;
 use crate::fleet::controller::Settings;
@@ -9,6 +11,7 @@ use crate::fleet::controller::hunting::{Hunters, Returned};
 use crate::kernel::process::signals::Signals;
 use crate::report;
 use crate::report::cause::records::happenings;
+use crate::results::directory::RunDirectory;
 use crate::results::facts::Fact;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::results::recipe::{RECIPE, Recipe};
@@ -19,7 +22,6 @@ use crate::rules::table::steps::{Step, Wait};
 use crate::scenario::Load;
 use nix::sys::signal::Signal;
 use raftq_common::Error;
-use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::{interrupted, now, pause, since};
 use raftq_harness::error::Context;
 use raftq_harness::process::Process;
@@ -89,7 +91,7 @@ pub(super) struct Ended {
 impl<T> Runs<T> {
     /// Takes the directory `out` for this process alone.
     pub(super) fn new(out: &Path, timeout: Option<Duration>) -> Result<Self, Error> {
-        let lock = fs::create_dir_all(out).and_then(|()| File::open(out));
+        let lock = RunDirectory::make(out).and_then(|_| File::open(out));
         let lock = lock.context(|| format!("cannot write {}", out.display()))?;
         if lock.try_lock().is_err() {
             return Err(Error::input(format!(
@@ -147,6 +149,7 @@ impl<T> Runs<T> {
         }
         let mut launch = launch(&file, &directory)?;
         launch.args.extend(self.options.iter().map(Into::into));
+        launch.env.push(pinned::variable());
         let process = Process::spawn(launch)?;
         self.running
             .push((tag, Run { process, directory, began: now(), timeout, overdue_in: None }));
@@ -195,6 +198,10 @@ impl<T> Runs<T> {
             if run.process.wait(CLEANING).is_err() {
                 run.kill();
             }
+            let said = run.process.stderr();
+            said.lines()
+                .filter(|it| it.contains(keys::ARE_LEFT))
+                .for_each(|it| status::put(&format!("{it}\n")));
             let _ = fs::remove_dir_all(run.directory);
         }
     }
@@ -269,7 +276,7 @@ impl Run {
 fn time_limit(scenario: &Value) -> Result<Duration, Error> {
     use ProcessAction::{Add, AddLearner, Downgrade, Promote, Remove, Replace, Roll, Upgrade};
     let scenario = yaml::load(scenario)?;
-    let adapter = Adapter::load(&scenario.adapter).map_err(|e| Error::input(e.to_string()))?;
+    let adapter = scenario.load_adapter().map_err(|e| Error::input(e.to_string()))?;
     let table = scenario.rehearse(adapter.protocol())?.table;
     let windows =
         table.rules.iter().map(|it| it.window).chain(table.faults.iter().map(|it| it.window));

@@ -15,6 +15,7 @@ use crate::rules::table::steps::STEPS_MAX;
 use crate::scenario::Scenario;
 use raftq_common::Error;
 use raftq_common::check::CheckName;
+use raftq_common::error::Context;
 use raftq_harness::clock::{Deadline, interrupted};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
@@ -23,6 +24,9 @@ use std::time::Duration;
 
 /// How many episodes a run has while the guilty one is looked for.
 const SEARCHED: u64 = 10;
+
+/// The last violated run of a scenario that is not yet kept.
+const TRIAL: &str = "trial";
 
 /// What to shrink, and how.
 #[derive(Debug)]
@@ -51,6 +55,8 @@ struct Search<'s> {
     check: String,
     /// Why the last run without a result had none.
     failure: Option<Error>,
+    /// The trials of the scenario whose run is kept.
+    kept: Trials,
 }
 
 impl Shrink {
@@ -58,11 +64,13 @@ impl Shrink {
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         let (whole, check) = self.read()?;
         let runs = Runs::new(&self.out, self.run_timeout)?;
-        let mut search = Search { shrink: self, status, runs, check, failure: None };
+        let mut search =
+            Search { shrink: self, status, runs, check, failure: None, kept: Trials::default() };
         let first = search.first(&whole)?;
         let before = first.1;
         let (kept, is_smallest) = search.reduce(first, Deadline::after(self.lasts))?;
         let (best, after) = search.confirm(kept)?;
+        let _ = std::fs::remove_dir_all(self.out.join(TRIAL));
         let [was, is] = [before, after].map(|it| Rate::new(it.violated, it.runs).text());
         let head = format!("# Violates `{}`.\n# before: {was}\n# after:  {is}\n", search.check);
         let text = head + &yaml::text(&best);
@@ -137,6 +145,7 @@ impl Search<'_> {
             // An estimate needs no more than three violations.
             let trials = self.trials(&part, self.shrink.jobs, |it| it.violated >= 3)?;
             if trials.violated > 0 {
+                self.keep(trials)?;
                 return Ok((part, trials));
             }
             runs += trials.runs;
@@ -155,11 +164,10 @@ impl Search<'_> {
         let Trials { runs, violated, .. } = pooled;
         self.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
         // All that was kept counts for the rate, so one lucky or unlucky test changes little.
-        let (mut tried, mut kept) = (HashSet::new(), vec![best.clone()]);
+        let (mut undone, mut kept) = (HashSet::new(), vec![best.clone()]);
         while !deadline.passed() && !interrupted() {
             write(&self.shrink.out.join("scenario.yaml"), &yaml::text(&best))?;
-            let mut smaller = reductions::all(&best, &self.check).into_iter();
-            let Some((what, next)) = smaller.find(|(what, _)| tried.insert(what.clone())) else {
+            let Some((attempt, next)) = untried(&best, &self.check, &undone) else {
                 return Ok((kept, true));
             };
             let rate = pooled.rate();
@@ -168,6 +176,7 @@ impl Search<'_> {
             let trials =
                 self.trials(&next, self.shrink.jobs.min(2), |it| it.decide(rate).is_some())?;
             let is_kept = trials.is_kept(rate) && !interrupted();
+            let what = &attempt.0;
             let word = if is_kept { "kept" } else { "undone" };
             self.status.say(&format!("{word:6}  {} of {}  {what}", trials.violated, trials.runs));
             if is_kept {
@@ -175,6 +184,9 @@ impl Search<'_> {
                 pooled.rounds += trials.rounds;
                 kept.push(next.clone());
                 best = next;
+                self.keep(trials)?;
+            } else {
+                undone.insert(attempt);
             }
         }
         Ok((kept, false))
@@ -187,8 +199,12 @@ impl Search<'_> {
         let mut has_more_rounds = false;
         while let Some(scenario) = kept.last().cloned().map(finished) {
             let trials = self.trials(&scenario, self.shrink.jobs, |_| false)?;
+            if interrupted() && trials.violated == 0 && best.is_none() {
+                return Ok((kept.pop().unwrap_or(scenario), self.kept));
+            }
             if best.as_ref().is_none_or(|(_, best)| trials.violated > best.violated) {
                 best = Some((scenario.clone(), trials));
+                self.keep(trials)?;
             }
             if trials.is_reliable() || interrupted() {
                 break;
@@ -223,7 +239,7 @@ impl Search<'_> {
                 let at = run.result.as_ref().ok().and_then(|it| time_of(it, &self.check));
                 trials.add(episodes_begun(&run.run(), at).div_ceil(per_round), is_violated);
                 if is_violated {
-                    run.keep(&self.shrink.out.join("run"))?;
+                    run.keep(&self.shrink.out.join(TRIAL))?;
                 }
                 continue;
             }
@@ -243,6 +259,17 @@ impl Search<'_> {
         Ok(trials)
     }
 
+    /// Makes a violated run of the last trials the run of the result.
+    fn keep(&mut self, trials: Trials) -> Result<(), Error> {
+        if trials.violated == 0 {
+            return Ok(());
+        }
+        self.kept = trials;
+        let (from, to) = (self.shrink.out.join(TRIAL), self.shrink.out.join("run"));
+        let _ = std::fs::remove_dir_all(&to);
+        std::fs::rename(from, &to).context(|| format!("cannot write {}", to.display()))
+    }
+
     fn is_violated(&mut self, run: &Ended) -> bool {
         match &run.result {
             Ok(summary) => violated(summary).any(|finding| finding.check == self.check),
@@ -254,6 +281,20 @@ impl Search<'_> {
             }
         }
     }
+}
+
+/// The description of a reduction, and which of how many with that description it is.
+type Attempt = (String, usize, usize);
+
+/// The next smaller scenario whose reduction was not `undone` before.
+fn untried(best: &Value, check: &str, undone: &HashSet<Attempt>) -> Option<(Attempt, Value)> {
+    let (mut all, mut texts) = (reductions::all(best, check), HashSet::new());
+    all.retain(|(_, scenario)| texts.insert(yaml::text(scenario)));
+    all.iter().enumerate().find_map(|(i, (what, scenario))| {
+        let alike = |some: &[(String, Value)]| some.iter().filter(|it| it.0 == *what).count();
+        let attempt = (what.clone(), alike(&all[..i]), alike(&all));
+        (!undone.contains(&attempt)).then(|| (attempt, scenario.clone()))
+    })
 }
 
 /// How many episodes a run has begun until this time of its clock. Steps go on for a while after a

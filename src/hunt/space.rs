@@ -8,10 +8,10 @@ use super::yaml;
 use crate::experiment::running::{Running, Wanted};
 use crate::rules::table::steps::STEPS_MAX;
 use crate::scenario::Scenario;
-use crate::wire::Kind;
+use crate::wire::{Kind, Protocol};
 use fastrand::Rng;
 use raftq_common::Error;
-use raftq_harness::adapter::{Adapter, in_full};
+use raftq_harness::adapter::{Adapter, in_full, shipped};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -32,6 +32,22 @@ const CLUSTERS: [(u8, bool); 7] =
 /// The index in `CLUSTERS` of the cluster that gets the most writes.
 const BUSY: usize = 1;
 
+/// The faults that end nodes of a running cluster.
+const ENDING: [&str; 3] = ["kill", "crash", "stop"];
+
+/// The faults that make no sense for a system that stores nothing.
+const NEED_STORAGE: [&str; 9] = [
+    "kill",
+    "crash",
+    "stop",
+    "kill_after_write",
+    "kill_often",
+    "power_failure",
+    "failed_sync",
+    "slow_disk",
+    "hanging_disk",
+];
+
 /// What runs are made of.
 pub(super) struct Space {
     pub(super) faults: BTreeSet<&'static str>,
@@ -39,8 +55,13 @@ pub(super) struct Space {
     pub(super) setups: Vec<Value>,
     /// Their clients. `None` if the setups are the user's, whose first runs as it is.
     loads: Option<Loads>,
+    /// Whether steps can wait for single messages.
     has_protocol: bool,
+    /// The adapter, if a protocol is to be found for it.
+    pub(super) unread: Option<Adapter>,
     recovery_ms: u64,
+    /// Whether only a minority of the nodes may be down at a time.
+    pub(super) spares_majority: bool,
 }
 
 /// What is known of the system when a run is planned.
@@ -66,7 +87,7 @@ pub(super) struct Plan {
 impl Space {
     /// The cluster, clients and checks of a scenario, with and without its rules.
     pub(super) fn of_scenario(scenario: &Scenario) -> Result<Self, Error> {
-        let adapter = load(&scenario.adapter)?;
+        let adapter = scenario.load_adapter().map_err(|e| Error::input(e.to_string()))?;
         let mut tree = scenario.tree();
         (tree["about"], tree["cluster"]["adapter"]) =
             (Value::Null, in_full(&scenario.adapter).into());
@@ -94,17 +115,41 @@ impl Space {
             let snapshots = snapshots && adapter.variants().any(|variant| variant == SMALL_LOG);
             let name =
                 in_full(name) + &if snapshots { format!(":{SMALL_LOG}") } else { String::new() };
+            let nodes = adapter.size_near(nodes.into());
             json!({
                 "cluster": { "adapter": name, "nodes": nodes, "args": args },
                 "warm_up": "100ms",
                 "settle": "100ms",
             })
         };
-        Ok(Self { loads: Some(loads), ..Self::new(&adapter, CLUSTERS.map(setup).into(), false) })
+        let space = Self::new(&adapter, CLUSTERS.map(setup).into(), false);
+        let is_shipped = shipped().any(|own| name.split(':').next() == Some(own));
+        let unread = (adapter.protocol().is_none() && !is_shipped).then_some(adapter);
+        Ok(Self { loads: Some(loads), unread, ..space })
+    }
+
+    /// All runs read the wire with this protocol.
+    pub(super) fn read_with(&mut self, protocol: Protocol) {
+        self.has_protocol = !protocol.quirks.has_program;
+        self.setups.iter_mut().for_each(|it| it["cluster"]["protocol"] = protocol.json());
+    }
+
+    /// No later run restarts a node. Returns whether that changes anything.
+    pub(super) fn leave_out_restarts(&mut self) -> bool {
+        NEED_STORAGE.iter().filter(|fault| self.faults.remove(*fault)).count() > 0
+    }
+
+    /// No later run has the size of this one, unless that is the first size.
+    pub(super) fn leave_out_size(&mut self, plan: &Plan) -> bool {
+        let (size, first) =
+            (&plan.scenario["cluster"]["nodes"], self.setups[0]["cluster"]["nodes"].clone());
+        let sizes = self.setups.iter_mut().map(|setup| &mut setup["cluster"]["nodes"]);
+        sizes.filter(|own| **own == *size).for_each(|own| own.clone_from(&first));
+        *size != first
     }
 
     /// Keeps what is possible in a running cluster. Returns what the user has to know before.
-    pub(super) fn fit_to(&mut self, wanted: &Wanted) -> Result<[String; 2], Error> {
+    pub(super) fn fit_to(&mut self, wanted: &Wanted) -> Result<(Running, String), Error> {
         if self.loads.is_some() {
             self.setups = vec![self.setups.swap_remove(BUSY)];
         }
@@ -116,14 +161,16 @@ impl Space {
         self.loads = self.loads.as_ref().and(Loads::of(&running.adapter));
         let place = if wanted.target.is_remote { Place::Remote } else { Place::Running };
         self.loads.iter_mut().for_each(|loads| loads.place = place);
-        self.has_protocol = running.found.protocol().is_some();
+        self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
+        self.unread = None;
+        let allows_faults = wanted.allows.permission().is_some();
         let is_possible = |name: &&str| {
             let needs_nothing =
                 FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Nothing));
             match *name {
-                "pause" | "clock" | "cpu" => wanted.allows_faults,
+                "pause" | "clock" | "cpu" => allows_faults,
                 "crash" | "stop" | "kill" | "kill_after_write" | "kill_often" => {
-                    wanted.allows_faults && running.can_restart()
+                    allows_faults && running.can_restart()
                 }
                 _ => needs_nothing,
             }
@@ -131,9 +178,32 @@ impl Space {
         let (possible, others): (_, BTreeSet<_>) =
             self.faults.iter().copied().partition(is_possible);
         self.faults = possible;
-        let why = if wanted.allows_faults { "" } else { ", or without --allow-process-faults" };
+        self.spares_majority = allows_faults && !wanted.allows.is_disposable();
+        if self.spares_majority
+            && ENDING.iter().any(|it| self.faults.contains(it))
+            && let Some((node, loss)) = running.first_loss()
+        {
+            return Err(Error::input_with_hint(
+                format!("a hunt may end {node}, which cannot be undone: {loss}"),
+                "pass --without kill,crash,stop; or --disposable if the cluster may be lost",
+            ));
+        }
+        let why = if allows_faults { "" } else { ", or without --allow-process-faults" };
         let others = Vec::from_iter(others).join(", ");
-        Ok([running.announcement(), format!("left out, as impossible there{why}: {others}")])
+        Ok((running, format!("left out, as impossible there{why}: {others}")))
+    }
+
+    /// How the generated runs differ from what the user may expect.
+    pub(super) fn remarks(&self) -> impl Iterator<Item = &'static str> {
+        let all = [
+            (self.spares_majority, "without --disposable, only a minority is ended at a time"),
+            (
+                drop_checks_of_calm(&mut self.setups[0].clone()),
+                "only the first run checks `available` and `elections`: the hunt's own faults \
+                 violate them",
+            ),
+        ];
+        all.into_iter().filter_map(|(applies, remark)| applies.then_some(remark))
     }
 
     fn new(adapter: &Adapter, setups: Vec<Value>, can_upgrade: bool) -> Self {
@@ -143,12 +213,15 @@ impl Space {
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
             Needs::SecondRelease => can_upgrade,
         };
-        let possible = FAULTS.iter().filter(|(_, needs)| is_possible(needs));
+        let has_write = |name: &str| adapter.has_write() || name != "kill_after_write";
+        let possible = FAULTS.iter().filter(|(name, needs)| is_possible(needs) && has_write(name));
         Self {
             faults: possible.map(|(name, _)| *name).collect(),
             setups,
             loads: None,
-            has_protocol: adapter.protocol().is_some(),
+            spares_majority: false,
+            has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
+            unread: None,
             recovery_ms: adapter.recovers_within().as_secs().max(10) * 1000,
         }
     }
@@ -175,6 +248,11 @@ impl Space {
         if !has_hosts && !faults.iter().all(is_of_host) {
             faults.retain(|name| !is_of_host(name));
         }
+        // The scenario's own rules may take away the majority of which a step expects a commit.
+        let has_rules = plan.scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
+        if has_rules || !plan.scenario["phases"].is_null() {
+            faults.remove("progress");
+        }
         let longest_ms = self.recovery_ms / 4;
         let stage = Stage {
             nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
@@ -198,7 +276,11 @@ impl Space {
             steps.extend(episode.steps);
             plan.moves.push(episode.moves);
         }
+        if self.spares_majority {
+            steps.iter_mut().for_each(spare_majority);
+        }
         let scenario = &mut plan.scenario;
+        drop_checks_of_calm(scenario);
         if !steps.is_empty() {
             (scenario["steps"], scenario["rounds"], scenario["lasts"]) =
                 (steps.into(), Value::Null, Value::Null);
@@ -213,6 +295,79 @@ impl Space {
     }
 }
 
+/// Lets a step end a minority instead of all nodes. The run itself limits nodes that have names.
+fn spare_majority(step: &mut Value) {
+    if ENDING.iter().any(|it| step["do"] == *it) && step["node"] == "any" {
+        step["node"] = "minority".into();
+    }
+}
+
+/// Removes the checks that no cluster passes when it loses its leader. Returns whether it had any.
+fn drop_checks_of_calm(scenario: &mut Value) -> bool {
+    let is_of_calm = |check: &Value| {
+        let word = check.as_str().unwrap_or_default().to_lowercase();
+        let has_limits = check.get("elections").is_some() && check.get("progress").is_none();
+        word == "available" || word == "elections" || has_limits
+    };
+    let mut take = |key: &str| scenario.get_mut(key).map(Value::take).filter(|it| !it.is_null());
+    let limits = ["available_within", "elections"].map(&mut take);
+    let checks = take("checks").map(|it| it.as_array().cloned().unwrap_or_else(|| vec![it]));
+    let (dropped, kept): (Vec<_>, Vec<_>) = checks.into_iter().flatten().partition(is_of_calm);
+    if !kept.is_empty() {
+        scenario["checks"] = kept.into();
+    }
+    !dropped.is_empty() || limits.iter().any(Option::is_some)
+}
+
 fn load(adapter: &str) -> Result<Adapter, Error> {
     Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first runs of a hunt in a scenario with a lasting cut.
+    fn runs(spares_majority: bool) -> Vec<Value> {
+        let scenario = json!({
+            "cluster": { "adapter": "embedded" },
+            "load": { "workload": "set" },
+            "rules": [{ "between": ["n1", "rest"], "do": "drop" }],
+            "checks": ["default", "available", { "elections": { "at_most": 1 } }],
+            "available_within": "1s",
+        });
+        let space =
+            Space::of_scenario(&yaml::load(&scenario).expect("it is valid")).expect("a space");
+        let (space, mut rng) = (Space { spares_majority, ..space }, Rng::with_seed(1));
+        let run = |planned| {
+            let (election_ms, response_ms, kinds) = Default::default();
+            let chosen = &mut Chosen::new();
+            let measured =
+                Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen };
+            space.plan(measured, &MoveSelection::default(), &mut rng).expect("a plan").scenario
+        };
+        (0..8).map(run).collect()
+    }
+
+    fn has_step(run: &Value, is_it: fn(&Value) -> bool) -> bool {
+        run["steps"].as_array().into_iter().flatten().any(is_it)
+    }
+
+    #[test]
+    fn generated_runs_ask_for_nothing_that_their_own_faults_prevent() {
+        let (all, expects) =
+            (runs(false), |run: &Value| has_step(run, |it| it.get("expect").is_some()));
+        assert_eq!(all[0]["checks"][1], "available");
+        assert!(all.iter().any(expects));
+        for run in &all[1..] {
+            assert!(run["checks"] == json!(["default"]) && run["available_within"].is_null());
+            assert!(run["rules"].is_null() || !expects(run), "{run}");
+        }
+    }
+
+    #[test]
+    fn only_a_disposable_cluster_has_all_its_nodes_killed() {
+        let kills_all = |run: &Value| has_step(run, |it| it["do"] == "kill" && it["node"] == "any");
+        assert_eq!([false, true].map(|spares| runs(spares).iter().any(kills_all)), [true, false]);
+    }
 }

@@ -62,6 +62,12 @@ pub(super) struct State {
     response_ms: Option<u64>,
     /// How long all episodes took, in seconds.
     disturbed: f64,
+    /// Whether the nodes store nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_in_memory: bool,
+    /// What the user has to know about all runs.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) notes: BTreeSet<String>,
     /// What version 1 had learnt about its plans, which no longer exist.
     #[serde(skip_serializing_if = "Value::is_null")]
     corpus: Value,
@@ -81,6 +87,14 @@ pub(super) struct Found {
     /// The invariant or the kind of contradiction, where the check has several.
     #[serde(default)]
     pub(super) cause: String,
+    /// The first panic of each node in its run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) panics: Vec<String>,
+}
+
+/// The first line of a text, however long it is.
+pub(super) fn whole_line(text: &str) -> String {
+    text::on_terminal(text.lines().next().unwrap_or_default(), false).into_owned()
 }
 
 impl State {
@@ -223,6 +237,7 @@ impl State {
             self.effort()
         )];
         lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
+        lines.extend(self.notes.iter().map(|note| format!("  note      {}", whole_line(note))));
         if self.found.is_empty() && self.episodes > 0 {
             let made: Vec<_> =
                 self.moves.iter().map(|(name, it)| format!("{name} ({})", it.0)).collect();
@@ -242,7 +257,8 @@ impl State {
                 first_line(&cause),
                 first.seconds
             ));
-            lines.push(format!("  {}", first_line(&first.detail)));
+            lines.push(format!("  {}", whole_line(&first.detail)));
+            lines.extend(first.panics.iter().map(|it| format!("  log       {}", whole_line(it))));
             lines.extend(
                 (!first.moves.is_empty())
                     .then(|| format!("  after     {}", first_line(&first.moves.join(", ")))),

@@ -7,10 +7,18 @@ use std::path::Path;
 
 /// `*` stands for all other keys.
 const ORDER: &str = "about cluster adapter seed load workload name end let on in node between from \
-                     to via where message do * warm_up phases rules steps rounds at after until \
-                     expect within for every times lasts settle checks optional";
+                     to via where message do * warm_up phases rules optional_steps steps rounds at \
+                     after until expect within for every times lasts settle checks optional";
 
 pub(super) fn text(scenario: &Value) -> String {
+    let mut scenario = scenario.clone();
+    if scenario["load"].as_array().is_some_and(Vec::is_empty) {
+        scenario["load"].take();
+    }
+    // Steps aim at situations that may not come.
+    if scenario["steps"].is_array() {
+        scenario["optional_steps"] = true.into();
+    }
     let line = |(key, value): (&String, &Value)| match value {
         Value::Array(all) if key == "steps" || all.iter().any(Value::is_object) => {
             format!("{key}:\n  - {}\n", all.iter().map(flow).collect::<Vec<_>>().join("\n  - "))

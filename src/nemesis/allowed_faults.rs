@@ -1,6 +1,11 @@
 //! Which faults raftq may apply to a cluster's processes: this depends on what started them.
 
-use crate::rules::host_faults::Needs;
+use super::foreign::Foreign;
+use super::job::ends_node;
+use super::permission::FaultFlags;
+use crate::packet::NodeId;
+use crate::rules::Table;
+use crate::rules::host_faults::{HostFault, Needs};
 use crate::rules::table::{Fault, Node, ProcessAction};
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -45,6 +50,43 @@ impl Reach {
             }),
         })
     }
+}
+
+/// Returns an error for the first fault of a table that may end one of these nodes for good, unless
+/// the cluster is disposable.
+pub fn check_reversible(
+    table: &Table,
+    nodes: &[Node],
+    foreign: &Foreign,
+    allows: FaultFlags,
+) -> Result<(), Error> {
+    let faults = table.faults.iter().enumerate();
+    for (i, fault) in
+        faults.filter(|(_, it)| may_end_node(it) && it.window.lasts != Some(Nanos::ZERO))
+    {
+        let is_fixed = fault.words.is_none()
+            && i < table.own_faults().len()
+            && table.rule_that_triggers(i).is_none();
+        for node in
+            (0..nodes.len()).filter(|it| !is_fixed || fault.nodes.contains(&NodeId::at(*it)))
+        {
+            // A disposable cluster is examined, too: its losses are not the system's fault.
+            if let Some(loss) = foreign.loss(nodes, node).filter(|_| !allows.is_disposable()) {
+                let (rule, node) = (&fault.name, &nodes[node].name);
+                return Err(Error::input_with_hint(
+                    format!("`{rule}` may end {node}, which cannot be undone: {loss}"),
+                    "use `pause` instead, or pass --disposable if the cluster may be lost",
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether a fault ends a node, or may make it exit. What a command does is up to its author.
+pub(super) fn may_end_node(fault: &Fault) -> bool {
+    let of_host = fault.host.as_ref().filter(|it| !matches!(it, HostFault::Command(_)));
+    ends_node(fault.action) || of_host.is_some_and(|it| it.get().properties().may_be_fatal)
 }
 
 /// Returns an error for a fault that needs more than signals, and a runtime if raftq `can_start`.

@@ -1,51 +1,35 @@
 //! The cluster that an experiment started, as rules see it: runs their actions on its nodes, checks
 //! what its system offers for them, and records deaths that no rule ordered.
 
-use super::calls::Calls;
-use super::host::{Done, Host, Judge, RoleReport};
+use super::job::{Failure, Job, JobResult};
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::Restarted;
-use crate::kernel::process::capabilities::Capability;
 use crate::kernel::terminal;
 use crate::packet::NodeId;
 use crate::results::facts::{Fact, NodeState};
 use crate::results::recorder::{PROCESSES, Recorder};
 use crate::rules::Table;
-use crate::rules::host_faults::{Activation, HostFault};
+use crate::rules::host_faults::HostFault;
 use crate::rules::table::{Fault, ProcessAction, Rule, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Change, ChangedTo, Cluster};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-/// The cluster that the experiment started.
-pub(crate) struct ClusterHost {
-    cluster: Arc<Cluster>,
-    pub(crate) calls: Calls,
-    /// Set once the clients run.
-    pub(crate) judge: OnceLock<Arc<dyn Judge>>,
-    /// What acts on the nodes, if the cluster ran already.
-    pub(crate) foreign: Option<Arc<dyn Host>>,
-}
-
-impl ClusterHost {
-    /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
-    /// of the nodes' processes are written to the events.
-    pub(crate) fn new(cluster: &Arc<Cluster>, recorder: &Arc<Recorder>) -> Result<Self, Error> {
-        let deaths = Arc::clone(recorder);
-        cluster.on_death(move |death| {
-            let what = format!("{} exited by itself: {}", death.name, death.how);
-            terminal::put(&format!("raftq: warning: {what}\n"));
-            let nodes = std::slice::from_ref(&death.name);
-            deaths.put(death.at.into(), PROCESSES, &what, nodes, None);
-        });
-        let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
-        let changes = Arc::clone(recorder);
-        cluster.on_change(move |change| changed(&changes, &names[change.node], change));
-        let calls = Calls::new().map_err(|e| Error::new(format!("cannot open a channel ({e})")))?;
-        Ok(Self { cluster: Arc::clone(cluster), calls, judge: OnceLock::new(), foreign: None })
-    }
+/// From now on a death is printed on the terminal when it happens. Deaths and all other changes
+/// of the nodes' processes are written to the events.
+pub(super) fn record_changes(cluster: &Cluster, recorder: &Arc<Recorder>) {
+    let deaths = Arc::clone(recorder);
+    cluster.on_death(move |death| {
+        let what = format!("{} exited by itself: {}", death.name, death.how);
+        terminal::put(&format!("raftq: warning: {what}\n"));
+        let nodes = std::slice::from_ref(&death.name);
+        deaths.put(death.at.into(), PROCESSES, &what, nodes, None);
+    });
+    let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
+    let changes = Arc::clone(recorder);
+    cluster.on_change(move |change| changed(&changes, &names[change.node], change));
 }
 
 fn changed(recorder: &Recorder, name: &str, change: &Change) {
@@ -62,112 +46,77 @@ fn changed(recorder: &Recorder, name: &str, change: &Change) {
     recorder.put(change.at.into(), PROCESSES, &what, &nodes, Some(&fact));
 }
 
-impl Host for ClusterHost {
-    /// Nodes that are started again get the capabilities that they had at first.
-    fn capabilities(&self) -> Option<&'static [Capability]> {
-        None
-    }
-
-    fn calls(&self) -> Option<&Calls> {
-        Some(&self.calls)
-    }
-
-    fn leader(&self) -> Option<usize> {
-        self.cluster.roles().leader().map(|(leader, _)| leader)
-    }
-
-    fn reports(&self) -> Vec<Option<RoleReport>> {
-        (0..self.cluster.size())
-            .map(|node| self.cluster.roles().fresh(node).map(Into::into))
-            .collect()
-    }
-
-    fn act(&self, action: ProcessAction, node: usize) -> Done {
-        let cluster = &self.cluster;
-        let nothing_to_say = |()| None;
-        let done = match action {
-            ProcessAction::Kill | ProcessAction::Crash => cluster.kill(node).map(nothing_to_say),
-            ProcessAction::Stop => cluster.stop(node),
-            ProcessAction::Start => cluster.restart(node).map(nothing_to_say),
-            ProcessAction::Pause => cluster.pause(node).map(nothing_to_say),
-            ProcessAction::Resume => cluster.resume(node).map(nothing_to_say),
-            ProcessAction::Restart => {
-                cluster.kill(node).and_then(|()| cluster.restart(node)).map(nothing_to_say)
-            }
-            ProcessAction::Roll => cluster.roll(node),
-            ProcessAction::Wipe => cluster
-                .kill(node)
-                .and_then(|()| cluster.wipe(node))
-                .and_then(|()| cluster.restart(node))
-                .map(nothing_to_say),
-            ProcessAction::Add => cluster.add(node).map(nothing_to_say),
-            ProcessAction::Remove => cluster.remove(node),
-            ProcessAction::Replace => cluster.replace(node),
-            ProcessAction::Transfer => cluster.transfer(node).map(nothing_to_say),
-            ProcessAction::Compact => cluster.compact(node).map(nothing_to_say),
-            ProcessAction::Defragment => {
-                cluster.administer(Admin::Defragment, node).map(nothing_to_say)
-            }
-            ProcessAction::AddLearner => {
-                cluster.add_by(Admin::AddLearner, node).map(nothing_to_say)
-            }
-            ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
-            ProcessAction::Upgrade => cluster.upgrade(node, true),
-            ProcessAction::Downgrade => cluster.upgrade(node, false),
-            ProcessAction::Host(_) => {
-                unreachable!("faults of hosts have settings, and go to `inject`")
-            }
-        };
-        done.map_err(|e| e.to_string())
-    }
-
-    fn undo(&self, action: ProcessAction, node: usize) -> Done {
-        let done = match action {
-            ProcessAction::Pause => self.cluster.resume(node),
-            // Another rule has added it meanwhile.
-            ProcessAction::Remove if self.cluster.is_member(node) => Ok(()),
-            ProcessAction::Remove => self.cluster.add(node),
-            _ => self.cluster.restart(node),
-        };
-        done.map(|()| None).map_err(|e| e.to_string())
-    }
-
-    fn inject(&self, fault: &Activation, node: usize, undo: bool) -> Done {
-        let done = match (undo, &fault.fault) {
-            (false, _) => self.cluster.inject(node, fault),
-            (true, HostFault::PowerFailure(_)) => self.cluster.restart(node).map(|()| None),
-            (true, _) => self.cluster.end(node, &fault.rule),
-        };
-        done.map_err(|e| e.to_string())
-    }
-
-    fn request(&self, action: ProcessAction, node: usize, via: usize) -> Done {
-        let call = if action == ProcessAction::Remove { Admin::Remove } else { Admin::Transfer };
-        self.cluster.request(call, node, via).map(Some).map_err(|e| e.to_string())
-    }
-
-    fn judge(&self) -> Option<Arc<dyn Judge>> {
-        self.judge.get().cloned()
-    }
-
-    fn give_up(&self) {
-        self.cluster.give_up();
-        self.foreign.iter().for_each(|foreign| foreign.give_up());
-    }
-
-    fn attached(&self, to: &Attached) {
-        if let Some(foreign) = &self.foreign {
-            return foreign.attached(to);
+/// Does a job, and returns a remark on it.
+pub(super) fn perform(cluster: &Cluster, job: &Job) -> Result<Option<String>, Error> {
+    let node = job.node;
+    let undo = match (&job.host, job.undo, job.action) {
+        (Some(fault), false, _) => return cluster.inject(node, fault),
+        (Some(it), ..) if !matches!(it.fault, HostFault::PowerFailure(_)) => {
+            return cluster.end(node, &it.rule);
         }
-        let Some(births) = to.births() else { return };
-        self.cluster.on_start(move |start| {
-            births.report(Restarted {
-                at: Nanos(u64::try_from(start.at.as_nanos()).unwrap_or(u64::MAX)),
-                node: NodeId::at(start.node),
-                wiped: start.wiped,
-            });
-        });
+        (_, false, action) => return act(cluster, action, node),
+        (.., ProcessAction::Pause) => ProcessAction::Resume,
+        // Another rule has added it meanwhile.
+        (.., ProcessAction::Remove) if cluster.is_member(node) => return Ok(None),
+        (.., ProcessAction::Remove) => ProcessAction::Add,
+        _ => ProcessAction::Start,
+    };
+    act(cluster, undo, node)
+}
+
+fn act(cluster: &Cluster, action: ProcessAction, node: usize) -> Result<Option<String>, Error> {
+    let nothing_to_say = |()| None;
+    match action {
+        ProcessAction::Kill | ProcessAction::Crash => cluster.kill(node).map(nothing_to_say),
+        ProcessAction::Stop => cluster.stop(node),
+        ProcessAction::Start => cluster.restart(node).map(nothing_to_say),
+        ProcessAction::Pause => cluster.pause(node).map(nothing_to_say),
+        ProcessAction::Resume => cluster.resume(node),
+        ProcessAction::Restart => {
+            cluster.kill(node).and_then(|()| cluster.restart(node)).map(nothing_to_say)
+        }
+        ProcessAction::Roll => cluster.roll(node),
+        ProcessAction::Wipe => cluster
+            .kill(node)
+            .and_then(|()| cluster.wipe(node))
+            .and_then(|()| cluster.restart(node))
+            .map(nothing_to_say),
+        ProcessAction::Add => cluster.add(node).map(nothing_to_say),
+        ProcessAction::Remove => cluster.remove(node),
+        ProcessAction::Replace => cluster.replace(node),
+        ProcessAction::Transfer => cluster.transfer(node).map(nothing_to_say),
+        ProcessAction::Compact => cluster.compact(node).map(nothing_to_say),
+        ProcessAction::Defragment => {
+            cluster.administer(Admin::Defragment, node).map(nothing_to_say)
+        }
+        ProcessAction::AddLearner => cluster.add_by(Admin::AddLearner, node).map(nothing_to_say),
+        ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
+        ProcessAction::Upgrade => cluster.upgrade(node, true),
+        ProcessAction::Downgrade => cluster.upgrade(node, false),
+        ProcessAction::Host(_) => {
+            unreachable!("faults of hosts have settings, and go to `inject`")
+        }
     }
+}
+
+/// Asks the node `via` once for the action of a job, and does not wait for its effect.
+pub(super) fn request(cluster: &Cluster, job: &Job, via: usize) -> JobResult {
+    let call = if job.action == ProcessAction::Remove { Admin::Remove } else { Admin::Transfer };
+    let response =
+        cluster.request(call, job.node, via).map_err(|e| Failure::Failed(e.to_string()))?;
+    response.map(Some).map_err(Failure::Missed)
+}
+
+/// Has each start of a node announced to the reader of its messages.
+pub(super) fn announce_starts(cluster: &Cluster, to: &Attached) {
+    let Some(births) = to.births() else { return };
+    cluster.on_start(move |start| {
+        births.report(Restarted {
+            at: Nanos(u64::try_from(start.at.as_nanos()).unwrap_or(u64::MAX)),
+            node: NodeId::at(start.node),
+            wiped: start.wiped,
+        });
+    });
 }
 
 /// The calls that a fault needs from the system: a removal with an end adds the node again.

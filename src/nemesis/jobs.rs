@@ -1,8 +1,9 @@
 //! Hands faults over to the threads that do them, and records their results.
 
-use super::allowed_faults::Reach;
-use super::host::{Done, Job, Worker};
-use super::{Disturb, binding};
+use super::allowed_faults::{Reach, may_end_node};
+use super::job::{Failure, Job, JobResult, ends_node};
+use super::worker::Worker;
+use super::{Disturb, Scheduled, binding};
 use crate::kernel::poll;
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
@@ -36,11 +37,35 @@ impl Disturb<'_> {
         for job in jobs.iter().filter(|job| job.revives()) {
             (0..self.faults.len()).for_each(|fault| self.end_silence(fault, job.node));
         }
-        let slow = jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
-        self.slow_jobs.extend(slow.map(|job| (job.fault, job.node)));
         if let Some(worker) = &mut self.worker {
             worker.order(&jobs);
         }
+    }
+
+    /// The jobs that are under way.
+    pub(super) fn jobs(&self) -> &[Job] {
+        self.worker.as_ref().map_or(&[], Worker::open)
+    }
+
+    /// Those of these nodes that a fault may end, if only a minority may be down at a time.
+    pub(super) fn spare_majority(
+        &mut self,
+        t: Nanos,
+        i: usize,
+        mut nodes: Vec<usize>,
+    ) -> Vec<usize> {
+        let is_limited = self.hosted.is_some_and(|it| it.host.allows.ends_only_minority());
+        if !is_limited || !may_end_node(&self.faults[i]) {
+            return nodes;
+        }
+        let down: usize = self.victims().filter(|it| may_end_node(it.0)).map(|it| it.1.len()).sum();
+        let most = ((self.names.len() - 1) / 2).saturating_sub(down);
+        for node in nodes.split_off(most.min(nodes.len())) {
+            let what = format!("spares {}: only a minority may be down", self.names[node]);
+            self.note(t, &self.faults[i].name.clone(), &what, Vec::new());
+            self.end_silence(i, node);
+        }
+        nodes
     }
 
     /// Reads the results of jobs, and ends each silence that only had to last until then.
@@ -51,8 +76,12 @@ impl Disturb<'_> {
             let is_down = job.action.takes_host_down() || job.keeps_down;
             let lasts = is_down && !job.undo && result.is_ok();
             let done = result.is_ok();
-            if let Some(at) = self.slow_jobs.iter().position(|it| *it == (job.fault, job.node)) {
-                self.slow_jobs.swap_remove(at);
+            if !job.undo && !self.is_being_done(job.fault) {
+                // A silent node is out already, and a slow action takes its time by design.
+                if !job.action.silences() && !job.is_slow() {
+                    self.check_window(t, Scheduled::Fault(job.fault));
+                }
+                self.schedule.in_force(Scheduled::Fault(job.fault), t);
             }
             self.note_done(t, &job, result);
             if done {
@@ -74,37 +103,69 @@ impl Disturb<'_> {
         self.seen.take_if(|(node, _)| *node == job.node && !goes_on);
     }
 
-    fn note_done(&mut self, t: Nanos, job: &Job, result: Done) {
+    fn note_done(&mut self, t: Nanos, job: &Job, result: JobResult) {
         let rule = self.faults[job.fault].name.clone();
         let node = self.names[job.node].clone();
         let undone = job.action.undone_by().unwrap_or("undone");
         let what = match (&result, job.undo) {
-            (Err(why), _) => format!("{node}: {why}"),
+            (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
+            (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {
+                format!("{node}: {why}")
+            }
             (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
             (Ok(Some(remark)), true) if job.host.is_some() => format!("{node} {undone}: {remark}"),
             (Ok(_), true) => format!("{node} {undone}"),
             (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
             (Ok(None), false) => format!("{node} {} done", job.action.name()),
         };
-        if result.is_ok() && (job.undo || job.action.undone_by().is_none()) {
+        let failed = matches!(result, Err(Failure::Failed(_) | Failure::Left(_)));
+        if !failed && (job.undo || job.action.undone_by().is_none()) {
             self.undone = Some(t);
         }
-        let (action, failed) = (job.action.name().to_owned(), result.is_err());
-        if let Err(why) = result {
+        if !failed && !job.undo && ends_node(job.action) {
+            self.note_loss(t, job);
+        }
+        // Of several requests one is enough: a correct leader accepts one change at a time.
+        self.under_way[job.fault].has_acted |= result.is_ok();
+        let is_open = self.jobs().iter().any(|other| other.fault == job.fault);
+        let is_excused = job.via.is_some() && (self.under_way[job.fault].has_acted || is_open);
+        // A failure is a gap of its own, which `optional` does not waive.
+        let seen = match &result {
+            Err(Failure::Missed(why)) if !is_excused => Err(format!("missed {node}: {why}")),
+            _ => Ok(()),
+        };
+        self.observe(Scheduled::Fault(job.fault), seen);
+        let halts = matches!(result, Err(Failure::Left(_)));
+        self.is_halted |= halts;
+        if let Err(Failure::Failed(why) | Failure::Left(why)) = result {
             let how = if job.host.is_some() { "failed on" } else { "was not done to" };
             // A clock fault also fails if it has left a wait of the program uncorrected, and a disk
             // fault fails at its end if it has met no operation.
             let is_left = match job.action {
                 ProcessAction::Host(HostAction::Clock) => true,
                 ProcessAction::Host(HostAction::Disk | HostAction::Damage) => false,
-                _ => job.undo,
+                _ => job.undo || halts,
             };
             let missing = if is_left { Missing::Healing } else { Missing::Fault };
-            let (cause, at) = (format!("`{rule}` {how} {node}: {why}"), t.as_secs_f64());
+            let then = if halts { "; it is not undone, so no further fault begins" } else { "" };
+            let (cause, at) = (format!("`{rule}` {how} {node}: {why}{then}"), t.as_secs_f64());
             self.failures.push(Gap::new(missing, cause, (at, at)));
         }
-        let fact = Fact::Done { action, undo: job.undo, failed };
+        let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed };
         self.note_fact(t, &rule, &what, vec![node], fact);
+    }
+
+    /// Records the first loss of data that the end of a node has caused.
+    fn note_loss(&mut self, t: Nanos, job: &Job) {
+        let loss = self.hosted.and_then(|it| it.host.foreign.as_ref()?.known_loss(job.node));
+        if let Some(loss) =
+            loss.filter(|_| self.failures.iter().all(|it| it.missing != Missing::Data))
+        {
+            let (rule, node, at) =
+                (&self.faults[job.fault].name, &self.names[job.node], t.as_secs_f64());
+            let cause = format!("`{rule}` has destroyed the data of {node}: {loss}");
+            self.failures.push(Gap::new(Missing::Data, cause, (at, at)));
+        }
     }
 
     pub(super) fn wait_for_jobs(&mut self, t: Nanos) {
@@ -113,7 +174,7 @@ impl Disturb<'_> {
             while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
                 self.note_done(t, &job, result);
             }
-            if self.worker.as_ref().is_none_or(Worker::is_idle) {
+            if self.jobs().is_empty() {
                 return;
             }
             poll::pause(Nanos::from_millis(1));

@@ -16,32 +16,37 @@ pub mod binding;
 mod by_name;
 pub mod calls;
 pub(crate) mod cluster_host;
-pub(crate) mod containers;
 pub mod discovered;
-pub mod foreign_processes;
+pub mod foreign;
 pub mod host;
+mod job;
 mod jobs;
+pub mod permission;
+mod proof;
 mod reload;
 pub mod schedule;
 mod steps;
 pub mod switches;
+mod worker;
 
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
-use crate::nemesis::host::{Host, Worker};
+use crate::nemesis::host::Host;
 use crate::nemesis::schedule::{Due, Schedule, Scheduled};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
-use crate::results::gap::{Gap, Missing};
+use crate::results::gap::Gap;
+use crate::results::obligations::Obligations;
 use crate::rules::Table;
 use crate::rules::table::binding::Draws;
 use crate::rules::table::steps::Step;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
 use allowed_faults::Reach;
-use raftq_common::Error;
+use raftq_common::{Error, clock};
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
+use worker::Worker;
 
 pub use crate::results::event::{Happened, ON_WIRE};
 pub use by_name::{State, SwitchResult};
@@ -49,10 +54,13 @@ pub use by_name::{State, SwitchResult};
 /// How often a rule or fault that waits for a leader is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);
 
+/// After this time, all fresh reports of nodes are newer than a message.
+const REPORTED_WITHIN: Nanos = Nanos::from_secs(2);
+
 /// A cluster that raftq can ask and act on.
 pub struct Hosted {
     /// The cluster.
-    pub host: Arc<dyn Host>,
+    pub host: Arc<Host>,
     /// What raftq may do to its processes.
     pub reach: Reach,
 }
@@ -79,6 +87,10 @@ struct UnderWay {
     by_name: bool,
     /// Whether it belongs to a step, which may never come.
     of_step: bool,
+    /// Whether it need not act.
+    is_waived: bool,
+    /// Whether it was done to any node.
+    has_acted: bool,
     /// The nodes that a step has ordered it for, until the step ends it.
     ordered: NodeBits,
     /// The node that is only asked for it.
@@ -110,8 +122,15 @@ pub struct Disturb<'a> {
     /// The leader and its term, as read on the wire.
     seen: Option<(usize, u64)>,
     draws: Draws,
-    /// The fault and the node of each slow job that is not done yet.
-    slow_jobs: Vec<(usize, usize)>,
+    /// From when the nodes' reports may overrule `seen`, on the host's clock.
+    seen_until: Nanos,
+    /// Whether the file names a Raft group. The nodes may report on another one.
+    has_group: bool,
+    obligations: Obligations,
+    /// The rules that were bound for the next table.
+    bound: Vec<usize>,
+    /// Whether an undo has failed.
+    is_halted: bool,
 }
 
 /// The leader, and how it is known.
@@ -137,7 +156,9 @@ impl<'a> Disturb<'a> {
             && !self.faults.is_empty()
             && self.worker.is_none()
         {
-            let worker = Worker::start(&hosted.host);
+            let host = Arc::clone(&hosted.host);
+            let worker =
+                Worker::start(&hosted.host, self.names.len(), move |job| host.perform(job));
             let worker = worker
                 .map_err(|e| Error::new(format!("cannot start a thread for faults ({e})")))?;
             self.worker = Some(worker);
@@ -149,6 +170,11 @@ impl<'a> Disturb<'a> {
     fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let schedule = Schedule::new(table);
         hosted.map_or(Reach::Nothing, |hosted| hosted.reach).check(&table.faults)?;
+        if let Some(Hosted { host, .. }) = hosted
+            && let Some(foreign) = &host.foreign
+        {
+            allowed_faults::check_reversible(table, table.members(), foreign, host.allows)?;
+        }
         let follows_client =
             table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));
         if let Some(rule) =
@@ -187,7 +213,11 @@ impl<'a> Disturb<'a> {
             next_look: Nanos::ZERO,
             seen: None,
             draws: Draws::default(),
-            slow_jobs: Vec::new(),
+            seen_until: Nanos::ZERO,
+            has_group: table.group.is_some(),
+            obligations: proof::declared(table, 0).collect(),
+            bound: Vec::new(),
+            is_halted: false,
         })
     }
 
@@ -200,7 +230,7 @@ impl<'a> Disturb<'a> {
     /// Whether something has still to start, to end, or to be done.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        let working = self.worker.as_ref().is_some_and(|worker| !worker.is_idle());
+        let working = !self.jobs().is_empty();
         let open = |(i, one): (usize, &UnderWay)| {
             one.awaits_silence || (one.awaited && !self.schedule.has_started(Scheduled::Fault(i)))
         };
@@ -222,7 +252,7 @@ impl<'a> Disturb<'a> {
     /// When to look again, on the rules' clock.
     #[must_use]
     pub fn poll_at(&self) -> Option<Nanos> {
-        let working = self.worker.as_ref().is_some_and(|worker| !worker.is_idle());
+        let working = !self.jobs().is_empty();
         // The result of a job is to be reported soon.
         let soon = working.then_some(Nanos::ZERO);
         soon.or(self.schedule.poll_at().map(|at| at.max(self.next_look)))
@@ -243,13 +273,10 @@ impl<'a> Disturb<'a> {
         for due in due {
             match due {
                 // The fault is not done yet, so it cannot be undone.
-                Due::End(Scheduled::Fault(i)) if self.under_way[i].awaits_silence => {}
+                Due::End(Scheduled::Fault(i)) if self.is_being_done(i) => {}
                 Due::End(what) => self.end(t, what),
                 Due::Start(what, _) if self.is_held_off(what) => self.schedule.passed(what, t),
-                // It would overtake the faults that wait for their silence, and stays due.
-                Due::Start(Scheduled::Fault(i), _)
-                    if !self.faults[i].action.silences()
-                        && self.under_way.iter().any(|it| it.awaits_silence) => {}
+                Due::Start(what, _) if self.has_to_wait(what) => self.schedule.waits(what, t),
                 Due::Start(what, n) => {
                     let next = self.start(t, what, n, leader, table.as_ref().unwrap_or(former));
                     table = next.or(table);
@@ -259,16 +286,38 @@ impl<'a> Disturb<'a> {
         table
     }
 
-    /// A message showed a leader, in a higher term than any leader before.
-    pub fn leader_seen(&mut self, node: NodeId, term: u64) {
-        self.seen = Some((usize::from(node.0), term));
+    /// Whether something that is due would overtake a fault, or an undo that may yet fail.
+    fn has_to_wait(&self, what: Scheduled) -> bool {
+        let is_early = match what {
+            Scheduled::Rule(_) => false,
+            Scheduled::Fault(i) => {
+                (!self.faults[i].action.silences() && self.awaits_silence())
+                    || self.jobs().iter().any(|job| job.by_runtime && job.undo)
+            }
+        };
+        is_early || self.is_halted || self.schedule.would_overtake(what)
     }
 
-    /// The leader as read on the wire. If there is none, the nodes are asked.
+    /// A message showed a new leader.
+    pub fn leader_seen(&mut self, node: NodeId, term: u64) {
+        self.seen = Some((usize::from(node.0), term));
+        self.seen_until = clock::now_ns() + REPORTED_WITHIN;
+    }
+
+    /// The leader as read on the wire. The nodes are asked if there is none, or if it has since
+    /// reported that it follows in another term, as after a loss of all data.
     fn leader(&self) -> Option<Leads> {
         let seen = self.seen.map(|(node, term)| Leads { node, seen: Some(term) });
-        let asked = || self.hosted.and_then(|hosted| hosted.host.leader());
-        seen.or_else(|| asked().map(|node| Leads { node, seen: None }))
+        let Some(Hosted { host, .. }) = self.hosted else { return seen };
+        let is_former = |it: &Leads| {
+            let report = || host.reports().get(it.node).copied().flatten();
+            !self.has_group
+                && clock::now_ns() > self.seen_until
+                && report()
+                    .is_some_and(|own| !own.leads && own.term.is_some() && own.term != it.seen)
+        };
+        let asked = || host.leader().map(|node| Leads { node, seen: None });
+        seen.filter(|it| !is_former(it)).or_else(asked).or(seen)
     }
 
     fn start(
@@ -285,6 +334,7 @@ impl<'a> Disturb<'a> {
         };
         if dynamic && leader.is_none() {
             self.next_look = t + AGAIN;
+            self.schedule.waits(what, t);
             if !self.waiting.contains(&what) {
                 self.waiting.push(what);
                 self.note(t, &name, "waits for a leader", Vec::new());
@@ -304,6 +354,7 @@ impl<'a> Disturb<'a> {
                 let by = leader.map_or(String::new(), |leader| self.source(leader));
                 let what = binding::shown(&who, &by);
                 self.note_fact(t, &name, &what, who, Fact::Bound { by: plain(&by) });
+                self.bound.push(i);
                 Some(table)
             }
             Scheduled::Fault(i) => {
@@ -353,6 +404,8 @@ impl<'a> Disturb<'a> {
     }
 
     fn do_to(&mut self, t: Nanos, i: usize, nodes: Vec<usize>, by: Option<LinkId>) {
+        let nodes = self.spare_majority(t, i, nodes);
+        self.began(t, i, nodes.is_empty());
         let fault = self.faults[i].clone();
         let names: Vec<String> = nodes.iter().map(|&node| self.names[node].clone()).collect();
         let by = by.map_or(String::new(), |link| {
@@ -418,24 +471,20 @@ impl<'a> Disturb<'a> {
     /// At the end of the run, at `t`: waits a while for ordered jobs, and records which faults were
     /// never done.
     pub fn settle(&mut self, t: Nanos) {
+        self.note_cut_short(t);
         for i in 0..self.faults.len() {
             if self.faults[i].action.impairs_host() && !self.under_way[i].victims.is_empty() {
                 self.end(t, Scheduled::Fault(i));
             }
         }
         self.wait_for_jobs(t);
-        for (i, fault) in self.faults.iter().enumerate() {
-            // If a packet triggers the fault, the result reports its rule as never matched instead.
-            let UnderWay { by_packet, awaits_silence, of_step, .. } = &self.under_way[i];
-            let missed = !by_packet
-                && !of_step
-                && !fault.optional
-                && !self.schedule.has_started(Scheduled::Fault(i));
-            if missed || *awaits_silence {
-                let cause = format!("`{}` was never done: its time did not come", fault.name);
-                self.failures.push(Gap::new(Missing::Fault, cause, (0.0, t.as_secs_f64())));
-            }
-        }
+        self.close_obligations(t);
+    }
+
+    /// Whether an undo has failed. The rules have to end then, so that no further fault begins.
+    #[must_use]
+    pub fn is_halted(&self) -> bool {
+        self.is_halted
     }
 
     /// What happened since the last call.
@@ -503,7 +552,8 @@ impl UnderWay {
         let rule = table.rule_that_triggers(fault);
         let awaited = rule.is_some_and(|rule| !rule.optional);
         let of_step = fault >= table.own_faults().len();
-        Self { by_packet: rule.is_some(), awaited, of_step, ..Self::default() }
+        let is_waived = table.faults[fault].optional || (of_step && table.steps.are_optional);
+        Self { by_packet: rule.is_some(), awaited, of_step, is_waived, ..Self::default() }
     }
 }
 

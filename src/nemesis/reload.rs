@@ -3,7 +3,7 @@
 //! No fault may be under way when they are replaced: reports of the verdict loop name a fault by
 //! its index.
 
-use super::{Disturb, Scheduled, UnderWay};
+use super::{Disturb, Scheduled, UnderWay, proof};
 use crate::nemesis::switches::{Switched, Switches};
 use crate::rules::Table;
 use crate::rules::host_faults::HostAction;
@@ -31,7 +31,7 @@ impl Disturb<'_> {
                 return Err(Error::with_hint(why, "switch it off first"));
             }
         }
-        if self.worker.as_ref().is_some_and(|worker| !worker.is_idle()) {
+        if !self.jobs().is_empty() {
             let hint = "try again in a moment";
             return Err(Error::with_hint("a fault of a process is in progress", hint));
         }
@@ -70,6 +70,7 @@ impl Disturb<'_> {
 
     /// Takes in the rules and faults that were appended to the table. The others go on as they are.
     pub fn extend(&mut self, table: &Table) -> Result<(), Error> {
+        proof::declared(table, self.faults.len()).for_each(|it| self.obligations.declare(it));
         self.schedule.extend(table, self.rules.len(), self.faults.len());
         self.rules.extend(table.rules[self.rules.len()..].iter().map(|rule| rule.name.clone()));
         self.under_way
@@ -89,12 +90,16 @@ impl Disturb<'_> {
 
     /// The other rules are in force: continues with them.
     pub fn succeed(&mut self, mut next: Self) {
+        // Faults that were replaced need not come any more, but what they have missed stays a gap.
+        (0..self.faults.len()).for_each(|i| self.observe(Scheduled::Fault(i), Ok(())));
+        let span = (0.0, self.undone.unwrap_or_default().as_secs_f64());
+        self.failures.extend(std::mem::take(&mut self.obligations).into_gaps(span));
         next.worker = next.worker.take().or(self.worker.take());
         next.happened.splice(0..0, std::mem::take(&mut self.happened));
         next.failures.splice(0..0, std::mem::take(&mut self.failures));
         next.orders.splice(0..0, std::mem::take(&mut self.orders));
         next.undone = next.undone.max(self.undone);
-        next.seen = self.seen;
+        (next.seen, next.seen_until) = (self.seen, self.seen_until);
         *self = next;
     }
 }

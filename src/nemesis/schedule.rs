@@ -4,6 +4,9 @@ use crate::rules::Table;
 use crate::rules::table::{Activation, Window};
 use crate::time::Nanos;
 
+/// An activation may always come into force this late, however short it is.
+const LATE_MAX: Nanos = Nanos::from_secs(2);
+
 /// What the schedule starts and ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheduled {
@@ -34,6 +37,12 @@ struct Item {
     activation: u64,
     /// When the current activation ends, if there is one.
     ends: Option<Nanos>,
+    /// When it would have ended if it had begun on time.
+    planned_end: Nanos,
+    /// From when its length counts.
+    since: Nanos,
+    /// When it could have begun: its time in the file, or the end of a wait.
+    ready: Nanos,
 }
 
 /// Everything that the verdict loop does not start by itself.
@@ -55,7 +64,19 @@ impl Schedule {
             let by_packet =
                 matches!(what, Scheduled::Fault(i) if table.rule_that_triggers(i).is_some());
             let next = start_after(window, Nanos::ZERO).filter(|_| !by_packet);
-            Item { what, window, dynamic, by_packet, next, activation: 0, ends: None }
+            let (planned_end, since, ready) = (Nanos::MAX, Nanos::ZERO, Nanos::ZERO);
+            Item {
+                what,
+                window,
+                dynamic,
+                by_packet,
+                next,
+                activation: 0,
+                ends: None,
+                planned_end,
+                since,
+                ready,
+            }
         };
         Self { items: rules.chain(faults).map(item).collect() }
     }
@@ -66,14 +87,16 @@ impl Schedule {
             Scheduled::Rule(i) => i >= rules,
             Scheduled::Fault(i) => i >= faults,
         };
-        self.items.extend(Self::new(table).items.into_iter().filter(is_new));
+        let new = Self::new(table).items.into_iter().filter(is_new);
+        // Their first times may have passed before they were added.
+        self.items.extend(new.map(|item| Item { ready: Nanos::MAX, ..item }));
     }
 
     /// Adapts the schedule to a table that comes into force at `t`. What would be active at `t`
     /// starts then, and what would have ended by then is skipped.
     pub fn restart(&mut self, t: Nanos) {
         for item in self.items.iter_mut().filter(|item| !item.by_packet) {
-            item.next = item.window.covering(t);
+            (item.next, item.ready) = (item.window.covering(t), t);
         }
     }
 
@@ -109,11 +132,59 @@ impl Schedule {
         // Activations that a packet starts have no number in the file, so they are counted here.
         let number = item.next.map_or(item.activation, |next| next.number);
         let ends = item.window.end_of(number, t);
+        let planned = item.next.filter(|next| next.start <= t);
+        item.ready = planned.map_or(t, |it| it.start.max(item.ready).min(t));
+        (item.planned_end, item.since) = (planned.map_or(Nanos::MAX, |it| it.end), t);
         item.activation += 1;
         item.ends = Some(ends);
         item.next = start_after(item.window, t + Nanos(1)).filter(|_| !item.by_packet);
         let lasts = (ends < Nanos::MAX).then(|| ends.saturating_sub(t));
         Window { at: t, lasts, ..Window::ALWAYS }
+    }
+
+    /// Records that `what` is in force since `t`, so that its length counts from there.
+    pub fn in_force(&mut self, what: Scheduled, t: Nanos) {
+        if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
+            item.ends = item.length().map(|length| t + length).or(item.ends);
+            item.since = t;
+        }
+    }
+
+    /// Records that `what` still has to wait at `t`, for a leader or for another fault.
+    pub fn waits(&mut self, what: Scheduled, t: Nanos) {
+        self.items.iter_mut().filter(|item| item.what == what).for_each(|item| item.ready = t);
+    }
+
+    /// Whether something is still active that the file has ending before `what` begins. Two that
+    /// repeat do not wait for each other: their delays would add up.
+    #[must_use]
+    pub fn would_overtake(&self, what: Scheduled) -> bool {
+        let Some(own) = self.items.iter().find(|item| item.what == what) else { return false };
+        self.items.iter().any(|other| {
+            other.length().is_some()
+                && own.next.is_some_and(|next| other.planned_end <= next.start)
+                && own.window.every.and(other.window.every).is_none()
+        })
+    }
+
+    /// How late `what` is if it comes into force at `t`, if it should be over by then.
+    #[must_use]
+    pub fn missed_by(&self, what: Scheduled, t: Nanos) -> Option<Nanos> {
+        let item = self.items.iter().find(|item| item.what == what)?;
+        let late = t.saturating_sub(item.ready);
+        (item.planned_end < Nanos::MAX && late > item.length()?.max(LATE_MAX)).then_some(late)
+    }
+
+    /// What should be over at `t`, and has had less than half of its length: how much, of what.
+    #[must_use]
+    pub fn cut_short(&self, t: Nanos) -> Vec<(Scheduled, Nanos, Nanos)> {
+        let short = |item: &Item| {
+            let (had, length) = (t.saturating_sub(item.since), item.length()?);
+            let is_only = item.activation == 1;
+            (is_only && item.planned_end <= t && had.0 < length.0 / 2)
+                .then_some((item.what, had, length))
+        };
+        self.items.iter().filter_map(short).collect()
     }
 
     /// Skips the activation that is due at `t`.
@@ -159,7 +230,7 @@ impl Schedule {
     /// Records that it ended.
     pub fn ended(&mut self, what: Scheduled) {
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
-            item.ends = None;
+            item.ready = item.ends.take().filter(|ends| *ends < Nanos::MAX).unwrap_or(item.ready);
         }
     }
 
@@ -188,6 +259,13 @@ impl Schedule {
         let lasting = |item: &Item| item.ends.is_some_and(|ends| ends < Nanos::MAX);
         let coming = |item: &Item| item.ends.is_none() && item.next.is_some();
         self.items.iter().any(|item| lasting(item) || coming(item))
+    }
+}
+
+impl Item {
+    /// The length of its current activation, if that ends by itself.
+    fn length(&self) -> Option<Nanos> {
+        Some(self.ends.filter(|ends| *ends < Nanos::MAX)?.saturating_sub(self.since))
     }
 }
 
@@ -240,6 +318,20 @@ mod tests {
         schedule.ended(IT);
         assert!(!schedule.is_busy());
         assert_eq!(schedule.poll_at(), None);
+    }
+
+    #[test]
+    fn a_length_counts_from_when_the_fault_is_in_force_and_a_missed_window_is_known() {
+        let window = Window { at: s(2), lasts: Some(s(4)), ..Window::ALWAYS };
+        let (mut late, mut waiting) = (schedule(window), schedule(window));
+        late.started(IT, s(2));
+        assert_eq!([5, 7].map(|t| late.missed_by(IT, s(t))), [None, Some(s(5))]);
+        late.in_force(IT, s(5));
+        assert_eq!(late.ends(IT), Some(s(9)));
+        assert_eq!([5, 6, 8].map(|t| late.cut_short(s(t)).len()), [0, 1, 0]);
+        waiting.waits(IT, s(9));
+        waiting.started(IT, s(9));
+        assert_eq!(waiting.missed_by(IT, s(9)), None);
     }
 
     #[test]

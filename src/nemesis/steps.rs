@@ -1,5 +1,6 @@
 //! Faults that steps begin and end.
 
+use super::job::Job;
 use super::{Disturb, Scheduled};
 use crate::packet::NodeId;
 use crate::rules::table::{NodeBits, ProcessAction};
@@ -31,6 +32,9 @@ impl Disturb<'_> {
         if self.under_way[i].awaits_silence {
             return false;
         }
+        if self.jobs().iter().any(|job| job.fault == i && changes_host(job)) {
+            self.observe(Scheduled::Fault(i), Err("was ended before it was in force".into()));
+        }
         self.under_way[i].ordered = 0;
         // A process that raftq did not start stays down.
         let _ = self.undo(t, i);
@@ -43,19 +47,38 @@ impl Disturb<'_> {
         self.under_way.iter().any(|one| one.awaits_silence)
     }
 
+    /// Whether a fault of a disk, a clock or a limit has begun, and is not in force yet.
+    #[must_use]
+    pub fn awaits_host(&self) -> bool {
+        self.jobs().iter().any(changes_host)
+    }
+
     /// The nodes that are down or paused by a fault, or in the middle of a slow one.
     fn out(&self) -> NodeBits {
         let lasting = self.faults.iter().zip(&self.under_way);
         let down = lasting.filter(|(fault, _)| !fault.action.impairs_host());
         let down =
             down.map(|(_, it)| it.victims.iter().fold(it.ordered, |all, one| all | 1 << one));
-        down.chain(self.slow_jobs.iter().map(|(_, node)| 1 << node)).fold(0, |all, one| all | one)
+        let slow = self.jobs().iter().filter(|job| job.is_slow() && job.via.is_none());
+        down.chain(slow.map(|job| 1 << job.node)).fold(0, |all, one| all | one)
     }
 
     /// Whether nothing is being done to a node.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.worker.as_ref().is_none_or(super::Worker::is_idle)
-            && self.under_way.iter().all(|it| !it.awaits_silence)
+        self.jobs().is_empty() && !self.awaits_silence()
     }
+
+    /// Whether a fault that lasts has been ordered, and is not yet in force on all its nodes.
+    #[must_use]
+    pub fn is_being_done(&self, fault: usize) -> bool {
+        let lasts = self.faults[fault].action.undone_by().is_some();
+        let is_open =
+            self.jobs().iter().any(|job| job.fault == fault && !job.undo && job.via.is_none());
+        self.under_way[fault].awaits_silence || (lasts && is_open)
+    }
+}
+
+fn changes_host(job: &Job) -> bool {
+    job.action.impairs_host() && job.action.undone_by().is_some() && !job.undo && !job.is_slow()
 }

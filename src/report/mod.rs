@@ -43,6 +43,7 @@ mod wire;
 pub use builder::read_story;
 pub use directory::Unreadable;
 
+use crate::results::ownership;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -53,6 +54,7 @@ pub use crate::results::directory::REPORT;
 /// Writes the page of a run to `out`, or into the run's directory. Returns its path.
 pub fn write(story: &Story, directory: &Path, out: Option<&Path>) -> Result<PathBuf, Unreadable> {
     let path = out.map_or_else(|| directory.join(REPORT), Path::to_owned);
+    ownership::expect_file(&path);
     let page = page::page(story);
     let unwritable = |e: io::Error| {
         let why = format!("cannot write {} ({e})", path.display());

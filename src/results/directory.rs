@@ -4,6 +4,7 @@
 //! and mode.
 
 use crate::results::junit::JUNIT;
+use crate::results::ownership;
 use crate::results::verdict_stored::SUMMARY;
 use raftq_common::clock;
 use std::cell::RefCell;
@@ -47,6 +48,10 @@ pub struct RunDirectory {
 impl RunDirectory {
     /// Creates the directory and its missing parents. Removes what a failed start has left in it.
     pub fn make(path: &Path) -> io::Result<Self> {
+        for name in left_by_failed_start(path).unwrap_or_default() {
+            remove(&path.join(name))?;
+        }
+        ownership::expect_directory(path);
         let missing = |directory: &&Path| !directory.as_os_str().is_empty() && !directory.exists();
         let missing: Vec<&Path> = path.ancestors().take_while(missing).collect();
         let mut directory =
@@ -61,11 +66,7 @@ impl RunDirectory {
                 }
             }
         }
-        if let Some(left) = left_by_failed_start(path) {
-            for name in left {
-                remove(&path.join(name))?;
-            }
-        }
+        ownership::hand_over_parents();
         Ok(directory)
     }
 

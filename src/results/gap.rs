@@ -27,8 +27,10 @@ pub enum Missing {
     Host,
     /// The user ended the run early.
     RestOfRun,
-    /// A rule never matched a packet.
+    /// A rule or a step never acted.
     Match,
+    /// Packets of a node or of a peer port were not seen.
+    Node,
     /// Packets passed the rules unseen, or were lost.
     Packets,
     /// Raft messages were not read or not judged.
@@ -41,6 +43,8 @@ pub enum Missing {
     Steps,
     /// A fault was not undone, or did more than its rule says.
     Healing,
+    /// A fault has destroyed the data of a node.
+    Data,
     /// It is unknown whether a fault caused the exit of a node.
     ExitCause,
     /// Operations are missing in a history, or no client got a response.
@@ -62,7 +66,7 @@ impl Gap {
 impl Missing {
     /// Whether no run holds with such a gap. Other gaps matter through the checks that they hide.
     pub(super) fn prevents_holds(self) -> bool {
-        self != Self::Messages
+        !matches!(self, Self::Messages | Self::Data)
     }
 
     /// Whether the gap may hide a violation of this check.
@@ -70,6 +74,7 @@ impl Missing {
         match self {
             Self::Messages => matches!(check, CheckName::Invariants | CheckName::Elections),
             Self::Host => check.is_about_time() || check == CheckName::Invariants,
+            Self::Node => check == CheckName::Invariants,
             Self::FinalReads => check == CheckName::Durable,
             Self::Control
             | Self::RestOfRun
@@ -79,6 +84,7 @@ impl Missing {
             | Self::Fault
             | Self::Steps
             | Self::Healing
+            | Self::Data
             | Self::ExitCause
             | Self::History
             | Self::Checks => false,
@@ -87,6 +93,6 @@ impl Missing {
 
     /// Whether the gap may make a correct system violate this check.
     pub(super) fn explains(self, check: CheckName) -> bool {
-        matches!(self, Self::Host | Self::Healing) && check.is_about_time()
+        self == Self::Data || (matches!(self, Self::Host | Self::Healing) && check.is_about_time())
     }
 }

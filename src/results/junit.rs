@@ -2,9 +2,10 @@
 //!
 //! A check is a test case. Violated is a failure. Undecided is an error, since a run without a
 //! result must not look as if it had passed. If there was nothing to check, the case is skipped.
-//! Two cases are always present: `rules` (each rule matched something) and `run` (nothing prevented
+//! Two cases are always present: `rules` (all rules and steps acted) and `run` (nothing prevented
 //! a result). So the suite passes exactly if the exit code is 0.
 
+use super::gap::Missing;
 use super::verdicts::CheckVerdict;
 use crate::results::outcome::{HOLDS, NEVER_MATCHED};
 use crate::results::run_record::RUN;
@@ -164,6 +165,10 @@ fn rules(summary: &Summary) -> TestCaseStatus {
     let rules = &summary.network.rules;
     let never = rules.iter().filter(|rule| rule.matched == 0 && !rule.optional);
     let never: Vec<&str> = never.map(|rule| rule.name.as_str()).collect();
+    let idle = summary.network.gaps.iter().find(|gap| gap.missing == Missing::Match);
+    if let Some(gap) = idle.filter(|_| never.is_empty() && !summary.network.interrupted) {
+        return error("never matched", &gap.cause);
+    }
     match never.as_slice() {
         [] if rules.is_empty() => skipped("no rule is about packets"),
         [] => TestCaseStatus::success(),

@@ -2,9 +2,12 @@
 //!
 //! ```text
 //! directory                       names of files; creating and removing the directory
+//! ownership                    the owner of the files under sudo
 //! run_record gap               what was asked for, judged and missed; the verdict from that
+//! obligations                  what the user has declared, and whether it was observed
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
+//! wire_gaps                    what was not read on the wire
 //! hosts                        the hosts of a fleet
 //! summary words timeline       the same as text; words for verdicts; clocks and phases
 //! recorder facts happened      events.jsonl
@@ -21,7 +24,9 @@ pub mod facts;
 pub mod gap;
 pub mod hosts;
 pub mod junit;
+pub mod obligations;
 pub mod outcome;
+pub mod ownership;
 pub(crate) mod recipe;
 pub mod recorder;
 pub(crate) mod repeat_stored;
@@ -32,6 +37,7 @@ pub mod summary;
 pub mod timeline;
 pub(crate) mod verdict_stored;
 pub mod verdicts;
+mod wire_gaps;
 pub mod wire_outcome;
 
 use raftq_common::number::is_zero;

@@ -195,7 +195,9 @@ impl Outcome {
     pub fn judged(self, names_protocol: bool) -> Self {
         let checked = self.wire.iter().map(|wire| {
             let mut checked = wire.checked();
-            let is_read = wire.coverage.messages > 0 && wire.gap().is_none();
+            let is_read = wire.coverage.messages > 0
+                && wire.coverage.unread_bytes == 0
+                && wire.gap().is_none();
             if (is_read || !names_protocol) && !wire.says_something() {
                 checked.verdict = CheckVerdict::NotMade;
             }

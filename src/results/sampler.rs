@@ -242,7 +242,13 @@ mod tests {
 
     fn view(leads: bool, term: u64) -> View {
         let leader = Some("x".to_owned());
-        let status = Some(NodeStatus { leads, leader, member: None, term: Some(term) });
+        let status = Some(NodeStatus {
+            response: String::new(),
+            leads,
+            leader,
+            member: None,
+            term: Some(term),
+        });
         View { status, at: Duration::from_secs(3), ..View::default() }
     }
 

@@ -56,6 +56,9 @@ pub fn summary(outcome: &Outcome, width: u16) -> String {
         out +=
             "The tables count wire segments; the kernel hands over many of them as one packet.\n";
     }
+    if let Some(why) = &outcome.why {
+        let _ = writeln!(out, "\nexit code {}: {why}", outcome.exit_code);
+    }
     out
 }
 

@@ -49,6 +49,9 @@ pub struct Recovery {
     /// When nothing was disturbed any more, in nanoseconds since the start of the run: the last
     /// rule had ended, or a table that accepts everything was in force, and every process ran.
     pub healed_ns: u64,
+    /// How long the load was paused from then on. The other durations do not include this one.
+    #[serde(default, skip_serializing_if = "raftq_common::number::is_zero")]
+    pub paused_ns: u64,
     /// The time from `healed_ns` to the acknowledgement of a write that was sent after it.
     pub after_ns: Option<u64>,
     /// The longest allowed time.
@@ -121,6 +124,9 @@ pub struct Summary {
     /// Responses to clients that match no entry of the adapter's `answers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmatched: Vec<Unmatched>,
+    /// What helps to understand the result, such as the first panic of each node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// What rules did to packets.
     pub network: Outcome,
     /// The checks of each history, with their evidence.

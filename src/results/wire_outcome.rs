@@ -2,9 +2,11 @@
 
 use super::run_record::Checked;
 use super::verdicts::CheckVerdict;
-use crate::observe::{Alarm, Coverage, Invariant, InvariantState, Watched, member_text};
+pub use super::wire_gaps::CoverageOutcome;
+use crate::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
 use crate::rules::table::CLIENTS;
 use crate::wire::Member;
+use crate::wire::described::PROPOSAL;
 use raftq_common::check::CheckName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,8 +16,10 @@ use std::fmt::Write;
 /// The most elections that are printed. The JSON document has all of them.
 const ELECTIONS_LISTED: usize = 12;
 
-/// Below this percentage of readable time, connections that became unreadable may hide too much.
-const READABLE_MIN: f64 = 90.0;
+const DISAGREEMENT: &str = "either the description of the protocol is wrong, or the system is";
+
+const RESTS_ON_PROPOSAL: &str =
+    "; this rests on the description that raftq has proposed, so compare that with the source";
 
 /// The width of printed lists.
 const COLUMNS: usize = 90;
@@ -117,35 +121,6 @@ pub struct AlarmOutcome {
     pub evidence: Vec<String>,
 }
 
-/// How much of the traffic between nodes could be read.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct CoverageOutcome {
-    /// The number of connections.
-    pub connections: u64,
-    /// Connections that were read from their first byte.
-    pub whole_connections: u64,
-    /// Connections at the same ports that carry something other than Raft.
-    #[serde(default, skip_serializing_if = "super::is_zero")]
-    pub other_connections: u64,
-    /// Messages that were read.
-    pub messages: u64,
-    /// Messages that were read and not checked, because there was no time or a limit was reached.
-    pub missed: u64,
-    /// How often a direction of a connection became unreadable.
-    pub lost: u64,
-    /// The percentage of time, over all directions of Raft connections, in which messages could be
-    /// read.
-    pub percent_of_time: f64,
-    /// Bytes that could not be read.
-    pub unread_bytes: u64,
-    /// Why a direction last became unreadable. Not part of records or JSON documents.
-    #[serde(skip)]
-    pub why: Option<&'static str>,
-    /// Messages that do not fit the description of the protocol.
-    #[serde(default, skip_serializing_if = "super::is_zero")]
-    pub misread: u64,
-}
-
 impl WireOutcome {
     /// Builds the result from what was seen, with the names of nodes.
     #[must_use]
@@ -194,13 +169,13 @@ impl WireOutcome {
             invariants: watched.invariants.iter().map(invariant).collect(),
             alarms: alarms.iter().map(outcome).collect(),
             warnings: warnings.iter().map(outcome).collect(),
-            coverage: coverage(watched),
+            coverage: CoverageOutcome::new(watched, nodes),
             unread_nodes: unread_nodes.map(|(_, name)| name.clone()).collect(),
             unwritten,
         };
-        if let Some(read) = watched.coverage.filter(|read| read.misread > 0) {
-            let why = read.last_misread.map_or(String::new(), |why| format!(" (last: {why})"));
-            outcome.distrust(&format!("{} messages do not fit it{why}", read.misread));
+        // Records of earlier releases do not say which messages were misread.
+        if let (misread @ 1.., true) = (outcome.coverage.misread, watched.doubts.is_empty()) {
+            outcome.distrust(&format!("{misread} messages do not fit it"));
         }
         outcome
     }
@@ -208,6 +183,10 @@ impl WireOutcome {
     /// Compares the leader and the term that a node reports with what a description has read.
     pub fn compare(&mut self, claim: Option<(&str, Option<u64>)>) {
         let Some((node, term)) = claim.filter(|_| self.coverage.messages > 0) else { return };
+        // The messages of that leader may be among those that were not read.
+        if self.is_violated() && self.gap().is_some() {
+            return;
+        }
         let elected = self.elections.iter().map(|it| (it.leader.as_deref(), it.term));
         let led = elected.chain(self.groups.iter().map(|it| (it.leader.as_deref(), it.term)));
         let has_one_leader = |it: &InvariantOutcome| {
@@ -222,11 +201,11 @@ impl WireOutcome {
     }
 
     /// A wrong description proves nothing: all invariants are undecided, and alarms are warnings.
-    fn distrust(&mut self, why: &str) {
+    pub(crate) fn distrust(&mut self, why: &str) {
         self.warnings.append(&mut self.alarms);
         for one in &mut self.invariants {
             one.verdict = CheckVerdict::Undecided;
-            one.why = Some(format!("the description of the protocol is wrong: {why}").into());
+            one.why = Some(format!("{DISAGREEMENT}: {why}").into());
         }
     }
 
@@ -248,6 +227,9 @@ impl WireOutcome {
         if self.is_violated() {
             return (CheckVerdict::Violated, None);
         }
+        if !self.coverage.doubts.is_empty() {
+            return (CheckVerdict::Undecided, self.gap());
+        }
         let is_open = |one: &&InvariantOutcome| one.verdict == CheckVerdict::Undecided;
         if let Some(open) = self.invariants.iter().find(is_open) {
             let why = open.why.as_deref().unwrap_or("evidence is missing");
@@ -257,25 +239,18 @@ impl WireOutcome {
         (if why.is_some() { CheckVerdict::Undecided } else { CheckVerdict::Holds }, why)
     }
 
-    /// Why too many messages were not judged, if that is so.
+    /// The first reason why a message may not have been judged.
     #[must_use]
     pub fn gap(&self) -> Option<String> {
-        let CoverageOutcome { missed, lost, percent_of_time, why, .. } = self.coverage;
-        if missed > 0 {
-            return Some(format!("{missed} messages were read and not checked"));
-        }
-        let why = why.map_or(String::new(), |why| format!(" (last: {why})"));
-        (lost > 0 && percent_of_time < READABLE_MIN)
-            .then(|| format!("connections became unreadable {lost} times{why}"))
+        self.coverage.gaps((0.0, 0.0)).into_iter().next().map(|gap| gap.cause)
     }
 
     /// The result of the check `invariants`.
     #[must_use]
     pub fn checked(&self) -> Checked {
-        let CoverageOutcome { messages, percent_of_time, .. } = self.coverage;
-        let read = format!("{messages} messages, {percent_of_time:.1} % of the time readable");
+        let read = format!("{} messages, {}", self.coverage.messages, self.coverage.readable());
         let (verdict, why) = self.verdict();
-        let detail = match (self.alarms.as_slice(), why) {
+        let mut detail = match (self.alarms.as_slice(), why) {
             ([only], _) => only.said.clone(),
             ([first, more @ ..], _) => {
                 format!("{}; and {} more, with their evidence above", first.said, more.len())
@@ -283,25 +258,29 @@ impl WireOutcome {
             ([], Some(why)) => format!("{why} ({read})"),
             ([], None) => read,
         };
+        if self.is_violated() && self.protocol == PROPOSAL {
+            detail += RESTS_ON_PROPOSAL;
+        }
         Checked { check: CheckName::Invariants, verdict, detail }
     }
 
     /// Why no invariant was tested.
     fn why_nothing(&self) -> String {
         let CoverageOutcome { messages, unread_bytes, .. } = self.coverage;
-        match (messages, unread_bytes) {
+        let why = match (messages, unread_bytes) {
             (0, 0) => "no messages were seen".into(),
             (0, bytes) => format!("none of {bytes} bytes could be read as {}", self.protocol),
             _ => "no message tests an invariant".into(),
-        }
+        };
+        let first = self.coverage.unaccounted.iter().flatten().next();
+        why + &first.map_or(String::new(), |gap| format!("; {}", gap.cause))
     }
 
     /// The result as text, in lines that are indented by two.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = String::new();
-        let CoverageOutcome { connections, other_connections, messages, percent_of_time, .. } =
-            self.coverage;
+        let CoverageOutcome { connections, other_connections, messages, .. } = self.coverage;
         let plural = if messages == 1 { "" } else { "s" };
         let _ = write!(text, "  {messages} message{plural} of {}", self.protocol);
         // The coverage is at the end of a record, so an incomplete record has none.
@@ -309,11 +288,12 @@ impl WireOutcome {
             (0, 1..) => writeln!(text, "; the total is unknown"),
             _ => writeln!(
                 text,
-                " on {} connections, {percent_of_time:.1} % of the time readable",
-                connections.saturating_sub(if messages > 0 { other_connections } else { 0 })
+                " on {} connections, {}",
+                connections.saturating_sub(if messages > 0 { other_connections } else { 0 }),
+                self.coverage.readable()
             ),
         };
-        text += &self.coverage.gaps();
+        text += &self.coverage.text();
         if let Some(unwritten) = &self.unwritten {
             let _ = writeln!(text, "  {unwritten}");
         }
@@ -353,29 +333,6 @@ impl WireOutcome {
         };
         text += &list("undecided:", all(CheckVerdict::Undecided).map(untested));
         text += &list("not tested:", all(CheckVerdict::NotMade).map(untested));
-        text
-    }
-}
-
-impl CoverageOutcome {
-    /// What could not be read or checked, one per line. Empty if there are no gaps.
-    fn gaps(&self) -> String {
-        let mut text = String::new();
-        let why = self.why.map_or(String::new(), |why| format!(" (last: {why})"));
-        if self.messages == 0 && self.unread_bytes > 0 {
-            let bytes = self.unread_bytes;
-            let _ = writeln!(text, "  none of {bytes} bytes could be read{why}");
-        } else if self.lost > 0 {
-            let times = self.lost;
-            let _ = writeln!(text, "  connections became unreadable {times} times{why}");
-        }
-        if self.messages > 0 && self.other_connections > 0 && self.unread_bytes > 0 {
-            let others = self.other_connections;
-            let _ = writeln!(text, "  {others} more connections had other traffic than Raft");
-        }
-        if self.missed > 0 {
-            let _ = writeln!(text, "  {} messages were read and not checked", self.missed);
-        }
         text
     }
 }
@@ -443,24 +400,6 @@ fn is_shown<'a>(
         let may_be_later = !terms_have_one_leader && leader.is_some() && term == Some(own);
         may_be_later || (leader == Some(node) && term.is_none_or(|term| term == own))
     })
-}
-
-fn coverage(watched: &Watched) -> CoverageOutcome {
-    let Coverage { flows, whole_flows, other_flows, lost, unread, last_lost, misread, .. } =
-        watched.coverage.unwrap_or_default();
-    let share = watched.coverage.map_or(0.0, |coverage| coverage.share());
-    CoverageOutcome {
-        connections: flows,
-        whole_connections: whole_flows,
-        other_connections: other_flows,
-        messages: watched.messages + watched.missed,
-        missed: watched.missed + watched.unjudged,
-        lost,
-        percent_of_time: (share * 1000.0).round() / 10.0,
-        unread_bytes: unread,
-        why: last_lost,
-        misread,
-    }
 }
 
 /// The names of members: the nodes on which they were seen.

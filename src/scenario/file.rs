@@ -39,6 +39,8 @@ pub(super) struct ClusterFields {
     pub(super) variant: Option<String>,
     pub(super) upgrade_to: Option<String>,
     pub(super) group: Option<String>,
+    pub(super) optional: Vec<String>,
+    pub(super) protocol: Option<crate::wire::Protocol>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,
@@ -169,6 +171,8 @@ pub fn schema() -> String {
         "properties": {
             "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
             "upgrade_to": { "type": "string" }, "group": { "type": "string" },
+            "optional": { "type": ["string", "array"], "items": { "type": "string" } },
+            "protocol": { "type": ["string", "object"] },
             "topology": { "enum": all_words::<TopologyWord>() },
             "disk": { "enum": DISKS.map(|(word, _)| word) },
             "args": { "type": "array", "items": { "type": "string" } },
@@ -192,7 +196,7 @@ pub fn schema() -> String {
     let schema = json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "raftq scenario",
-        "type": "object", "additionalProperties": false, "required": ["cluster", "load"],
+        "type": "object", "additionalProperties": false, "required": ["cluster"],
         "properties": {
             "about": { "type": "string" }, "cluster": cluster, "seed": whole(0),
             "load": { "oneOf": [load, { "type": "array", "items": load, "minItems": 1 }] },
@@ -202,7 +206,7 @@ pub fn schema() -> String {
             "phases": { "$ref": "../../rules/schema.json#/properties/phases" },
             "rules": { "oneOf": [{ "type": "string" }, rules] },
             "steps": { "$ref": "../../rules/schema.json#/properties/steps" },
-            "rounds": whole(1),
+            "rounds": whole(1), "optional_steps": { "type": "boolean" },
             "checks": { "type": "array", "items": check }, "progress": progress,
             "elections": elections,
             "recovers_within": duration, "available_within": duration,

@@ -9,6 +9,7 @@
 //! `tree.rs` gives them to programs that change scenarios.
 
 mod file;
+mod limits;
 pub(crate) mod needs;
 mod parse;
 mod tree;
@@ -25,6 +26,7 @@ use crate::yaml::document;
 use file::{CheckWord, RulesAt, ScenarioFile};
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
+use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{Settings, Workload};
@@ -54,6 +56,10 @@ pub struct Scenario {
     pub upgrade_to: Option<String>,
     /// The Raft group whose roles and events the rules mean.
     pub group: Option<String>,
+    /// The nodes whose packets need not be seen.
+    pub optional: Vec<String>,
+    /// The protocol, in place of the adapter's.
+    pub protocol: Option<Protocol>,
     /// How many nodes.
     pub nodes: u32,
     /// Where they run.
@@ -80,6 +86,8 @@ pub struct Scenario {
     pub elections: Option<ElectionLimits>,
     /// Limit of the time from healing until writes succeed again.
     pub recovers_within: Nanos,
+    /// Whether the user has written that limit.
+    sets_recovery_limit: bool,
     /// Limit of the time without a successful write; `None`: measured in the warm-up.
     pub available_within: Option<Nanos>,
     /// The limit of the check `progress`, if that is asked for.
@@ -155,11 +163,11 @@ fn read(path: &Path) -> Result<Source, Report> {
     Source::read(path).map_err(|wrong| Report::without_place(vec![wrong]))
 }
 
-/// Whether a text is a scenario and not a rule file: only a scenario has clients.
+/// Whether a text is a scenario and not a rule file: only a scenario has clients or an adapter.
 #[must_use]
 pub fn is_scenario(source: &Source) -> bool {
     let root = document::read(source.text(), FileId::Rules, &mut Sink::default());
-    root.is_some_and(|root| parse::has_clients(&root))
+    root.is_some_and(|root| parse::is_scenario(&root))
 }
 
 /// The `groups` of a cluster file, by which rules for `n1`, `n2` and so on fit these nodes.
@@ -200,6 +208,27 @@ impl Scenario {
         replace: &Replacements,
     ) -> Result<String, Report> {
         Self::read(source.clone(), path, replace).map(|scenario| scenario.adapter)
+    }
+
+    /// Loads its adapter.
+    pub fn load_adapter(&self) -> raftq_harness::Result<Adapter> {
+        let adapter = Adapter::load(&self.adapter)?;
+        let protocol = self.protocol.or(adapter.protocol());
+        Ok(adapter.with_protocol(protocol))
+    }
+
+    /// Refuses a scenario without clients for a system that can have some, and a size of the
+    /// cluster that the system does not have.
+    pub fn check_adapter(&self, adapter: &Adapter) -> Result<(), Report> {
+        let size = adapter.size_near(self.nodes as usize);
+        if self.loads.is_empty() && adapter.promises().len() > 1 {
+            Err(self.refuse_rule("a scenario needs `load`", "write `load: { workload: register }`"))
+        } else if size != self.nodes as usize && self.names.is_empty() {
+            let why = format!("this adapter has no cluster of {} nodes", self.nodes);
+            Err(self.refuse_rule(&why, &format!("pass --nodes {size}, or see `node.sizes`")))
+        } else {
+            Ok(())
+        }
     }
 
     /// The same with another seed, from the files as they were read.
@@ -290,6 +319,7 @@ impl Scenario {
         let mut sink = Sink::default();
         let file = document::read(source.text(), FileId::Rules, &mut sink).and_then(|root| {
             let mut reader = Reader::new(&mut sink);
+            reader.source = Some(&source);
             parse::scenario(&mut reader, &root)
         });
         match file {
@@ -330,6 +360,8 @@ impl Scenario {
             disk: cluster.disk,
             upgrade_to: cluster.upgrade_to,
             group: cluster.group,
+            protocol: cluster.protocol,
+            optional: cluster.optional,
             progress_within: file.progress_within,
             seed: replace.seed.unwrap_or(file.seed),
             loads: file.loads,
@@ -341,6 +373,8 @@ impl Scenario {
             checks: file.checks.iter().filter_map(|word| word.named()).collect(),
             elections: file.elections,
             recovers_within: or(file.recovers_within, Nanos::from_secs(10)),
+            sets_recovery_limit: file.recovers_within.is_some()
+                && !limits::is_default_of_hunt(source.text()),
             available_within: file.available_within.map(|at| at.value),
             source,
             rules,
@@ -376,7 +410,9 @@ impl Scenario {
     fn inputs(&self, rules: Source, cluster: &str) -> Inputs {
         let group = self.group.as_deref().map(Value::from);
         let group = group.map_or(String::new(), |group| format!("  group: {group}\n"));
-        let cluster = [&aliases(&self.names), cluster, &group].concat();
+        let optional = (!self.optional.is_empty()).then(|| Value::from(self.optional.clone()));
+        let optional = optional.map_or(String::new(), |nodes| format!("  optional: {nodes}\n"));
+        let cluster = [&aliases(&self.names), cluster, &group, &optional].concat();
         let cluster = Some(Source::new("the cluster of this run", cluster));
         Inputs {
             rules,
@@ -411,7 +447,8 @@ impl Scenario {
     /// Whether a check limits every time without a successful write.
     #[must_use]
     pub fn limits_outages(&self) -> bool {
-        self.checks.contains(&CheckName::Available) || self.progress_within.is_some()
+        self.checks.contains(&CheckName::Available)
+            || self.available_within.or(self.progress_within).is_some()
     }
 
     /// The files of this experiment, to be stored with its result: the name and the text of each.

@@ -31,14 +31,25 @@ const KEYS: &[&str] = &[
     "rules",
     "steps",
     "rounds",
+    "optional_steps",
     "checks",
     "recovers_within",
     "available_within",
     "progress",
     "elections",
 ];
-const CLUSTER_KEYS: &[&str] =
-    &["adapter", "variant", "upgrade_to", "group", "nodes", "topology", "disk", "args"];
+const CLUSTER_KEYS: &[&str] = &[
+    "adapter",
+    "variant",
+    "upgrade_to",
+    "group",
+    "nodes",
+    "topology",
+    "disk",
+    "args",
+    "optional",
+    "protocol",
+];
 const LOAD_KEYS: &[&str] = &[
     "workload",
     "clients",
@@ -73,11 +84,10 @@ const NO_ELECTION: ElectionLimits =
 pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioFile> {
     let object = reader.object(root, "a scenario", KEYS)?;
     reader.require(&object, "cluster", "a scenario", "write `cluster: { adapter: embedded }`");
-    reader.require(&object, "load", "a scenario", "write `load: { workload: register }`");
     let cluster = reader.field(&object, "cluster", cluster);
-    let loads = reader.field(&object, "load", loads);
+    let loads = reader.field(&object, "load", loads).unwrap_or_default();
     let rules = rules_at(reader, &object);
-    for key in ["groups", "nodes", "phases", "steps", "rounds"] {
+    for key in ["groups", "nodes", "phases", "steps", "rounds", "optional_steps"] {
         let beside = matches!(rules, RulesAt::File(_));
         if let Some(at) = object.key(key).filter(|_| beside) {
             let message = format!("`{key}` cannot be combined with rules in another file");
@@ -94,12 +104,13 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         }
         let object = reader.object(node, "a check", &["progress", "elections"])?;
         let limits = reader.field(&object, "elections", elections);
-        election_limits = limits.or(election_limits);
+        set_once(reader, node, &mut election_limits, limits);
         if object.key("elections").is_some() && object.key("progress").is_none() {
             return limits.map(|_| CheckWord::Named(CheckName::Elections));
         }
         reader.require(&object, "progress", "this check", "write its name without braces");
-        progress_within = Some(reader.field(&object, "progress", progress)?);
+        let within = reader.field(&object, "progress", progress)?;
+        set_once(reader, node, &mut progress_within, Some(within));
         Some(CheckWord::Named(CheckName::Progress))
     };
     let checks =
@@ -119,16 +130,31 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         recovers_within: reader.field(&object, "recovers_within", limit),
         available_within: reader.field(&object, "available_within", gap),
         cluster: cluster?,
-        loads: loads?,
+        loads,
         rules,
     };
     Some(file)
 }
 
+/// Sets the limits of a check, and reports it if the check has others already.
+fn set_once<T: Copy + PartialEq>(
+    reader: &mut Reader<'_>,
+    node: &Node,
+    limits: &mut Option<T>,
+    written: Option<T>,
+) {
+    if written.is_some_and(|written| *limits.get_or_insert(written) != written) {
+        let wrong = Diagnostic::error("the scenario has other limits for this check, too");
+        reader.report(wrong.at(node.span).help("write them in one place"));
+    }
+}
+
 /// Whether the text contains what clients do.
-pub(super) fn has_clients(root: &Node) -> bool {
+pub(super) fn is_scenario(root: &Node) -> bool {
     let Value::Map(entries) = &root.value else { return false };
-    entries.iter().any(|(key, _)| is_word(&key.text, "load"))
+    let has = |node: &Node, word| matches!(&node.value, Value::Map(all) if all.iter().any(|it| is_word(&it.0.text, word)));
+    has(root, "load")
+        || entries.iter().any(|it| is_word(&it.0.text, "cluster") && has(&it.1, "adapter"))
 }
 
 fn rules_at(reader: &mut Reader<'_>, object: &Object<'_>) -> RulesAt {
@@ -235,6 +261,8 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),
+        optional: reader.field(&object, "optional", Reader::node_names).unwrap_or_default(),
+        protocol: reader.field(&object, "protocol", crate::rules::read_protocol).map(|it| it.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };
     Some(fields)

@@ -14,7 +14,7 @@ impl Scenario {
     pub fn tree(&self) -> Value {
         let mut tree = read(&self.source);
         if let Some(mut file) = self.rule_file.as_ref().map(read) {
-            for key in ["groups", "nodes", "phases", "rules", "steps", "rounds"] {
+            for key in ["groups", "nodes", "phases", "rules", "steps", "rounds", "optional_steps"] {
                 tree[key] = file[key].take();
             }
         }
@@ -40,6 +40,8 @@ impl Scenario {
             "adapter": self.adapter,
             "upgrade_to": self.upgrade_to,
             "group": self.group,
+            "protocol": self.protocol.map(|it| it.json()),
+            "optional": (!self.optional.is_empty()).then_some(&self.optional),
             "nodes": self.nodes,
             "disk": tree["cluster"]["disk"],
             "topology": topology.map(|word| word.get_name().to_owned()),

@@ -142,7 +142,7 @@ impl<W: Write> Writer<W> {
             Form::Text => self.end_in_words(ended, &rules)?,
         }
         self.out.flush()?;
-        Ok(rules.iter().any(|rule| rule.matched == 0 && !rule.optional))
+        Ok(rules.iter().any(|rule| rule.acted == 0 && !rule.optional))
     }
 
     fn end_in_words(&mut self, ended: &SimulationResults, rules: &[RuleOutcome]) -> io::Result<()> {
@@ -162,8 +162,9 @@ impl<W: Write> Writer<W> {
             totals.held_most.get(),
             ended.table.seed,
         )?;
-        for rule in rules.iter().filter(|rule| rule.matched == 0 && !rule.optional) {
-            writeln!(self.out, "never matched: \"{}\"", rule.name)?;
+        for rule in rules.iter().filter(|rule| rule.acted == 0 && !rule.optional) {
+            let what = if rule.matched == 0 { "matched" } else { "acted" };
+            writeln!(self.out, "never {what}: \"{}\"", rule.name)?;
         }
         if totals.unattributed.get() > 0 {
             writeln!(

@@ -290,3 +290,20 @@ fn a_budget_bounds_the_memory_of_what_cannot_be_decided() {
     // The limit must not be too generous either.
     assert!(taken * 4 >= budget * Budget::BYTES, "{taken} bytes for {budget} configurations");
 }
+
+#[test]
+fn appends_without_a_sender_are_those_of_their_node() {
+    let append = |to: u8, more: &str, hash: u8| {
+        format!(r#"{{"event":"seen","at":{hash},"flow":{to},"way":0,"from":0,"to":{to},{more}"#)
+            + r#""kind":"append_entries","term":2,"previous":[15,2],"entries":1,"commit":15,"#
+            + &format!(r#""known":[[16,2,"65f6442ce4a27bc{hash}"]]}}"#)
+    };
+    let nodes = ["a", "b", "c"].map(String::from).into();
+    let header = raftq::observe::file::Header::new("etcd", nodes).line();
+    let lines =
+        [header, append(1, r#""sender":"19ba61053b07e494","#, 1), append(2, "", 2), String::new()];
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, lines.join("\n")).expect("it is written");
+    let (code, out, err) = raftq_testkit::cli::raftq(&["check", &file.path().to_string_lossy()]);
+    assert!(code == Some(1) && out.contains("differs"), "{out}{err}");
+}

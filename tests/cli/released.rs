@@ -1,5 +1,6 @@
 //! Files that earlier releases wrote and accepted work with this version: `tests/released/`.
 
+use raftq::scenario::{Replacements, Scenario};
 use raftq_harness::adapter::Adapter;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,11 +15,12 @@ fn raftq(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_raftq")).args(args).output().expect("raftq runs")
 }
 
-/// Unpacks the released directory `name` into a scratch directory.
-fn unpacked(name: &str) -> (TempDir, String) {
+/// Unpacks a released archive into a scratch directory, and returns the directory that it had.
+fn unpacked(archive: &str) -> (TempDir, String) {
     let scratch = tempfile::tempdir().expect("a directory");
-    let archive = released(&format!("{name}.tar.gz"));
-    let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
+    let archive = released(archive);
+    let name = archive.with_extension("").file_stem().expect("a name").to_owned();
+    let done = Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(scratch.path()).status();
     assert!(done.expect("tar runs").success());
     let directory = scratch.path().join(name).display().to_string();
     (scratch, directory)
@@ -37,12 +39,13 @@ fn files(directory: &str) -> Vec<String> {
 #[test]
 fn run_directories_are_judged_and_reported() {
     for (name, runs) in [
-        ("attached", vec![""]),
-        ("run-embedded", vec![""]),
-        ("run-etcd", vec![""]),
-        ("repeat-stale", vec!["/short-1", "/short-2"]),
-        ("run-power", vec![""]),
-        ("run-workloads", vec![""]),
+        ("attached.tar.gz", vec![""]),
+        ("run-embedded.tar.gz", vec![""]),
+        ("run-etcd.tar.gz", vec![""]),
+        ("repeat-stale.tar.gz", vec!["/short-1", "/short-2"]),
+        ("run-power.tar.gz", vec![""]),
+        ("run-workloads.tar.gz", vec![""]),
+        ("ae41ff31/run-steps.tar.xz", vec![""]),
     ] {
         let (_scratch, directory) = unpacked(name);
         for run in runs {
@@ -58,17 +61,30 @@ fn run_directories_are_judged_and_reported() {
 
 #[test]
 fn the_violation_of_a_hunt_is_judged_and_reported() {
-    let (_scratch, hunt) = unpacked("hunt");
-    let run = hunt + "/1-linearizable";
-    assert_eq!(raftq(&["check", &run]).status.code(), Some(1));
-    assert!(raftq(&["report", &run]).status.success());
-    assert!(raftq(&["lint", &(run + ".yaml")]).status.success());
+    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz"] {
+        let (_scratch, hunt) = unpacked(archive);
+        let run = hunt + "/1-linearizable";
+        assert_eq!(raftq(&["check", &run]).status.code(), Some(1));
+        assert!(raftq(&["report", &run]).status.success());
+        assert!(raftq(&["lint", &(run + ".yaml")]).status.success());
+    }
+}
+
+#[test]
+fn the_scenario_of_a_hunt_gives_a_slow_system_its_time() {
+    let slow = Adapter::load("rabbitmq").expect("an adapter");
+    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz"] {
+        let (_scratch, hunt) = unpacked(archive);
+        let path = Path::new(&hunt).join("1-linearizable.yaml");
+        let (scenario, _) = Scenario::load(&path, &Replacements::default()).expect("a scenario");
+        assert_eq!(scenario.recovery_limit(&slow), slow.recovers_within().into(), "{archive}");
+    }
 }
 
 #[test]
 fn repeated_runs_are_compared() {
-    let (_scratch, directory) = unpacked("repeat-stale");
-    let (_other, embedded) = unpacked("run-embedded");
+    let (_scratch, directory) = unpacked("repeat-stale.tar.gz");
+    let (_other, embedded) = unpacked("run-embedded.tar.gz");
     let compared = raftq(&["report", "--json", &directory, &embedded]);
     assert!(compared.status.success(), "{compared:?}");
     let groups: serde_json::Value = serde_json::from_slice(&compared.stdout).expect("JSON");
@@ -98,7 +114,7 @@ fn adapter_files_are_accepted() {
 #[test]
 fn every_command_and_flag_is_there() {
     let read = |name| fs::read_to_string(released(name)).expect("a file");
-    let text = read("help.txt") + "\n" + &read("help-with-hunt.txt");
+    let text = ["help.txt", "help-with-hunt.txt", "ae41ff31/help.txt"].map(read).join("\n");
     let mut seen = 0;
     for part in text.split("\n=== ") {
         let (command, help) = if part.starts_with("Puts") {
@@ -120,4 +136,25 @@ fn every_command_and_flag_is_there() {
         }
     }
     assert!(seen > 60, "{seen} flags");
+}
+
+#[test]
+fn a_directory_holds_only_if_it_is_whole_and_its_run_had_no_objection() {
+    let check = |change: &dyn Fn(&Path), code, words: &str| {
+        let (_scratch, run) = unpacked("run-embedded.tar.gz");
+        change(Path::new(&run));
+        let checked = raftq(&["check", &run]);
+        assert_eq!(checked.status.code(), Some(code), "{checked:?}");
+        assert!(String::from_utf8_lossy(&checked.stdout).contains(words), "{checked:?}");
+    };
+    for name in ["history.jsonl", "wire.jsonl"] {
+        check(&|run| std::fs::remove_file(run.join(name)).expect("a file"), 2, "is missing");
+    }
+    let violate = |run: &Path| {
+        let text = std::fs::read_to_string(run.join("summary.json")).expect("a summary");
+        let slow = r#""findings": [{ "check": "available", "verdict": "violated", "detail": "" },"#;
+        std::fs::write(run.join("summary.json"), text.replace(r#""findings": ["#, slow))
+            .expect("a file");
+    };
+    check(&violate, 1, "as the run found: available");
 }

@@ -238,6 +238,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         nodes: (0..nodes).map(node).collect(),
         seed,
         max_rate: 20_000,
+        optional_nodes: 0,
         unattributed: Unattributed::Accept,
         protocol: None,
         group: None,

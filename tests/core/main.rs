@@ -22,6 +22,7 @@ mod statistics;
 mod wall_clock;
 mod watch;
 mod window;
+mod wire_balance;
 mod wire_cuts;
 mod wire_described;
 mod wire_gaps;

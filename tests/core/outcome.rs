@@ -3,6 +3,7 @@
 use raftq::attach::attached::Detached;
 use raftq::attach::gaps::Growth;
 use raftq::attach::outcome::Circumstances;
+use raftq::attach::peer_sockets::PeerSockets;
 use raftq::datapath::remote_reports::RemoteReports;
 use raftq::datapath::verdict_loop::LoopResults;
 use raftq::engine::{Engine, Limits, Prepared};
@@ -30,6 +31,10 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
     let engine = Engine::new(prepared, limits);
     counters.rules[0].matched.add(7);
     counters.rules[0].activations.add(1);
+    counters.rules[0].acted.add(7);
+    // n1 dials n2, which responds.
+    counters.links[1].ports.merge([1, 0, 20, 1]);
+    counters.links[2].ports.merge([0, 1, 0, 1]);
     let mut run = Circumstances {
         table,
         counters,
@@ -41,6 +46,7 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
         printed: 0,
         gaps: Vec::new(),
         growth: Growth::default(),
+        sockets: PeerSockets::default(),
         attached_s: (0.0, 1.0),
         copies_need_devices: false,
         stuck: None,
@@ -191,4 +197,24 @@ fn a_guardian_that_stepped_in_is_named_with_what_kept_the_loop_and_what_was_lost
 fn lost_reports_make_the_run_undecided() {
     let outcome = outcome("", |run, _| run.counters.totals.unreported.add(2));
     must_say(&outcome, UNDECIDED, "2 reports of the verdict loop were lost");
+}
+
+#[test]
+fn a_rule_that_matched_and_never_acted_was_not_tested() {
+    let outcome = outcome("", |run, _| run.counters.rules[0].acted.set(0));
+    must_say(&outcome, NEVER_MATCHED, "matched 7 packets, and acted on none; `optional: true`");
+}
+
+#[test]
+fn one_direction_is_enough_only_if_raftq_has_dropped_it() {
+    let one_way = |dropped| {
+        outcome("", |run, _| {
+            run.counters.links[2].ports.from.set(0);
+            run.counters.links[2].ports.has_process.set(0);
+            run.counters.links[1].dropped.set(dropped);
+        })
+    };
+    must_say(&one_way(0), UNDECIDED, "packets to n2 were seen, but none from it");
+    must_say(&one_way(2), UNDECIDED, "n2 got 18 segments from n1, and no response was seen");
+    assert_eq!(one_way(20).exit_code, HOLDS);
 }

@@ -99,6 +99,9 @@ impl Both {
                 entries: entries.to_vec(),
             }));
         });
+        if let Some((from, to)) = ends {
+            reader.attribute(from, to);
+        }
     }
 
     /// Ends both. Returns the results of the watcher and of the observer alone.
@@ -107,6 +110,7 @@ impl Both {
         message_reader.finish(now);
         drop(message_reader);
         let ended = watcher.finish().expect("its thread is well").expect("it watched");
+        events.push(Event::Balance(reader.balance()));
         events.push(Event::Coverage(reader.coverage(now.saturating_sub(START))));
         let nodes = (1..=self.peers.len()).map(|i| format!("n{i}")).collect();
         let mut observer = Observer::new().named(nodes);
@@ -293,26 +297,43 @@ fn what_the_ring_has_no_room_for_is_counted_and_nothing_is_invented() {
         let fields = [(TYPE, 3), (TO, 2), (FROM, 1), (TERM, 1), (5, 1), (6, (n % 100) as u8)];
         frame(&fields, &[&one, &other])
     };
-    let all = 30_000;
+    let all = 34_000;
     for n in 0..all {
         talk.say(&mut both, 1, append(n));
     }
     both.message_reader.start(START);
     let (ended, _, events) = both.end();
     let watched = &ended.watched;
-    // Each message takes three places, and one is reserved for the number of missed ones.
-    assert_eq!(watched.messages, RING / 3);
+    // Each message takes two places, and one is reserved for the number of missed ones.
+    assert_eq!(watched.messages, (RING - 1) / 2);
     assert_eq!(watched.messages + watched.missed, all);
     assert_eq!(watched.coverage.expect("it was reported").all_messages(), all);
     assert!(ended.alarms.is_empty(), "{:?}", ended.alarms);
     // The reported messages are the first ones, and complete.
     let (_, recorded) = record(&path);
-    let (last, seen) = recorded.split_at(recorded.len() - 2);
+    let (last, seen) = recorded.split_at(recorded.len() - 3);
     assert_eq!(last, &events[..last.len()]);
     let at = Nanos::from_millis(1);
-    let missed = Event::Missed { at, messages: all - RING / 3 };
-    assert_eq!((last.len() as u64, &seen[0]), (RING / 3, &missed));
-    assert!(matches!(seen[1], Event::Coverage(_)), "{seen:?}");
+    let missed = Event::Missed { at, messages: all - (RING - 1) / 2 };
+    assert_eq!((last.len() as u64, &seen[0]), ((RING - 1) / 2, &missed));
+    assert!(matches!(seen[1..], [Event::Balance(_), Event::Coverage(_)]), "{seen:?}");
+}
+
+#[test]
+fn a_burst_of_long_appends_fits_into_the_ring() {
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
+    let mut talk = Talk::open(&mut both, 0, (1, 2), 40_000);
+    let entry = |i: u16| [2 << 3, 1, 3 << 3, i as u8 | 0x80, (i >> 7) as u8];
+    let entries: Vec<_> = (1..=436).map(entry).collect();
+    let entries: Vec<&[u8]> = entries.iter().map(|it| &it[..]).collect();
+    // etcd has up to 512 appends in flight.
+    for _ in 0..512 {
+        talk.say(&mut both, 1, frame(&[(TYPE, 3), (TO, 2), (FROM, 1), (TERM, 1)], &entries));
+    }
+    both.message_reader.start(START);
+    let (ended, observer, _) = both.end();
+    assert_eq!((ended.watched.messages, ended.watched.missed), (512, 0));
+    is_the_same(&ended, &observer);
 }
 
 #[test]

@@ -131,6 +131,11 @@ impl Fleet {
         yaml
     }
 
+    /// The same for addresses without processes.
+    pub fn idle_cluster(&self, port: u16) -> String {
+        self.cluster(port) + "  optional: any\n"
+    }
+
     /// All namespaces whose firewall could be changed.
     pub fn spaces(&self) -> Vec<&Namespace> {
         (0..self.hosts.len()).map(|i| self.net.node(i)).chain([self.net.outside()]).collect()

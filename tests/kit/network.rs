@@ -132,9 +132,9 @@ impl Net {
         if self.shape == Shape::Addresses { &[Family::V4] } else { &[Family::V4, Family::V6] }
     }
 
-    /// The `cluster` section for a raftq that runs in [`Net::inside`].
+    /// The `cluster` section for a raftq that runs in [`Net::inside`]. Probes use only some links.
     pub fn cluster(&self) -> String {
-        let mut yaml = String::from("cluster:\n  nodes:\n");
+        let mut yaml = String::from("cluster:\n  optional: any\n  nodes:\n");
         for i in 0..self.nodes {
             let peers: Vec<String> =
                 self.families().iter().map(|f| format!("\"{}\"", self.peer(i, *f))).collect();

@@ -79,8 +79,12 @@ fn one_reload_after_another() {
     let (net, _server) = pair();
     let mut asker = asker(&net);
     let mut raftq = Raftq::attach(&net, NOTHING, &["--json"]);
-    let slow =
-        |i: u32| format!("  - {{ name: slow {i}, from: n1, to: n2, do: {{ delay: 1ms }} }}\n");
+    // Those of them that come into force do so while nothing is sent.
+    let slow = |i: u32| {
+        format!(
+            "  - {{ name: slow {i}, from: n1, to: n2, optional: true, do: {{ delay: 1ms }} }}\n"
+        )
+    };
     for i in 0..20 {
         raftq.offer(&format!("rules:\n{}", slow(i)));
         raftq.offer(&format!("rules:\n{}{}", slow(i), slow(i + 100)));

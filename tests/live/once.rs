@@ -117,7 +117,8 @@ fn a_node_is_found_by_pid_or_by_address() {
     for place in [&|i: usize| format!(", pid: {}", pids[i]), &|_| String::new()]
         as [&dyn Fn(usize) -> String; 2]
     {
-        let cluster = format!("cluster:\n  nodes:\n{}{}", node(0, place), node(1, place));
+        let nodes = node(0, place) + &node(1, place);
+        let cluster = format!("cluster:\n  optional: any\n  nodes:\n{nodes}");
         let watched = vec![net.node(0), net.node(1), net.outside()];
         let mut raftq = Raftq::start_with(&cluster, watched, None, NOTHING, &["--json"]);
         raftq.await_line("attached to ");

@@ -182,7 +182,7 @@ fn other_rules_are_loaded_and_switches_stay_with_their_names() {
     let socket = socket(&raftq);
     must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
     must_be_cut(&mut asker);
-    let two = "rules:\n  - { name: slow, to: n1, do: { delay: 1ms } }\n  \
+    let two = "rules:\n  - { name: slow, to: n1, do: { delay: 1ms }, optional: true }\n  \
                - { name: cut it, at: switch, from: n1, to: n2, do: drop }\n";
     let (status, answer) = call(&socket, "PUT", "/v1/rules", Some(two));
     assert_eq!((status, &answer["rules"]), (200, &json!(2)), "{answer}");

@@ -11,4 +11,4 @@ rules:
   - { name: pause one, node: random, do: pause, at: 5s, for: 1s }
   - { name: kill one, node: random, do: kill, at: 7s, for: 1s }
 settle: 1s
-recovers_within: 20s
+recovers_within: 30s

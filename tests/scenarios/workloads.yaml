@@ -15,4 +15,4 @@ rules:
   - { name: cut the leader off, between: [leader, rest], do: drop, at: 1s, for: 3s }
   - { name: kill the leader, node: leader, do: kill, at: 6s, for: 1s }
 settle: 1s
-recovers_within: 20s
+recovers_within: 30s

@@ -101,7 +101,8 @@ fn the_nodes_of_the_file_are_used_and_asked_who_leads() {
     let (leader, url) = (etcd.leader(), etcd.url(0));
     let rule = "rules: [{ name: slow, from: leader, do: { delay: 1ms }, for: 500ms }]\n";
     // The cluster does not report the last node.
-    let nodes = format!("cluster: {{ nodes: {{ {}, more: 10.77.0.99:2380 }} }}\n", renamed(&etcd));
+    let nodes = format!("{}, more: 10.77.0.99:2380", renamed(&etcd));
+    let nodes = format!("cluster: {{ nodes: {{ {nodes} }}, optional: more }}\n");
     for args in [&["etcd"][..], &["etcd", "--attach", &url]] {
         let ended = raftq(etcd.cluster.clients(), &(nodes.clone() + rule), args);
         assert_eq!(ended.code, Some(0), "{}", ended.stderr);

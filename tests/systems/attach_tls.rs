@@ -1,7 +1,7 @@
 //! `--read-tls` on an etcd cluster that raftq did not start.
 
 use nix::sys::signal::Signal;
-use raftq::kernel::process::go_probe::key_log_offset;
+use raftq::kernel::process::go_probe::key_log_function;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
@@ -53,7 +53,8 @@ impl Lab {
         let is_probed = |pid: &u32| {
             let binary = std::path::PathBuf::from(format!("/proc/{pid}/exe"));
             let file = File::open(&binary).expect("its binary");
-            let offset = key_log_offset(&binary).expect("it is readable").expect("it has TLS");
+            let offset =
+                key_log_function(&binary).expect("it is readable").expect("it has TLS").offset;
             let maps = fs::read_to_string(format!("/proc/{pid}/maps")).expect("its mappings");
             let code = maps.lines().find(|line| line.contains(" r-xp ")).expect("its code");
             let words: Vec<&str> = code.split(['-', ' ']).collect();
@@ -120,4 +121,23 @@ fn wireshark_decrypts_the_capture_of_a_run_that_has_asked_for_the_secrets() {
         .output();
     let shown = String::from_utf8(output.expect("tshark runs").stdout).expect("text");
     assert!(shown.contains("/raft/stream/"), "{shown}");
+}
+
+/// lld leaves the address of Go's code to a relocation, and puts code in C before it.
+#[test]
+fn the_probe_is_at_its_symbol_in_a_program_that_lld_has_linked_as_pie() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let source =
+        "package main\nimport \"crypto/tls\"\nfunc main() { tls.Client(nil, nil).Handshake() }";
+    fs::write(directory.path().join("node.go"), source).expect("a file");
+    let script = "GOCACHE=$PWD/cache go build -buildmode=pie \
+                  -ldflags '-linkmode external -extldflags -fuse-ld=lld' node.go && \
+                  objdump --file-offsets '--disassemble=crypto/tls.(*Config).writeKeyLog' node";
+    let mut build = Command::new("sh");
+    build.args(["-c", script]).env("LC_ALL", "C").current_dir(directory.path());
+    let (code, listing, errors) = raftq_testkit::cli::printed(&mut build);
+    assert_eq!(code, Some(0), "{errors}");
+    let found = key_log_function(&directory.path().join("node")).expect("it is readable");
+    let label = format!("writeKeyLog> (File Offset: {:#x}):", found.expect("it has TLS").offset);
+    assert!(listing.contains(&label), "{label}\n{listing}");
 }

@@ -167,7 +167,8 @@ fn the_named_container_decides_when_two_swap_their_addresses() {
     let pod = Pod::new(&[]);
     let rules = cluster(PLACES[0])
         + "rules: [{ name: alone, between: [n2, rest], do: drop, at: switch, optional: true }]\n";
-    let mut raftq = pod.attach(&rules, &[]);
+    let trace = pod.file("trace.jsonl").display().to_string();
+    let mut raftq = pod.attach(&rules, &["--trace", &trace]);
     pod.ask(&["rm", "--force", "--time=0", "raft1", "raft2"]);
     pod.run(1, 2, &[]);
     pod.run(2, 1, &[]);
@@ -178,12 +179,19 @@ fn the_named_container_decides_when_two_swap_their_addresses() {
     raftq.await_line("\"alone\" ended");
     let (code, result, said) = raftq.interrupt();
     let links = result["links"].as_array().expect("links");
-    let of_others = links.iter().filter(|link| link["from"] != "n2" && link["to"] != "n2");
-    let dropped: u64 = of_others.filter_map(|link| link["dropped"].as_u64()).sum();
-    // Packets of a node are dropped until its new address is known.
+    let dropped = |of_n2: bool| -> u64 {
+        let own = links.iter().filter(|link| (link["from"] == "n2" || link["to"] == "n2") == of_n2);
+        own.filter_map(|link| link["dropped"].as_u64()).sum()
+    };
+    assert!(dropped(true) > 0, "{said}\n{result:#}");
+    // Packets of a node are dropped until its new address is known, but not by the rule.
+    let trace = fs::read_to_string(trace).expect("a trace");
+    let cut: Vec<&str> = trace.lines().filter(|line| line.contains("\"alone\"")).collect();
+    let is_of_n2 = |line: &&str| line.contains("\"n2\"") && line.contains(".11:");
+    assert!(!cut.is_empty() && cut.iter().all(is_of_n2), "{cut:#?}");
     let silenced = result["totals"]["silenced"].as_u64().expect("a count");
-    let matched = count(&result["rules"], |rule| rule["name"] == "alone", "matched");
-    assert!(code != 1 && matched > 0 && dropped <= silenced, "{said}\n{result:#}");
+    assert!(dropped(false) <= silenced, "{said}\n{result:#}");
+    assert_eq!(code, 0, "{said}\n{result:#}");
 }
 
 #[test]

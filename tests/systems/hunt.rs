@@ -90,6 +90,30 @@ fn a_run_is_reduced_to_one_of_its_episodes() {
     assert!(small.matches("- heal").count() == 1 && small.contains("rounds: "), "{small}");
 }
 
+/// Only n1 of this server has data, and only in memory.
+#[test]
+fn of_two_steps_that_look_alike_the_needless_one_is_removed() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
+    let scenario = format!(
+        "cluster: {{ adapter: '{}', nodes: 2, optional: any }}
+load: {{ workload: register, clients: 1, keys: 50, rate: 20, mix: {{ write: 1, read: 1 }} }}
+settle: 100ms
+steps:
+  - {{ node: n2, do: kill, for: 50ms }}
+  - {{ node: n1, do: kill, for: 50ms }}
+",
+        root().join("tests/systems/verdict/flawed.yaml").display()
+    );
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "run s.yaml --out r", 1, "violated  linearizable");
+    must_say(at, "shrink r --runs 1 --out s", 0, "undone  0 of 1  without `kill`");
+    for file in ["s/scenario.yaml", "s/run/scenario.yaml"] {
+        let small = fs::read_to_string(at.join(file)).expect("a scenario");
+        assert!(small.contains("node: n1") && !small.contains("node: n2"), "{file}: {small}");
+    }
+}
+
 #[test]
 fn a_hunt_has_its_directory_alone_and_leaves_nothing_after_an_interrupt() {
     let directory = tempfile::tempdir().expect("a directory");

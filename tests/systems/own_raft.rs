@@ -61,7 +61,11 @@ fn each_step_of_the_tutorial_ends_as_described() {
                 let proposal = fs::read_to_string(&path).expect("a proposal");
                 let lines = proposal.lines().filter(|line| !line.starts_with('#'));
                 let changed: Vec<_> = lines.filter(|line| !text.contains(line)).collect();
-                assert_eq!(changed, ["  append_answer: { granted: success }"], "{proposal}");
+                assert_eq!(
+                    changed,
+                    ["  name: proposal", "  append_answer: { granted: success }"],
+                    "{proposal}"
+                );
             }
             fs::write(path, text).expect("a file");
         }
@@ -79,14 +83,14 @@ fn each_step_of_the_tutorial_ends_as_described() {
 }
 
 #[test]
-fn a_wrong_description_is_an_error_and_accuses_no_node() {
+fn a_wrong_description_is_undecided_and_accuses_no_node() {
     for (right, wrong) in [
         ("term: term, from: from", "term: seq, from: from"),
         ("AppendEntriesReply: append_answer", "AppendEntriesReply: heartbeat"),
     ] {
         let ran = run(&[file(0), &file(1).replace(right, wrong)].concat(), file(2));
-        assert_eq!(ran.code, Some(4), "{wrong}: {}", ran.said());
-        assert!(ran.stderr.contains("the description of the protocol is wrong"), "{}", ran.said());
+        assert_eq!(ran.code, Some(2), "{wrong}: {}", ran.said());
+        assert!(ran.stdout.contains("protocol is wrong, or the system is"), "{}", ran.said());
     }
 }
 

@@ -60,6 +60,16 @@ fn consul_is_read_among_its_other_traffic() {
 }
 
 #[test]
+fn nomad_is_read_among_its_other_traffic() {
+    rules_act_on_the_leaders("nomad", "set");
+}
+
+#[test]
+fn pysyncobj_is_read_by_a_decoder_program() {
+    rules_act_on_the_leaders("pysyncobj", "register");
+}
+
+#[test]
 fn seaweedfs_is_read_in_grpc() {
     rules_act_on_the_leaders("seaweedfs", "ids");
 }

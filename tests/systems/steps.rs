@@ -1,5 +1,6 @@
 //! Steps in experiments, on the example server.
 
+use crate::verdict::exceeds_limit;
 use raftq_testkit::experiment::{Ran, root, run_text};
 use serde_json::Value;
 use std::fs;
@@ -63,9 +64,7 @@ fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
     for fault in ["pause", "stop"] {
         let step = format!("{{ node: followers, do: {fault}, expect: commit, within: 2s }}");
         let ran = run(&with_steps(&format!("  - {step}\n  - {{ for: 1h }}\n")), &[]);
-        // A starved host would excuse it.
-        assert!(matches!(ran.code, Some(1 | 2)), "{fault}: {}", ran.said());
-        assert!(ran.said().contains("no write succeeded for 2."), "{fault}: {}", ran.said());
+        exceeds_limit(&ran, "progress", "no write succeeded for 2.");
     }
 }
 

@@ -206,7 +206,7 @@ fn a_cluster_without_packets_is_undecided_in_responses_that_are_as_described() {
     for (file, method, target, status, words) in [
         ("attached", "POST", "/v1/clusters", 200, "1-___x"),
         ("twice", "POST", "/v1/clusters", 409, "127.0.0.1:7001 belongs to the cluster 1-___x"),
-        ("judged", "DELETE", "/v1/clusters/x", 200, "no packet between the nodes was seen"),
+        ("judged", "DELETE", "/v1/clusters/x", 200, "no packet of a was seen"),
         ("unknown", "DELETE", "/v1/clusters/x", 404, "there is no cluster `other`"),
     ] {
         let text = fs::read_to_string(format!("{HOME}/{file}")).expect("a response");

@@ -4,7 +4,7 @@ use raftq_core::wire::{Kind, Message};
 use serde_json::{Map, Value, json};
 
 /// The fields with numbers, in the order of `raft.proto`.
-fn numbers(message: &Message) -> [(&'static str, u64); 8] {
+pub(crate) fn numbers(message: &Message) -> [(&'static str, u64); 8] {
     let kinds = [Kind::VoteRequest, Kind::VoteResponse, Kind::Append, Kind::AppendResponse];
     let kind = kinds.iter().zip(1..).find(|it| *it.0 == message.kind).map_or(0, |it| it.1);
     [
@@ -20,7 +20,7 @@ fn numbers(message: &Message) -> [(&'static str, u64); 8] {
 }
 
 /// The term and the data of each entry. The data has what a scanner of JSON could stumble over.
-fn entries(message: &Message) -> impl Iterator<Item = (u64, String)> {
+pub(crate) fn entries(message: &Message) -> impl Iterator<Item = (u64, String)> {
     let (term, first) = (message.term.unwrap_or(0), message.previous.map_or(0, |it| it.index) + 1);
     let all = first..first + u64::from(message.entries);
     all.map(move |index| (term, format!("set \"k{index}\" to }}]\\ and some more text")))
@@ -80,4 +80,12 @@ pub(crate) fn fixed(message: &Message) -> Vec<u8> {
         bytes.extend(data.bytes());
     }
     bytes
+}
+
+pub(crate) fn resp(message: &Message) -> Vec<u8> {
+    let numbers = numbers(message).map(|(_, number)| format!(":{number}\r\n")).concat();
+    let entry =
+        |(term, data): (u64, String)| format!("*2\r\n+{term}\r\n${}\r\n{data}\r\n", data.len());
+    let all = entries(message).map(entry).collect::<Vec<_>>().concat();
+    format!("*9\r\n{numbers}*{}\r\n{all}", message.entries).into()
 }

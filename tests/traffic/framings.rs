@@ -25,11 +25,15 @@ pub enum Framing {
     Length,
     /// A header, and fields at fixed offsets.
     Fixed,
+    /// Go's net/rpc.
+    GoRpc,
+    /// Arrays of RESP.
+    Resp,
 }
 
 impl Framing {
     /// All of them, with their names.
-    pub const ALL: [(&'static str, Self); 7] = [
+    pub const ALL: [(&'static str, Self); 9] = [
         ("json-lines", Self::JsonLines),
         ("json-stream", Self::JsonStream),
         ("msgpack-stream", Self::MsgpackStream),
@@ -37,6 +41,8 @@ impl Framing {
         ("grpc", Self::Grpc),
         ("length", Self::Length),
         ("fixed", Self::Fixed),
+        ("gob", Self::GoRpc),
+        ("resp", Self::Resp),
     ];
 
     /// The protocol that its description compiles to.
@@ -61,9 +67,13 @@ impl Framing {
                  test.Message\n{KINDS}"
             ),
             Self::Fixed => include_str!("descriptions/fixed.yaml").into(),
+            Self::GoRpc => "framing: go-rpc\ncalls: { Raft.Vote: vote_request, Raft.Append: \
+                            append_entries }"
+                .into(),
+            Self::Resp => include_str!("descriptions/resp.yaml").into(),
         };
-        let fields =
-            if self == Self::Fixed { "" } else { include_str!("descriptions/fields.yaml") };
+        let has_fields = matches!(self, Self::Fixed | Self::Resp);
+        let fields = if has_fields { "" } else { include_str!("descriptions/fields.yaml") };
         described::from_yaml(&format!("{head}\n{fields}")).unwrap_or_else(|why| panic!("{why}"))
     }
 
@@ -94,6 +104,8 @@ impl Framing {
                 format!("POST {path} HTTP/1.1\r\nHost: n2\r\nContent-Length: {len}\r\n\r\n{body}")
                     .into()
             }
+            Self::GoRpc => crate::gob::call(message, exchange),
+            Self::Resp => bodies::resp(message),
             Self::Grpc => grpc(message, exchange),
             Self::Length => {
                 let body = bodies::protobuf(message);
@@ -105,6 +117,13 @@ impl Framing {
             }
         }
     }
+}
+
+/// The protocol of the messages of [`Framing::JsonStream`] in datagrams.
+#[must_use]
+pub fn in_datagrams() -> Protocol {
+    let text = format!("framing: udp\n{KINDS}\n{}", include_str!("descriptions/fields.yaml"));
+    described::from_yaml(&text).unwrap_or_else(|why| panic!("{why}"))
 }
 
 fn path(request: &Message) -> &'static str {

@@ -3,14 +3,16 @@
 //! ```text
 //! bodies.rs    a message in each body format
 //! framings.rs  the bytes of a connection, and the description that reads them
+//! gob.rs       the calls of Go's net/rpc
 //! tls.rs       the same bytes in a session of TLS
 //! ```
 
 mod bodies;
 mod framings;
+mod gob;
 pub mod tls;
 
-pub use framings::Framing;
+pub use framings::{Framing, in_datagrams};
 use raftq_core::packet::Endpoint;
 use raftq_core::packet::tcp_flags::{ACK, SYN};
 use raftq_core::time::Nanos;

@@ -37,6 +37,13 @@ pub fn suites() -> impl Iterator<Item = SupportedCipherSuite> {
 /// on the wire, and the secrets.
 #[must_use]
 pub fn encrypt(writes: &[Write], suite: SupportedCipherSuite) -> (Vec<Write>, KeyLog) {
+    let (wire, lines) = encrypt_with_log(writes, suite);
+    (wire, KeyLog::new(&lines))
+}
+
+/// The same, with the text of the key log.
+#[must_use]
+pub fn encrypt_with_log(writes: &[Write], suite: SupportedCipherSuite) -> (Vec<Write>, String) {
     let lines = Arc::<Lines>::default();
     let mut ends = connect(suite, &lines).expect("a valid configuration");
     let mut wire = Vec::new();
@@ -49,7 +56,7 @@ pub fn encrypt(writes: &[Write], suite: SupportedCipherSuite) -> (Vec<Write>, Ke
         end.writer().write_all(bytes).expect("it is in memory");
         flush(&mut ends, &mut wire);
     }
-    (wire, KeyLog::new(&lines.0.lock().expect("no panic")))
+    (wire, lines.0.lock().expect("no panic").clone())
 }
 
 #[expect(deprecated, reason = "the other provider needs a C++ toolchain")]

@@ -10,7 +10,7 @@ use raftq::attach::{Options as Attach, QueueKind};
 use raftq::control::{self, Run};
 use raftq::kernel::process::signals::Signals;
 use raftq::rules::Inputs;
-use raftq_harness::clients::{HistoryWriter, Load, Plan, Sessions};
+use raftq_harness::clients::{Gate, HistoryWriter, Load, Plan, Sessions};
 use raftq_harness::clock::{now, pause, since};
 use raftq_harness::history::{Header, VERSION};
 use raftq_harness::system::{Failure, Request, Response, Session};
@@ -86,6 +86,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
 
 fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> {
     let plan = Plan {
+        gate: Gate::default(),
         workload: &raftq_harness::workloads::register::Register,
         clients: options.clients,
         rate: Some(options.rate),

@@ -72,7 +72,8 @@ impl Adapter {
         let name = ("target", nodes[subject.target].name.as_str().into());
         let member = subject.member.map(|member| ("member", member.into()));
         let arguments: Vec<_> = std::iter::once(name).chain(member).collect();
-        Ok(session.asked(&call.ask, &call.answers, &arguments, limit).map(|it| it.0))
+        let request = format!("admin.{what}");
+        Ok(session.asked(&request, &call.ask, &call.answers, &arguments, limit).map(|it| it.0))
     }
 }
 

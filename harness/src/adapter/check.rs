@@ -6,10 +6,11 @@
 //! alone into the plain file. Only the parts of JSON schema that `schemars` generates for our types
 //! are supported.
 
-use super::file::{AdapterFile, Length, NodeFields, RequestSpec, Template};
+use super::file::{AdapterFile, Length, NodeFields, Template};
 use super::get;
 use super::package::Package;
 use super::program::numbers;
+use super::request::{RequestSpec, Way};
 use super::template::Templates;
 use super::tree::{Form, Place, Tree};
 use super::variant;
@@ -147,6 +148,7 @@ impl<'t> Checker<'t> {
             let source = Source::read(&self.directory.join(name)).map_err(|wrong| wrong.message)?;
             Ok(source.text().to_owned())
         };
+        described::locate_decoder(description, self.directory);
         let compiled = described::inline_proto_files(description, &load)
             .and_then(|()| described::compile(description));
         for Mistake { path, why } in compiled.err().unwrap_or_default() {
@@ -194,7 +196,8 @@ impl<'t> Checker<'t> {
             self.value(tree, part, path);
         }
         let words = words(schema);
-        match (&tree.form, schema["type"].as_str()) {
+        match (&tree.form, expected_type(&tree.form, schema)) {
+            _ if schema["format"] == "templates" => self.templates_in(tree, path),
             (Form::Map(_), _) if path == "protocol" => {}
             (Form::Map(_), Some("object")) => self.map(tree, schema, path),
             (Form::List(items), Some("array")) => self.list(tree, items, schema, path),
@@ -287,6 +290,18 @@ impl<'t> Checker<'t> {
         }
     }
 
+    /// Checks each text in a value as a template.
+    fn templates_in(&mut self, tree: &Tree, path: &str) {
+        match &tree.form {
+            Form::Text(text) => {
+                self.text(tree, text, &serde_json::json!({ "format": "template" }), path);
+            }
+            Form::List(all) => all.iter().for_each(|it| self.templates_in(it, path)),
+            Form::Map(all) => all.iter().for_each(|it| self.templates_in(&it.2, path)),
+            Form::Plain(_) => {}
+        }
+    }
+
     fn template(&self, text: &str) -> Result<()> {
         let known: Vec<&str> = self.secrets.iter().map(String::as_str).collect();
         match self
@@ -311,9 +326,10 @@ impl<'t> Checker<'t> {
     fn meaning(&mut self, tree: &Tree, file: &AdapterFile) {
         self.has_no_data(tree, file);
         self.header_names(tree, &["headers"], &file.headers);
-        if let Some(members) = &file.members {
-            self.header_names(tree, &["members", "headers"], &members.headers);
-        }
+        let protos = file.proto.compile(self.directory).unwrap_or_else(|why| {
+            self.wrong(tree.place(&["proto"]), "proto", &why);
+            None
+        });
         for name in file.node.files.keys().filter(|name| !is_inside(name)) {
             let what =
                 format!("`{name}` is outside the node's data directory; name a file inside it");
@@ -325,9 +341,10 @@ impl<'t> Checker<'t> {
         for (path, ask) in file.asks() {
             let path: Vec<&str> = path.iter().map(String::as_str).collect();
             let (name, here) = (path.join("."), |key| [&path[..], &[key]].concat());
-            if ask.line().is_some() && file.base.is_none() {
-                let what = "an HTTP request needs `base` at the top of the file";
-                self.wrong(tree.place(&path), &name, what);
+            if let Some((protos, method)) = protos.as_ref().zip(ask.grpc.as_ref())
+                && let Err(why) = protos.method(method)
+            {
+                self.wrong(tree.place(&here("grpc")), &name, &why);
             }
             if ask.driver.is_some() && file.driver.is_none() {
                 let what = "there is no `driver` at the top of the file";
@@ -337,15 +354,8 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &here("headers"), &ask.headers);
             let answers = path.iter().try_fold(tree, |tree, key| tree.get(key));
             let says = answers.is_some_and(|call| call.get("answers").is_some());
-            match (says, ask.driver.is_some()) {
-                (true, true) => {
-                    let what = "a driver reports what its responses mean; leave `answers` out";
-                    self.wrong(tree.place(&here("answers")), &name, what);
-                }
-                (false, false) if path != ["status"] => {
-                    self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
-                }
-                _ => {}
+            if !says && ask.driver.is_none() && !matches!(path[..], ["status" | "members"]) {
+                self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
             }
         }
     }
@@ -404,6 +414,20 @@ impl<'t> Checker<'t> {
             let what = "a node from an image has one command; let that start the others";
             self.wrong(tree.place(&["node", "sidecars"]), "node.sidecars", what);
         }
+        let largest = node.sizes.iter().max().map_or(1, |size| usize::from(*size));
+        for (name, port) in &node.ports {
+            if let Some(i) = (0..largest.max(1)).find(|i| port.of(*i, 0).is_none()) {
+                let what = format!(
+                    "this is no port for n{}; write a number, a list with one for each node, or \
+                     \"{{{{ 9000 + node.index }}}}\"",
+                    i + 1
+                );
+                self.wrong(tree.place(&["node", "ports", name]), "node.ports", &what);
+            }
+        }
+        if node.sizes.contains(&0) {
+            self.wrong(tree.place(&["node", "sizes"]), "node.sizes", "a cluster needs a node");
+        }
         let ports: Vec<&str> = node.ports.keys().map(String::as_str).collect();
         for name in node.peer_ports.iter().filter(|name| !node.ports.contains_key(*name)) {
             let what = format!("`{name}` is not in node.ports; {}", nearest(name, &ports));
@@ -429,10 +453,12 @@ impl<'t> Checker<'t> {
     }
 
     fn only_with(&mut self, tree: &Tree, ask: &RequestSpec, path: &[&str]) {
+        let has_headers = matches!(ask.way(), Way::Http | Way::Grpc);
+        let has_socket = matches!(ask.way(), Way::Line | Way::Resp | Way::Grpc);
         for (key, there, with, fits) in [
-            ("body", ask.body.is_some(), "an HTTP request", ask.line().is_some()),
-            ("headers", !ask.headers.is_empty(), "an HTTP request", ask.line().is_some()),
-            ("socket", ask.socket.is_some(), "`send`", ask.send.is_some()),
+            ("body", ask.body.is_some(), "an HTTP request or `grpc`", has_headers),
+            ("headers", !ask.headers.is_empty(), "an HTTP request or `grpc`", has_headers),
+            ("socket", ask.socket.is_some(), "`send`, `resp` or `grpc`", has_socket),
             ("stdin", ask.stdin.is_some(), "a command", ask.command.is_some()),
         ] {
             if there && !fits {
@@ -464,6 +490,14 @@ impl<'t> Checker<'t> {
 fn is_inside(path: &str) -> bool {
     let path = Path::new(path);
     path.file_name().is_some() && path.components().all(|part| matches!(part, Component::Normal(_)))
+}
+
+/// The type in a schema. Of several it is that of the value, or else the first.
+fn expected_type<'s>(form: &Form, schema: &'s Value) -> Option<&'s str> {
+    let Some(all) = schema["type"].as_array() else { return schema["type"].as_str() };
+    let own = if matches!(form, Form::List(_)) { "array" } else { "string" };
+    let fitting = all.iter().find(|it| **it == own && !matches!(form, Form::Plain(_)));
+    fitting.or(all.first())?.as_str()
 }
 
 /// The strings that a schema allows.

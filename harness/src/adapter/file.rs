@@ -3,6 +3,9 @@
 //! `adapters/schema.json` is generated from these types, and `check.rs` checks a file against that
 //! schema before the file is converted to them.
 
+use super::ports::Port;
+use super::protos::Files;
+use super::request::RequestSpec;
 use super::secret::SecretFields;
 use super::tls::TlsFields;
 use crate::system::{Extra, Isolation, Operation, Promise};
@@ -20,7 +23,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 pub(super) struct AdapterFile {
     /// A description in one sentence.
-    #[serde(rename = "about")]
+    #[serde(default, rename = "about")]
     pub(super) _about: String,
     /// The Raft protocol between the nodes, if raftq can read it: a name, or a description.
     pub(super) protocol: Option<Protocol>,
@@ -30,8 +33,12 @@ pub(super) struct AdapterFile {
     pub(super) peer_tls: bool,
     /// The program that is started for each node.
     pub(super) node: NodeFields,
-    /// The URL that the paths of HTTP calls are appended to.
+    /// The URL that the paths of HTTP calls are appended to. Default: the port `client`.
     pub(super) base: Option<Template>,
+    /// The `.proto` files of gRPC, relative to this file. Without them a node is asked for its
+    /// types, by reflection.
+    #[serde(default)]
+    pub(super) proto: Files,
     /// Whether a redirect to one of the nodes is followed, with the same method and body.
     #[serde(default)]
     pub(super) follow_redirects: bool,
@@ -52,11 +59,12 @@ pub(super) struct AdapterFile {
     /// A request that is repeated through each node until it succeeds. Only then is a node accepted
     /// as the leader.
     pub(super) prepare: Option<PlainRequest>,
-    /// How to read the state of a node.
-    pub(super) status: StatusFields,
+    /// How to read the state of a node. Without it, the wire or writes show the leader.
+    pub(super) status: Option<StatusFields>,
     /// How to read the list of all members from any one of them.
     pub(super) members: Option<MembersFields>,
     /// The requests that clients can make.
+    #[serde(default)]
     #[schemars(extend("propertyNames" = {
         "enum": ["read", "write", "cas", "create", "remove", "list"]
     }))]
@@ -126,9 +134,16 @@ pub(super) struct NodeFields {
     pub(super) private_tmp: bool,
     /// Gives each node a file system of its own for its data directory.
     pub(super) disk: Option<FileSystem>,
-    /// Its ports by name.
-    #[schemars(extend("required" = ["peer", "client"]))]
-    pub(super) ports: BTreeMap<String, u16>,
+    /// Its ports by name. `client` is by default the same as `peer`.
+    #[schemars(extend("required" = ["peer"]))]
+    pub(super) ports: BTreeMap<String, Port>,
+    /// Whether the nodes reach each other only on localhost. By default that is so if each has a
+    /// `peer` port of its own.
+    pub(super) localhost: Option<bool>,
+    /// The numbers of nodes that a cluster can have. By default any, or that of a list of ports.
+    #[serde(default)]
+    #[schemars(length(min = 1))]
+    pub(super) sizes: Vec<u8>,
     /// The names of the ports besides `peer` at which nodes reach each other. Rules apply to these,
     /// too.
     #[serde(default)]
@@ -208,48 +223,13 @@ pub(super) struct DriverFields {
     pub(super) options: Map<String, Value>,
 }
 
-/// How a request is made: by one of `get`, `put`, `post`, `delete`, `send`, `command` and `driver`.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
-#[schemars(extend("oneOf" = [
-    { "required": ["get"] }, { "required": ["put"] }, { "required": ["post"] },
-    { "required": ["delete"] }, { "required": ["send"] }, { "required": ["command"] },
-    { "required": ["driver"] }
-]))]
-pub(super) struct RequestSpec {
-    /// The path of an HTTP GET.
-    pub(super) get: Option<Template>,
-    /// The path of an HTTP PUT.
-    pub(super) put: Option<Template>,
-    /// The path of an HTTP POST.
-    pub(super) post: Option<Template>,
-    /// The path of an HTTP DELETE.
-    pub(super) delete: Option<Template>,
-    /// The body of an HTTP request.
-    pub(super) body: Option<Template>,
-    /// HTTP headers, in addition to those of the file. They replace headers with the same name.
-    #[serde(default)]
-    pub(super) headers: BTreeMap<String, Template>,
-    /// A line to send over a new connection. The response is one line, or one JSON value.
-    pub(super) send: Option<Template>,
-    /// Where the line is sent: `ADDRESS:PORT`, or the path of a Unix socket. Default: the node's
-    /// port `client`.
-    pub(super) socket: Option<Template>,
-    /// A program and its arguments, run once for each request.
-    #[schemars(length(min = 1))]
-    pub(super) command: Option<Vec<Template>>,
-    /// The standard input of the program.
-    pub(super) stdin: Option<Template>,
-    /// The name of the request in the driver: the `op` of its line.
-    pub(super) driver: Option<String>,
-}
-
 /// A request, and what its responses mean.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 pub(super) struct PlainRequest {
     /// The request.
     #[serde(flatten)]
     pub(super) ask: RequestSpec,
-    /// What the responses mean. Not for a driver, which reports the meaning itself.
+    /// What the responses mean. A driver may report that itself.
     #[serde(default)]
     pub(super) answers: Vec<ResponseRule>,
 }
@@ -271,8 +251,8 @@ pub(super) struct StatusFields {
     /// The request.
     #[serde(flatten)]
     pub(super) ask: RequestSpec,
-    /// Whether the node considers itself the leader.
-    pub(super) leads: Expression,
+    /// Whether the node considers itself the leader. By default, whether `leader` is `member`.
+    pub(super) leads: Option<Expression>,
     /// The ID of the leader that the node follows, which can be the node itself.
     pub(super) leader: Option<Expression>,
     /// The node's own ID as a member.
@@ -297,17 +277,10 @@ pub(super) struct OperationSpec {
 /// How to find the members of a running cluster: a request, an expression for the list of members,
 /// and expressions on each `member`.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-#[schemars(extend("oneOf" = [{ "required": ["get"] }, { "required": ["post"] }]))]
 pub(super) struct MembersFields {
-    /// The path of an HTTP GET.
-    pub(super) get: Option<Template>,
-    /// The path of an HTTP POST.
-    pub(super) post: Option<Template>,
-    /// The body of the request.
-    pub(super) body: Option<Template>,
-    /// HTTP headers, in addition to those of the file. They replace headers with the same name.
-    #[serde(default)]
-    pub(super) headers: BTreeMap<String, Template>,
+    /// The request.
+    #[serde(flatten)]
+    pub(super) ask: RequestSpec,
     /// The list of members, from the `body` of the response.
     pub(super) list: Expression,
     /// The name of a member.
@@ -330,7 +303,7 @@ pub(super) struct AdminRequest {
     /// The request.
     #[serde(flatten)]
     pub(super) ask: RequestSpec,
-    /// What the responses mean, as words. Not for a driver, which reports the meaning itself.
+    /// What the responses mean, as words. A driver may report that itself.
     #[serde(default)]
     pub(super) answers: Vec<ResponseRule>,
 }
@@ -451,27 +424,6 @@ fn twenty_seconds() -> Length {
     Length(Duration::from_secs(20))
 }
 
-impl RequestSpec {
-    /// Method and path of an HTTP request.
-    pub(super) fn line(&self) -> Option<(&'static str, &Template)> {
-        let all = [
-            ("GET", &self.get),
-            ("PUT", &self.put),
-            ("POST", &self.post),
-            ("DELETE", &self.delete),
-        ];
-        all.into_iter().find_map(|(method, path)| Some((method, path.as_ref()?)))
-    }
-}
-
-impl MembersFields {
-    /// Method and path.
-    pub(super) fn line(&self) -> Option<(&'static str, &Template)> {
-        let get = self.get.as_ref().map(|path| ("GET", path));
-        get.or(self.post.as_ref().map(|path| ("POST", path)))
-    }
-}
-
 impl AdapterFile {
     /// Every request of the file, with the path of keys to it. Items of lists count from 1.
     pub(super) fn asks(&self) -> Vec<(Vec<String>, &RequestSpec)> {
@@ -479,7 +431,8 @@ impl AdapterFile {
         let operations =
             self.operations.iter().map(|(it, own)| ("operations", it.word(), &own.call));
         let extras = self.extras.iter().map(|(it, call)| ("extras", it.word(), call));
-        let mut all = vec![(path(&["status"]), &self.status.ask)];
+        let mut all: Vec<_> = self.status.iter().map(|it| (path(&["status"]), &it.ask)).collect();
+        all.extend(self.members.iter().map(|it| (path(&["members"]), &it.ask)));
         for (section, word, call) in operations.chain(extras) {
             all.push((path(&[section, word]), &call.request.ask));
             all.extend(call.first.iter().map(|it| (path(&[section, word, "first"]), &it.ask)));

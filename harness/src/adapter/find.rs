@@ -33,6 +33,7 @@ const SHIPPED: &[(&str, &str)] = &[
     ("etcd", include_str!("../../adapters/etcd.yaml")),
     ("hashicorp", include_str!("../../adapters/hashicorp.yaml")),
     ("nats", include_str!("../../adapters/nats.yaml")),
+    ("nomad", include_str!("../../adapters/nomad.yaml")),
     ("openraft", include_str!("../../adapters/openraft.yaml")),
     ("ovsdb", include_str!("../../adapters/ovsdb.yaml")),
     ("pysyncobj", include_str!("../../adapters/pysyncobj.yaml")),

@@ -2,7 +2,7 @@
 
 use super::file::NodeCommand;
 use super::image::Image;
-use super::{Adapter, Joining, NodePlace, about, all};
+use super::{Adapter, Joining, NodePlace, about, cluster_fields};
 use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::Failure;
@@ -34,8 +34,8 @@ impl Adapter {
         }
         let node = &self.inner.file.node;
         let members: Vec<_> = joining.members.iter().map(|&i| about(nodes, i)).collect();
-        let (joined, own) = (joining.joined, about(nodes, i));
-        let context = minijinja::context! { node => own, nodes => all(nodes), members, joined };
+        let context =
+            minijinja::context! { members, joined => joining.joined, ..cluster_fields(nodes, i) };
         let join_args = node.join_args.iter().filter(|_| joining.joined);
         let fill = |text: &str| self.inner.fill(text, &context);
         let program = fill(&node.program.0).context(|| "node.program".into())?;
@@ -89,6 +89,15 @@ impl Adapter {
             launch.launcher.extend(texts.chain([data, "--private-tmp".into()]));
         }
         Ok(launch)
+    }
+
+    /// Whether a node has written a file: into its data directory, or where it was started.
+    #[must_use]
+    pub fn has_stored(&self, node: &NodePlace) -> bool {
+        let entries = |path| std::fs::read_dir(path).into_iter().flatten().flatten();
+        let is_given = |name: OsString| self.inner.file.node.files.keys().any(|it| name == **it);
+        entries(node.data.clone()).any(|it| !is_given(it.file_name()))
+            || self.directory().into_iter().flat_map(entries).any(|it| !it.path().is_symlink())
     }
 
     /// A command as `raftq host node` takes it, unless its condition is false.

@@ -2,8 +2,8 @@
 //! for a cluster that raftq did not start.
 
 use super::file::{Expression, MembersFields};
-use super::http::{Connection, HttpRequest};
-use super::response::{RawResponse, excerpt, text_of};
+use super::response::{excerpt, text_of};
+use super::session::NodeSession;
 use super::url::Endpoint;
 use super::{Adapter, NodePlace, bracketed};
 use crate::error::Context as _;
@@ -73,7 +73,7 @@ impl Adapter {
     fn asked_node(&self, url: &str) -> Result<Value> {
         let mut place = place_at(url, url, None)?;
         place.ports.remove("peer");
-        let mut ports = self.inner.with_all_ports(&place).ports;
+        let mut ports = self.with_all_ports(&place).ports;
         if Some(&ports["client"]) != self.ports().get("client") {
             ports.remove("peer");
         }
@@ -85,33 +85,25 @@ impl Adapter {
         let at = Endpoint::parse(url)?.url();
         let node = self.asked_node(url)?;
         let known = context! { node };
-        let fill = |text: &super::Template| self.inner.templates.fill(&text.0, &known);
-        let (method, path) = fields.line().expect("checked when the adapter was read");
-        let asked = HttpRequest {
-            method,
-            url: format!("{at}{}", fill(path)?),
-            headers: self.inner.headers(&fields.headers, &known)?,
-            body: fields.body.as_ref().map(fill).transpose()?,
-        };
-        let answer = Connection::new(&self.inner.tls).call(asked, limit);
+        let mut session = NodeSession::new(self, &[place_at(url, url, None)?], 0)?;
+        (session.node.base, session.node.alias) = (at.clone(), None);
+        let answer = session.ask(&fields.ask, &[], &known, limit);
         let raw = answer.map_err(|silent| {
             let (Failure::NotDone(why) | Failure::Unknown(why)) = silent;
             Error::new(format!("{at}: {why}"))
         })?;
-        let RawResponse::Http { status, text } = raw else {
-            return Err(Error::new(format!("{at}: not an HTTP response")));
-        };
         let not_understood =
-            |what: &str| Error::new(format!("{at} {what}: HTTP {status} {}", excerpt(&text)));
-        let body: serde_json::Value =
-            serde_json::from_str(&text).map_err(|_| not_understood("did not answer with JSON"))?;
+            |what: &str| Error::new(format!("{at} {what}: {} {}", raw.kind, raw.excerpt()));
+        if raw.body.is_none() && fields.list.0.contains("body") {
+            return Err(not_understood("did not answer with JSON"));
+        }
         let ask = |text: &Expression, context: &Value| {
             self.inner.templates.evaluate(&text.0, context).map_err(|failure| {
                 let (Failure::NotDone(why) | Failure::Unknown(why)) = failure;
                 Error::new(format!("{at}: {why}"))
             })
         };
-        let list = ask(&fields.list, &context! { node, body => Value::from_serialize(&body) })?;
+        let list = ask(&fields.list, &raw.context(&known))?;
         let list: Vec<Value> = list.try_iter().map(Iterator::collect).unwrap_or_default();
         if list.is_empty() {
             return Err(not_understood("did not name any members"));
@@ -282,7 +274,7 @@ mod tests {
         let nats = Adapter::load("nats").expect("the adapter");
         for (url, monitor) in [("127.0.0.1:4222", 8222), ("http://127.0.0.1:8223", 8223)] {
             let place = place_at(url, "a", None).expect("a place");
-            assert_eq!(nats.inner.with_all_ports(&place).ports["monitor"], monitor);
+            assert_eq!(nats.with_all_ports(&place).ports["monitor"], monitor);
             assert!(nats.watch(&[place], 0).is_ok(), "`base` uses that port");
         }
     }

@@ -16,6 +16,7 @@
 //! workdir   the working directory of nodes, commands and drivers
 //! get       downloads binaries; package: where from
 //! image     the container image that nodes are started from
+//! layout    where nodes can run; ports: one of their ports
 //! launch    the command line of a node
 //! steps     requests after the start of a node, and the values that they keep
 //! secret    passwords and tokens, from the environment or a file, which are never shown
@@ -23,13 +24,14 @@
 //! tls       certificates for https
 //! template  fills in names, keys and values, and evaluates expressions about responses
 //! url       parses the URLs of nodes
-//! http      one request over a kept connection, and whether it was sent
-//! line      one line over a new connection
-//! command   one run of a program
-//! driver    a process that makes requests and communicates in JSON lines
+//! request   how a request is written; transport: how it is made
+//! protos    the methods and types of gRPC
 //! response  what a request returned, and what that means
 //! unmatched counts responses that match no entry of the file
-//! session   requests of clients, and queries of a node's state
+//! lookups   the fields that an expression looks up; paths: those that were never found
+//! preflight shows before any fault that requests have their effect
+//! session   the requests of one client to one node
+//! status    what a node reports about itself, or shows by taking a write
 //! program   the program of a node, and its version
 //! admin     requests about the cluster itself: its members, its leader, its snapshots
 //! members   finds the members of a running cluster
@@ -38,26 +40,31 @@
 
 mod admin;
 mod check;
-mod command;
-mod driver;
 mod file;
 mod find;
 mod get;
-mod http;
 mod image;
 mod launch;
-mod line;
+mod layout;
 mod log;
+mod lookups;
 mod members;
 mod package;
+mod paths;
+mod ports;
+mod preflight;
 mod program;
+mod protos;
+mod request;
 mod response;
 mod running;
 mod secret;
 mod session;
+mod status;
 mod steps;
 mod template;
 mod tls;
+mod transport;
 mod tree;
 mod trust;
 mod unmatched;
@@ -74,7 +81,7 @@ use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_core::rules::host_faults::{HostFault, Needs};
 use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -91,8 +98,12 @@ pub use find::{in_full, of_scenario, shipped};
 pub use launch::NodeLaunch;
 pub(crate) use log::CleanLog;
 pub use members::{Member, Resolve, gives_up_tls, is_same_place, place_at};
+pub use paths::{Explains, NotFound};
+pub use preflight::Preflight;
 pub use program::Program;
+pub use protos::Protos;
 pub use secret::Secrets;
+pub use status::LeaderSource;
 pub(crate) use steps::NOT_DONE;
 pub use unmatched::Unmatched;
 
@@ -136,6 +147,8 @@ pub struct Adapter {
     upgrade: Option<Arc<Inner>>,
     /// What is put before every key in a running cluster.
     prefix: String,
+    /// That of the file, unless it was replaced.
+    protocol: Option<Protocol>,
 }
 
 /// An adapter as it is sent to another host. That host finds programs, secrets and certificates
@@ -168,7 +181,12 @@ struct Inner {
     templates: Templates,
     tls: TlsConfig,
     secrets: Arc<Secrets>,
-    drivers: Mutex<session::Drivers>,
+    drivers: Mutex<transport::Drivers>,
+    /// The directory of the file.
+    folder: PathBuf,
+    protos: Option<Protos>,
+    /// Without them, the methods that nodes have reported, by the names that requests use.
+    reflected: Mutex<BTreeMap<String, (String, prost_reflect::MethodDescriptor)>>,
     unmatched: unmatched::Counted,
     progress: steps::Progress,
     /// The present address of each node of a running cluster that has moved, by name.
@@ -181,6 +199,9 @@ struct Inner {
 pub trait Watch: Send {
     /// Returns the state that the node reports.
     fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure>;
+
+    /// Whether the node acknowledges a write, and if not, why. It fails if the node is not reached.
+    fn takes_write(&mut self, limit: Duration) -> Result<(bool, String), Failure>;
 }
 
 impl Adapter {
@@ -213,6 +234,9 @@ impl Adapter {
                 disk: None,
                 upgrade: None,
             },
+            protos: checked.file.proto.compile(&directory).map_err(Error::new)?,
+            reflected: Mutex::default(),
+            folder: directory,
             file: checked.file,
             templates,
             tls,
@@ -229,6 +253,7 @@ impl Adapter {
     fn plain(inner: Inner) -> Self {
         let inner = Arc::new(inner);
         Self {
+            protocol: inner.file.protocol,
             inner,
             extra: Vec::new(),
             disk: None,
@@ -248,7 +273,10 @@ impl Adapter {
         let inner = Inner {
             source: source.clone(),
             file: file.clone(),
-            templates: templates.clone(),
+            folder: self.inner.folder.clone(),
+            protos: self.inner.protos.clone(),
+            reflected: Mutex::default(),
+            templates: templates.again(),
             tls: tls.clone(),
             secrets: Arc::clone(secrets),
             drivers: Mutex::default(),
@@ -257,7 +285,7 @@ impl Adapter {
             moved: Mutex::default(),
             image: OnceLock::new(),
         };
-        Self::plain(inner)
+        Self::plain(inner).with_protocol(self.protocol)
     }
 
     /// The adapter, to be sent to another host.
@@ -355,12 +383,6 @@ impl Adapter {
         &self.inner.source.name
     }
 
-    /// The ports of a node by name, used if each node has its own address.
-    #[must_use]
-    pub fn ports(&self) -> &BTreeMap<String, u16> {
-        &self.inner.file.node.ports
-    }
-
     /// `https` if clients use it, or else `http`.
     #[must_use]
     pub fn scheme(&self) -> &'static str {
@@ -368,24 +390,10 @@ impl Adapter {
         if is_tls { "https" } else { "http" }
     }
 
-    /// The names of the ports at which nodes reach each other, beginning with `peer`.
-    #[must_use]
-    pub fn peer_ports(&self) -> Vec<&str> {
-        let more = self.inner.file.node.peer_ports.iter().map(String::as_str);
-        let more: BTreeSet<&str> = more.filter(|name| *name != "peer").collect();
-        std::iter::once("peer").chain(more).collect()
-    }
-
     /// How long a cluster may take from its start until it has a known leader.
     #[must_use]
     pub fn start_within(&self) -> Duration {
         self.inner.file.node.start_within.0
-    }
-
-    /// The time limit of a status query.
-    #[must_use]
-    pub fn status_timeout(&self) -> Duration {
-        self.inner.file.status.timeout.0
     }
 
     /// How long the system needs to accept writes again after all faults are healed; zero if the
@@ -398,7 +406,19 @@ impl Adapter {
     /// The Raft protocol between its nodes, if raftq can read it.
     #[must_use]
     pub fn protocol(&self) -> Option<Protocol> {
-        self.inner.file.protocol
+        self.protocol
+    }
+
+    /// Replaces the protocol.
+    #[must_use]
+    pub fn with_protocol(self, protocol: Option<Protocol>) -> Self {
+        Self { protocol, ..self }
+    }
+
+    /// The services in its `.proto` files, if it has any.
+    #[must_use]
+    pub fn protos(&self) -> Option<&Protos> {
+        self.inner.protos.as_ref()
     }
 
     /// Whether its nodes use TLS between them.
@@ -429,6 +449,21 @@ impl Adapter {
             .collect()
     }
 
+    /// Whether the operation, or an entry of its `answers`, has the promise `stale`.
+    #[must_use]
+    pub fn may_be_stale(&self, operation: Operation) -> bool {
+        self.inner.file.operations.get(&operation).is_some_and(|it| {
+            let own = it.call.request.answers.iter().filter_map(|entry| entry.promise);
+            own.chain([it.promise]).any(|promise| promise == Promise::Stale)
+        })
+    }
+
+    /// Whether a read shows the data of the called node, if that responds to it at all.
+    #[must_use]
+    pub fn reads_locally(&self) -> bool {
+        self.has(Extra::LocalRead) || self.promises().get(&Operation::Read) == Some(&Promise::Stale)
+    }
+
     /// The responses to clients so far that match no entry of the file.
     #[must_use]
     pub fn unmatched(&self) -> Vec<Unmatched> {
@@ -445,7 +480,7 @@ impl Adapter {
     /// idle drivers first.
     pub fn erase_secrets(&self, directory: &Path) -> Result<()> {
         *self.inner.drivers.lock().unwrap_or_else(PoisonError::into_inner) =
-            session::Drivers::default();
+            transport::Drivers::default();
         self.inner.secrets.erase_in(directory)
     }
 
@@ -507,27 +542,19 @@ impl Inner {
         }
         Ok(headers)
     }
-
-    /// Adds the ports that a member of a running cluster does not report. If it has the adapter's
-    /// client port, it has the other ports too. Otherwise only its client URL leads to it.
-    fn with_all_ports(&self, place: &NodePlace) -> NodePlace {
-        let (usual, mut place) = (&self.file.node.ports, place.clone());
-        let own = place.ports.get("client").copied().filter(|it| Some(it) != usual.get("client"));
-        for (name, port) in usual {
-            place.ports.entry(name.clone()).or_insert(own.unwrap_or(*port));
-        }
-        place
-    }
 }
 
 /// The fields of a node that templates can use.
 fn about(nodes: &[NodePlace], i: usize) -> minijinja::Value {
     let node = &nodes[i];
+    let at = |name| node.ports.get(name).map(|port| format!("{}:{port}", bracketed(node.address)));
     minijinja::context! {
         name => node.name,
         index => i + 1,
         address => bracketed(node.address),
         ports => node.ports,
+        peer => at("peer"),
+        client => at("client"),
         data => node.data.display().to_string(),
     }
 }
@@ -540,8 +567,11 @@ fn bracketed(address: IpAddr) -> String {
     }
 }
 
-fn all(nodes: &[NodePlace]) -> Vec<minijinja::Value> {
-    (0..nodes.len()).map(|i| about(nodes, i)).collect()
+/// `node`, `nodes` and `peers` for the templates of node `i`.
+fn cluster_fields(nodes: &[NodePlace], i: usize) -> minijinja::Value {
+    let all: Vec<_> = (0..nodes.len()).map(|i| about(nodes, i)).collect();
+    let peers = [&all[..i], &all[i + 1..]].concat();
+    minijinja::context! { node => all[i], nodes => all, peers }
 }
 
 #[cfg(test)]

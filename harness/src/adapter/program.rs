@@ -2,7 +2,8 @@
 //! host.
 
 use super::response::RawResponse;
-use super::{Adapter, Joining, NodePlace, command};
+use super::transport::command;
+use super::{Adapter, Joining, NodePlace};
 use crate::Result;
 use crate::text::shown;
 use schemars::JsonSchema;
@@ -87,7 +88,9 @@ pub(super) fn numbers(text: &str) -> Option<Vec<u64>> {
 
 /// The first line of output, if the binary succeeded.
 fn version(raw: &RawResponse) -> Option<String> {
-    let RawResponse::Command { exit: Some(0), stdout, stderr } = raw else { return None };
+    let RawResponse { is_success: true, text: stdout, error: stderr, .. } = raw else {
+        return None;
+    };
     let line = stdout.lines().chain(stderr.lines()).find(|line| !line.trim().is_empty())?;
     Some(shown(line.trim()).chars().take(VERSION_MAX).collect())
 }

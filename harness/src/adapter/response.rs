@@ -1,26 +1,57 @@
 //! The response to a request, and what it means.
 
 use super::file::{Expression, ResponseRule, Word};
-use super::template::Templates;
+use super::paths::{Evaluation, Meaning};
+use super::template::{Evaluated, Templates};
 use crate::system::{Extra, Failure, Promise, Request, Response};
-use minijinja::value::ValueKind;
+use http::HeaderMap;
+use minijinja::value::{Enumerator, Object, ValueKind, merge_maps};
 use minijinja::{Value, context};
 use serde_json::Map;
+use std::sync::Arc;
 
 /// How many characters of a response are shown in errors.
 const EXCERPT: usize = 120;
 
-/// The raw response to a request.
+pub(super) const NOT_JSON: &str = "`body` is undefined: the response is not JSON";
+
+/// The fields that show whether a request has failed.
+pub(super) const OUTCOME: [&str; 7] =
+    ["ok", "status", "code", "exit", "error", "stderr", "headers"];
+
+/// The response to a request, by any transport.
+#[derive(Debug, Default)]
+pub(super) struct RawResponse {
+    /// Its kind in two words, such as `HTTP 200`.
+    pub(super) kind: String,
+    pub(super) is_success: bool,
+    /// Whether it is an error of a transport whose errors have neither text nor body.
+    pub(super) is_bare_error: bool,
+    pub(super) text: String,
+    /// The text as JSON, if it is that.
+    pub(super) body: Option<Value>,
+    /// What it says about a failure, apart from its text.
+    pub(super) error: String,
+    /// What only its transport has, for expressions.
+    pub(super) fields: Value,
+    /// The line of a driver, which may say itself what it means.
+    pub(super) line: Option<Map<String, serde_json::Value>>,
+}
+
+/// Headers by their names, in any case, and with `_` for `-`.
 #[derive(Debug)]
-pub(super) enum RawResponse {
-    /// From an HTTP request.
-    Http { status: u16, text: String },
-    /// To `send`.
-    Line(String),
-    /// From a program. `exit` is `None` if a signal ended it.
-    Command { exit: Option<i32>, stdout: String, stderr: String },
-    /// From a driver.
-    Driver(Map<String, serde_json::Value>),
+struct Headers(HeaderMap);
+
+impl Object for Headers {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let name = key.as_str()?;
+        let value = self.0.get(name).or_else(|| self.0.get(name.replace('_', "-")))?;
+        Some(String::from_utf8_lossy(value.as_bytes()).into())
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Values(self.0.keys().map(|name| name.as_str().into()).collect())
+    }
 }
 
 /// The meaning of a response.
@@ -54,94 +85,81 @@ impl Unusable {
 }
 
 impl RawResponse {
-    /// Adds the response to the fields for templates: `status` or `exit`, `text`, and `body` if it
-    /// is JSON.
+    pub(super) fn new(kind: String, is_success: bool, text: String) -> Self {
+        let body: Option<serde_json::Value> = serde_json::from_str(&text).ok();
+        Self { kind, is_success, body: body.map(Value::from_serialize), text, ..Self::default() }
+    }
+
+    /// An error that has only a message.
+    pub(super) fn error(kind: String, error: String) -> Self {
+        Self { kind, error, is_bare_error: true, ..Self::default() }
+    }
+
+    pub(super) fn http(status: u16, text: String) -> Self {
+        let plain = Self::new(format!("HTTP {status}"), (200..300).contains(&status), text);
+        Self { fields: context! { status }, ..plain }
+    }
+
+    pub(super) fn driver(line: Map<String, serde_json::Value>) -> Self {
+        let why = line.get("why").and_then(|why| why.as_str());
+        let has_failed = line.get("is").is_some_and(|it| it == "unknown" || it == "not done");
+        Self {
+            kind: "a driver's response".into(),
+            is_success: !has_failed,
+            is_bare_error: has_failed,
+            body: Some(Value::from_serialize(&line)),
+            error: why.unwrap_or_default().into(),
+            line: Some(line),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn with_headers(self, headers: HeaderMap) -> Self {
+        let headers = Value::from_object(Headers(headers));
+        Self { fields: context! { headers, ..self.fields }, ..self }
+    }
+
+    /// Adds the response to the fields for templates.
     pub(super) fn context(&self, fields: &Value) -> Value {
-        let json = |text: &str| {
-            let body: Option<serde_json::Value> = serde_json::from_str(text).ok();
-            body.map(Value::from_serialize)
-        };
-        let asked = fields.clone();
-        match self {
-            Self::Http { status, text } => {
-                context! { status, text, body => json(text), ..asked }
-            }
-            Self::Line(text) => context! { text, body => json(text), ..asked },
-            Self::Command { exit, stdout, stderr } => {
-                context! { exit, stdout, stderr, text => stdout, body => json(stdout), ..asked }
-            }
-            Self::Driver(line) => context! { body => Value::from_serialize(line), ..asked },
-        }
+        let Self { is_success: ok, text, body, error, .. } = self;
+        context! { ok, text, body, error, ..merge_maps([fields.clone(), self.fields.clone()]) }
     }
 
-    /// Whether this is a valid answer to a query of a node's state.
-    pub(super) fn is_status(&self) -> bool {
-        match self {
-            Self::Http { status, .. } => (200..300).contains(status),
-            Self::Line(_) => true,
-            Self::Command { exit, .. } => *exit == Some(0),
-            Self::Driver(line) => !line.contains_key("is"),
-        }
-    }
-
-    /// Interprets the response by the entries of an adapter.
+    /// Interprets the response by the entries of the request with this name.
     pub(super) fn interpret(
         &self,
+        request: &str,
         answers: &[ResponseRule],
         fields: &Value,
         templates: &Templates,
     ) -> Result<Interpretation, Unusable> {
-        if let Self::Driver(line) = self {
+        if let Some(line) = self.line.as_ref().filter(|_| answers.is_empty()) {
             return self.of_driver(line, fields);
         }
         let context = self.context(fields);
-        let evaluate = |text: &Expression, context: &Value| {
-            templates.evaluate(&text.0, context).map_err(Unusable::of_expression)
+        let is_json = self.body.is_some();
+        let mut reader = Reader { raw: self, templates, is_json, evaluations: Vec::new() };
+        let result = reader.entry(answers, &context).and_then(|entry| {
+            Ok(Interpretation { answer: reader.result(entry, &context)?, promise: entry.promise })
+        });
+        // What no entry matches means what the driver says.
+        let result = match (result, &self.line) {
+            (Err(Unusable::Unfit(None)), Some(line)) => self.of_driver(line, fields),
+            (result, _) => result,
         };
-        let ask = |text: &Expression| evaluate(text, &context);
-        for meaning in answers {
-            let holds = meaning.when.as_ref().map(ask);
-            if !holds.transpose()?.is_none_or(|value| value.is_true()) {
-                continue;
-            }
-            let answer = if let Some(value) = &meaning.value {
-                Response::Value(text_of(&ask(value)?))
-            } else if let Some(listing) = &meaning.listing {
-                let mut list = ask(listing)?;
-                // `body` is none for JSON's `null`, but also for a text that is not JSON.
-                if list.is_none() && listing.0.contains("body") && !self.is_json() {
-                    list = Value::UNDEFINED;
-                }
-                if let (Some(form), ValueKind::Seq | ValueKind::Iterable) =
-                    (&meaning.item, list.kind())
-                {
-                    let reshaped = |item: Value| {
-                        let context = context! { item, ..context.clone() };
-                        let value = form.value.as_ref().map(|it| evaluate(it, &context));
-                        let (key, value) = (evaluate(&form.key, &context)?, value.transpose()?);
-                        Ok(context! { key, value })
-                    };
-                    let items = list.try_iter().into_iter().flatten();
-                    list = items.map(reshaped).collect::<Result<_, Unusable>>()?;
-                }
-                Response::Listing(listing_of(&list, fields)?)
-            } else if let Some(data) = &meaning.data {
-                Response::Data(Templates::data(&data.0, &context).map_err(Unusable::of_expression)?)
-            } else {
-                self.word(meaning.is.unwrap_or(Word::Unknown))?
-            };
-            return Ok(Interpretation { answer, promise: meaning.promise });
-        }
-        Err(Unusable::Unfit(None))
+        let meaning = match &result {
+            Ok(interpretation) => Meaning::of(&interpretation.answer),
+            Err(Unusable::Failed(Failure::NotDone(_))) => Meaning::Negative,
+            Err(Unusable::Unfit(None)) => Meaning::Unmatched,
+            Err(_) => Meaning::Unknown,
+        };
+        templates.paths.record(Some(request), &reader.evaluations, meaning);
+        result
     }
 
-    fn is_json(&self) -> bool {
-        let (Self::Http { text, .. } | Self::Line(text) | Self::Command { stdout: text, .. }) =
-            self
-        else {
-            return true;
-        };
-        serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
+    /// Whether it reports a success, and may have content.
+    fn has_content(&self) -> bool {
+        self.is_success && self.kind != "HTTP 204"
     }
 
     fn of_driver(
@@ -197,37 +215,109 @@ impl RawResponse {
         Failure::Unknown(self.shown())
     }
 
-    fn shown(&self) -> String {
-        match self {
-            Self::Http { .. } | Self::Line(_) | Self::Command { .. } => {
-                format!("{}: {}", self.kind(), self.excerpt())
-            }
-            Self::Driver(_) => self.excerpt(),
-        }
-    }
-
-    /// The kind of response in two words, such as `HTTP 200`.
-    pub(super) fn kind(&self) -> String {
-        match self {
-            Self::Http { status, .. } => format!("HTTP {status}"),
-            Self::Line(_) => "a response".into(),
-            Self::Command { exit: Some(exit), .. } => format!("exit {exit}"),
-            Self::Command { exit: None, .. } => "ended by a signal".into(),
-            Self::Driver(_) => "a driver's response".into(),
+    pub(super) fn shown(&self) -> String {
+        if self.line.is_some() {
+            self.excerpt()
+        } else {
+            format!("{}: {}", self.kind, self.excerpt())
         }
     }
 
     /// The beginning of the response, on one line.
     pub(super) fn excerpt(&self) -> String {
-        match self {
-            Self::Http { text, .. } | Self::Line(text) => excerpt(text),
-            Self::Command { stdout, stderr, .. } if stderr.trim().is_empty() => excerpt(stdout),
-            Self::Command { stderr, .. } => excerpt(stderr),
-            Self::Driver(line) => match line.get("why").and_then(|why| why.as_str()) {
-                Some(why) => excerpt(why),
-                None => excerpt(&serde_json::Value::Object(line.clone()).to_string()),
-            },
+        match &self.line {
+            _ if !self.error.trim().is_empty() => excerpt(&self.error),
+            Some(line) => excerpt(&serde_json::Value::Object(line.clone()).to_string()),
+            None => excerpt(&self.text),
         }
+    }
+}
+
+/// Evaluates `answers` for one response.
+struct Reader<'a> {
+    raw: &'a RawResponse,
+    templates: &'a Templates,
+    is_json: bool,
+    evaluations: Vec<Evaluation<'a>>,
+}
+
+impl<'a> Reader<'a> {
+    /// The first entry that matches.
+    fn entry(
+        &mut self,
+        answers: &'a [ResponseRule],
+        context: &Value,
+    ) -> Result<&'a ResponseRule, Unusable> {
+        // Whether the choice depends on a body that may have been cut off.
+        let mut is_in_doubt = false;
+        for entry in answers {
+            let condition =
+                entry.when.as_ref().map(|when| self.templates.evaluate_part(&when.0, context));
+            // `not body.found` is also true of an error, and is not meant for one.
+            let is_for_errors = entry.is == Some(Word::Unknown)
+                || condition.as_ref().is_some_and(|(_, it)| it.uses(&OUTCOME));
+            if self.raw.is_bare_error && !is_for_errors {
+                continue;
+            }
+            if let Some((value, evaluation)) = condition {
+                let uses_body = evaluation.uses(&["body"]);
+                let uses_text = evaluation.uses(&["text", "stdout", "stderr"]);
+                self.evaluations.push(Evaluation { is_condition: true, ..evaluation });
+                let holds = value.map_err(Unusable::of_expression)?.is_true();
+                // Some servers use JSON only for errors.
+                let is_error = matches!(entry.is, Some(Word::NotDone | Word::Unknown));
+                is_in_doubt |= uses_body && !self.is_json && (holds || !is_error);
+                if !holds {
+                    continue;
+                }
+                is_in_doubt &= !uses_text;
+            }
+            if is_in_doubt && self.raw.has_content() && entry.is != Some(Word::Unknown) {
+                return Err(Unusable::because(NOT_JSON));
+            }
+            return Ok(entry);
+        }
+        Err(Unusable::Unfit(None))
+    }
+
+    fn result(&mut self, entry: &'a ResponseRule, context: &Value) -> Result<Response, Unusable> {
+        if let Some(value) = &entry.value {
+            let value = text_of(&self.evaluate(value, context)?);
+            // A missing field may mean an absent key, but it is no part of a value.
+            match self.evaluations.last().and_then(Evaluation::needs).filter(|_| value.is_some()) {
+                Some(path) => Err(Unusable::because(format!("`{path}` is missing"))),
+                None => Ok(Response::Value(value)),
+            }
+        } else if let Some(listing) = &entry.listing {
+            let mut list = self.evaluate(listing, context)?;
+            if let (Some(form), ValueKind::Seq | ValueKind::Iterable) = (&entry.item, list.kind()) {
+                let reshaped = |item: Value| {
+                    let context = context! { item, ..context.clone() };
+                    let value = form.value.as_ref().map(|it| self.evaluate(it, &context));
+                    let (key, value) = (self.evaluate(&form.key, &context)?, value.transpose()?);
+                    Ok(context! { key, value })
+                };
+                let items = list.try_iter().into_iter().flatten();
+                list = items.map(reshaped).collect::<Result<_, Unusable>>()?;
+            }
+            listing_of(&list, context).map(Response::Listing)
+        } else if let Some(data) = &entry.data {
+            self.recorded(Templates::data(&data.0, context)).map(Response::Data)
+        } else {
+            self.raw.word(entry.is.unwrap_or(Word::Unknown))
+        }
+    }
+
+    fn evaluate(&mut self, text: &'a Expression, context: &Value) -> Result<Value, Unusable> {
+        self.recorded(self.templates.evaluate_part(&text.0, context))
+    }
+
+    fn recorded<T>(&mut self, (result, evaluation): Evaluated<'a, T>) -> Result<T, Unusable> {
+        if !self.is_json && evaluation.uses(&["body"]) {
+            return Err(Unusable::because(NOT_JSON));
+        }
+        self.evaluations.push(evaluation);
+        result.map_err(Unusable::of_expression)
     }
 }
 
@@ -301,8 +391,9 @@ fn listing_of(list: &Value, fields: &Value) -> Result<Vec<(String, String)>, Unu
     }
     // The elements of the workload `set` are the values. Other workloads use only the keys.
     let prefix = fields.get_attr("prefix").ok();
-    let needs_values =
-        prefix.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with("set/"));
+    // In a running cluster, the prefix of the run comes first.
+    let is_of_set = |prefix: &str| prefix.split('/').any(|part| part == "set");
+    let needs_values = prefix.as_ref().and_then(Value::as_str).is_some_and(is_of_set);
     let pair = |item: Value| {
         if item.kind() != ValueKind::Map {
             return Err(wrong(&format!("an item is a {}; `item` reshapes it", item.kind())));

@@ -2,7 +2,7 @@
 //! and keep to keys under a prefix, which are removed afterwards.
 
 use super::{Adapter, NodePlace, Watch};
-use crate::clock::{Deadline, pause};
+use crate::clock::{Deadline, interrupted, pause};
 use crate::system::{Extra, Failure, NodeStatus, Operation, Promise, Request, Response, Session};
 use crate::{Error, Result};
 use serde_json::Value;
@@ -19,7 +19,17 @@ const CALL: Duration = Duration::from_secs(3);
 const STEP: Duration = Duration::from_millis(100);
 
 /// How many keys are removed at a time.
-const AT_ONCE: usize = 8;
+const AT_ONCE: usize = 16;
+
+/// The characters of raftq's keys, and the longest prefix by which a listing is split.
+const ALPHABET: &str = "0123456789abcdefghijklmnopqrstuvwxyz/.-_";
+const SPLIT_MAX: usize = 48;
+
+/// A prefix that no key has.
+const UNUSED: &str = "unused/";
+
+/// Whether to make no further request.
+type GivesUp<'a> = &'a (dyn Fn() -> bool + Sync);
 
 impl Adapter {
     /// The same without calls that change the cluster itself, or data of others.
@@ -56,12 +66,11 @@ impl Adapter {
     pub fn check_prefix(&self, nodes: &[NodePlace], limit: Duration) -> Result<()> {
         let (key, deadline) = ("first/key".to_owned(), Deadline::after(limit));
         let write = Request::Write { key: key.clone(), value: "1".into() };
-        let mut caller = Caller::new(self, nodes, deadline);
+        let mut caller = Caller::new(self, nodes, limit, &interrupted);
         caller.call(&write)?;
-        while !caller.keys()?.contains(&key) {
+        while !keys(caller.call(&list(""))?)?.contains(&key) {
             if deadline.passed() {
-                let _ =
-                    Caller::new(self, nodes, Deadline::after(CALL)).call(&Request::Remove { key });
+                let _ = caller.attempt(&Request::Remove { key });
                 return Err(Error::new(format!(
                     "`list` of `{0}` does not return `{0}first/key`, so raftq could not find its \
                      keys again to remove them",
@@ -73,34 +82,33 @@ impl Adapter {
         Ok(())
     }
 
-    /// Removes all keys under the prefix, and returns how many there were. Gives up if the cluster
-    /// does not respond for as long as `patience`.
-    pub fn remove_keys(&self, nodes: &[NodePlace], patience: Duration) -> Result<usize> {
+    /// Removes the keys under the prefix that are `is_own`, and returns how many there were. Gives
+    /// up if the cluster does not respond for as long as `timeout`.
+    pub fn remove_keys(
+        &self,
+        nodes: &[NodePlace],
+        timeout: Duration,
+        gives_up: GivesUp<'_>,
+        is_own: fn(&str) -> bool,
+    ) -> Result<usize> {
         assert!(!self.prefix.is_empty(), "other keys are the user's");
-        let caller = || Caller::new(self, nodes, Deadline::after(patience));
-        let remove = |keys: &[String]| {
-            let mut caller = caller();
-            keys.iter().try_for_each(|key| {
-                caller.deadline = Deadline::after(patience);
-                caller.call(&Request::Remove { key: key.clone() }).map(drop)
-            })
-        };
+        let mut caller = Caller { is_own, ..Caller::new(self, nodes, timeout, gives_up) };
         let (mut removed, mut deadline) = (0, None);
         loop {
-            let keys = caller().keys()?;
-            if keys.is_empty() {
-                return Ok(removed);
+            // This finds a node that responds, so that a listing fails only because of its size.
+            caller.call(&list(UNUSED))?;
+            let (count, why) = match caller.attempt(&list("")).map(keys) {
+                Ok(keys) => match caller.remove(&keys?)? {
+                    0 => return Ok(removed),
+                    count => (count, format!("{count} keys stay after `remove`")),
+                },
+                // Not every system lists by a part of a name, and the failure may have passed.
+                Err(error) => (caller.remove_in_parts("").unwrap_or(0), error.message),
+            };
+            removed = removed.max(count);
+            if deadline.get_or_insert_with(|| Deadline::after(timeout)).passed() {
+                return Err(Error::new(why));
             }
-            if deadline.is_some_and(|it: Deadline| it.passed()) {
-                return Err(Error::new(format!("{} keys stay after `remove`", keys.len())));
-            }
-            removed = removed.max(keys.len());
-            std::thread::scope(|scope| {
-                let parts = keys.chunks(keys.len().div_ceil(AT_ONCE));
-                let threads: Vec<_> = parts.map(|part| scope.spawn(|| remove(part))).collect();
-                threads.into_iter().try_for_each(|one| one.join().expect("requests do not panic"))
-            })?;
-            deadline.get_or_insert_with(|| Deadline::after(patience));
         }
     }
 }
@@ -109,42 +117,91 @@ impl Adapter {
 struct Caller<'a> {
     adapter: &'a Adapter,
     nodes: &'a [NodePlace],
-    deadline: Deadline,
-    failures: usize,
+    /// How long a request is repeated.
+    timeout: Duration,
+    gives_up: GivesUp<'a>,
+    /// Whether a key may be removed, by its whole name.
+    is_own: fn(&str) -> bool,
+    node: usize,
     session: Option<Box<dyn Session>>,
 }
 
 impl<'a> Caller<'a> {
-    fn new(adapter: &'a Adapter, nodes: &'a [NodePlace], deadline: Deadline) -> Self {
-        Self { adapter, nodes, deadline, failures: 0, session: None }
+    fn new(
+        adapter: &'a Adapter,
+        nodes: &'a [NodePlace],
+        timeout: Duration,
+        gives_up: GivesUp<'a>,
+    ) -> Self {
+        Self { adapter, nodes, timeout, gives_up, is_own: |_| false, node: 0, session: None }
+    }
+
+    fn attempt(&mut self, request: &Request) -> Result<Response> {
+        if (self.gives_up)() {
+            return Err(Error::interruption("raftq had to end"));
+        }
+        let open = || self.adapter.session(self.nodes, self.node);
+        let mut session = self.session.take().map_or_else(open, Ok)?;
+        let response = session.call(request, CALL);
+        self.session = response.is_ok().then_some(session);
+        response.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| {
+            let word = request.operation().map_or("", Operation::word);
+            let node = &self.nodes[self.node].name;
+            Error::new(format!("`{word}` fails, last through {node}: {why}"))
+        })
     }
 
     fn call(&mut self, request: &Request) -> Result<Response> {
+        let deadline = Deadline::after(self.timeout);
         loop {
-            let node = self.failures % self.nodes.len();
-            let session = self.session.take();
-            let mut session = session.map_or_else(|| self.adapter.session(self.nodes, node), Ok)?;
-            match session.call(request, CALL) {
-                Ok(response) => {
-                    self.session = Some(session);
-                    return Ok(response);
-                }
-                Err(Failure::NotDone(why) | Failure::Unknown(why)) if self.deadline.passed() => {
-                    let word = request.operation().map_or("", Operation::word);
-                    let node = &self.nodes[node].name;
-                    return Err(Error::new(format!("`{word}` fails, last through {node}: {why}")));
-                }
-                Err(_) => self.failures += 1,
+            match self.attempt(request) {
+                Err(error) if !error.is_interruption() && !deadline.passed() => pause(STEP),
+                result => return result,
             }
-            pause(STEP);
+            self.node = (self.node + 1) % self.nodes.len();
         }
     }
 
-    fn keys(&mut self) -> Result<Vec<String>> {
-        match self.call(&Request::List { prefix: String::new() })? {
-            Response::Listing(pairs) => Ok(pairs.into_iter().map(|(key, _)| key).collect()),
-            _ => Err(Error::new("`list` did not return a listing")),
+    /// Returns their number.
+    fn remove(&self, keys: &[String]) -> Result<usize> {
+        let is_own = |key: &&String| (self.is_own)(&format!("{}{key}", self.adapter.prefix));
+        let keys: Vec<String> = keys.iter().filter(is_own).cloned().collect();
+        std::thread::scope(|scope| {
+            let threads = keys.chunks(keys.len().div_ceil(AT_ONCE).max(1)).map(|part| {
+                let mut caller = Self { session: None, ..*self };
+                let remove = move |key| caller.call(&Request::Remove { key }).map(drop);
+                scope.spawn(move || part.iter().cloned().try_for_each(remove))
+            });
+            let threads: Vec<_> = threads.collect();
+            threads.into_iter().try_for_each(|one| one.join().expect("requests do not panic"))
+        })?;
+        Ok(keys.len())
+    }
+
+    /// Removes keys that are too large or too many for one listing, by their next character. A key
+    /// that equals `prefix` stays until the next listing.
+    fn remove_in_parts(&mut self, prefix: &str) -> Result<usize> {
+        self.call(&list(UNUSED))?;
+        let mut count = 0;
+        for longer in ALPHABET.chars().map(|next| format!("{prefix}{next}")) {
+            count += match self.attempt(&list(&longer)) {
+                Ok(listing) => self.remove(&keys(listing)?)?,
+                Err(error) if longer.len() >= SPLIT_MAX => return Err(error),
+                Err(_) => self.remove_in_parts(&longer)?,
+            };
         }
+        Ok(count)
+    }
+}
+
+fn list(prefix: &str) -> Request {
+    Request::List { prefix: prefix.to_owned() }
+}
+
+fn keys(listing: Response) -> Result<Vec<String>> {
+    match listing {
+        Response::Listing(pairs) => Ok(pairs.into_iter().map(|(key, _)| key).collect()),
+        _ => Err(Error::new("`list` did not return a listing")),
     }
 }
 
@@ -195,6 +252,10 @@ impl<T> Following<T> {
 impl<T: Watch> Watch for Following<T> {
     fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
         self.current()?.status(limit)
+    }
+
+    fn takes_write(&mut self, limit: Duration) -> Result<(bool, String), Failure> {
+        self.current()?.takes_write(limit)
     }
 }
 

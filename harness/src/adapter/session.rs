@@ -1,92 +1,66 @@
-//! Client calls and queries of a node's state, by HTTP, a line, a command or a driver.
+//! The requests of one client to one node, by any transport.
 
-use super::driver::{self, Driver, Start};
-use super::file::{
-    ClientRequest, DriverFields, Expression, PlainRequest, RequestSpec, ResponseRule, Template,
-};
-use super::http::{Connection, HttpRequest};
-use super::response::{Interpretation, RawResponse, Unusable, mismatch, text_of};
-use super::{Adapter, Inner, NodePlace, about, all, bracketed, command, line, url};
+use super::file::{ClientRequest, PlainRequest, ResponseRule};
+use super::request::{RequestSpec, Way};
+use super::response::{Interpretation, RawResponse, Unusable, mismatch};
+use super::transport::{self, Arguments, Call, Destination, Transport};
+use super::{Adapter, Inner, NodePlace, bracketed, cluster_fields, url};
 use crate::Result;
 use crate::clock::Deadline;
-use crate::error::Context;
-use crate::system::{Extra, Failure, NodeStatus, Promise, Request, Response, Session};
+use crate::system::{Extra, Failure, Promise, Request, Response, Session};
+use minijinja::value::merge_maps;
 use minijinja::{Value, context};
-use serde_json::{Map, json};
-use std::collections::HashMap;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
-
-/// The arguments of a request, by name.
-type Arguments<'a> = [(&'a str, serde_json::Value)];
 
 /// A session with one node.
 #[derive(Debug)]
 pub(super) struct NodeSession {
     pub(super) adapter: Arc<Inner>,
-    base: String,
-    /// The node's port `client`, with its address.
-    socket: String,
-    node: Value,
-    nodes: Value,
+    pub(super) node: Destination,
+    /// The nodes, for templates.
+    cluster: Value,
     /// The node that an `admin` call is about.
     target: Value,
-    name: String,
-    connection: Connection,
-    pub(super) driver: Option<Arc<Driver>>,
-    /// The first line (`hello`) of a driver that only this session uses.
-    key: String,
-    logs: Option<PathBuf>,
-    /// The working directory of commands and drivers.
-    directory: Option<PathBuf>,
+    pub(super) transports: BTreeMap<Way, Box<dyn Transport>>,
+    /// Whether the last request was sent.
+    pub(super) was_sent: bool,
     /// What the system promises for the last response, if the response has its own promise.
     promise: Option<Promise>,
 }
 
-/// All drivers, by their first line, which contains everything that they were started for. Every
-/// session needs this map, so it is never locked while a driver starts or ends.
-#[derive(Debug, Default)]
-pub(super) struct Drivers {
-    /// Drivers that several sessions use. Each ends with its last session. Its own mutex is locked
-    /// while it starts, so that only sessions that need this driver wait.
-    shared: HashMap<String, Arc<Mutex<Weak<Driver>>>>,
-    /// Drivers whose session has ended, for reuse. If a driver ended with its session, one that
-    /// starts more slowly than a request's time limit would never become ready.
-    idle: HashMap<String, Vec<Arc<Driver>>>,
-}
-
 impl NodeSession {
     pub(super) fn new(adapter: &Adapter, nodes: &[NodePlace], i: usize) -> Result<Self> {
-        let nodes: Vec<_> = nodes.iter().map(|node| adapter.inner.with_all_ports(node)).collect();
-        let place = &nodes[i];
-        let at = |node: &NodePlace, port: u16| format!("{}:{port}", bracketed(node.address));
-        let ports = nodes.iter().flat_map(|node| node.ports.values().map(|port| at(node, *port)));
-        let redirects_to = ports.filter(|_| adapter.inner.file.follow_redirects).collect();
-        let socket = at(place, place.ports["client"]);
-        let (node, nodes) = (about(&nodes, i), Value::from(all(&nodes)));
-        let inner = Arc::clone(&adapter.inner);
-        let fields = context! { node, nodes };
-        let base = inner.file.base.as_ref().map(|base| inner.templates.fill(&base.0, &fields));
-        let mut base = base.transpose()?.unwrap_or_default();
+        let nodes: Vec<_> = nodes.iter().map(|node| adapter.with_all_ports(node)).collect();
+        let (place, inner, cluster) = (&nodes[i], &adapter.inner, cluster_fields(&nodes, i));
+        let socket = SocketAddr::new(place.address, place.ports["client"]);
+        let base = inner.file.base.as_ref().map(|base| inner.templates.fill(&base.0, &cluster));
+        let mut base = base.transpose()?.unwrap_or_else(|| format!("http://{socket}"));
         if let Some(url) = &place.url {
-            base = url::moved(&base, &socket, url);
+            base = url::moved(&base, &socket.to_string(), url);
         }
         let host = place.url.as_deref().and_then(|url| url::Endpoint::parse(url).ok());
-        let pinned = host.map(|it| (it.host.into(), (place.address, place.ports["client"]).into()));
-        Ok(Self {
+        let followed = nodes.iter().filter(|_| inner.file.follow_redirects);
+        let node = Destination {
+            adapter: Arc::clone(inner),
+            name: place.name.clone(),
             base,
             socket,
-            node,
-            nodes,
-            target: Value::UNDEFINED,
-            name: place.name.clone(),
-            connection: Connection::pinned(&inner.tls, pinned).following(redirects_to),
-            adapter: inner,
-            driver: None,
-            key: String::new(),
+            alias: host.map(|it| it.host.into()),
+            redirects_to: followed.flat_map(authorities).collect(),
             logs: adapter.logs.clone(),
             directory: adapter.directory(),
+        };
+        Ok(Self {
+            adapter: Arc::clone(inner),
+            node,
+            cluster,
+            target: Value::UNDEFINED,
+            transports: BTreeMap::new(),
+            was_sent: false,
             promise: None,
         })
     }
@@ -100,6 +74,7 @@ impl NodeSession {
     /// Makes a request and interprets its response. Also returns the fields of that response.
     pub(super) fn asked(
         &mut self,
+        name: &str,
         ask: &RequestSpec,
         answers: &[ResponseRule],
         arguments: &Arguments<'_>,
@@ -107,7 +82,7 @@ impl NodeSession {
     ) -> Result<(Response, Value), Failure> {
         let fields = self.fields(arguments);
         let interpretation = self.ask(ask, arguments, &fields, limit).and_then(|raw| {
-            let interpretation = raw.interpret(answers, &fields, &self.adapter.templates);
+            let interpretation = raw.interpret(name, answers, &fields, &self.adapter.templates);
             interpretation
                 .map(|interpretation| (interpretation.answer, raw.context(&fields)))
                 .map_err(|unusable| raw.failure(unusable))
@@ -116,16 +91,15 @@ impl NodeSession {
     }
 
     /// Makes a client's request. Answers that the adapter does not fit are counted.
-    fn request(&mut self, request: &Request, limit: Duration) -> Result<Interpretation, Failure> {
+    pub(super) fn request(
+        &mut self,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<Interpretation, Failure> {
         let (adapter, deadline) = (Arc::clone(&self.adapter), Deadline::after(limit));
-        let file = &adapter.file;
-        let call = match request {
-            Request::Extra(extra, _) => file.extras.get(extra).map(|call| (extra.word(), call)),
-            _ => request.operation().and_then(|operation| {
-                file.operations.get(&operation).map(|own| (operation.word(), &own.call))
-            }),
-        };
-        let Some((word, ClientRequest { first, request: PlainRequest { ask, answers } })) = call
+        let word = request.word();
+        let Some(ClientRequest { first, request: PlainRequest { ask, answers } }) =
+            adapter.offered(request)
         else {
             return Err(Failure::NotDone("the adapter does not offer this operation".into()));
         };
@@ -135,7 +109,8 @@ impl NodeSession {
             // Whatever became of it, the operation itself was not sent.
             let not_done = |(Failure::NotDone(why) | Failure::Unknown(why))| Failure::NotDone(why);
             let raw = self.ask(&first.ask, &arguments, &fields, limit).map_err(not_done)?;
-            match raw.interpret(&first.answers, &fields, &adapter.templates) {
+            let word = format!("{word}.first");
+            match raw.interpret(&word, &first.answers, &fields, &adapter.templates) {
                 Ok(Interpretation { answer: Response::Done, .. }) if deadline.passed() => {
                     return Err(Failure::NotDone("timeout".into()));
                 }
@@ -143,7 +118,6 @@ impl NodeSession {
                 Ok(interpretation) => return Ok(interpretation),
                 Err(unusable) => {
                     if let Unusable::Unfit(cause) = &unusable {
-                        let word = format!("{word}.first");
                         adapter.unmatched.add(&word, &raw, cause.as_deref(), &adapter.secrets);
                     }
                     return Err(not_done(raw.failure(unusable)));
@@ -153,7 +127,7 @@ impl NodeSession {
         }
         let limit = if first.is_some() { deadline.left() } else { limit };
         let interpret = |raw: RawResponse| {
-            let interpretation = raw.interpret(answers, &fields, &adapter.templates);
+            let interpretation = raw.interpret(word, answers, &fields, &adapter.templates);
             let count = |cause: Option<&str>| {
                 adapter.unmatched.add(word, &raw, cause, &adapter.secrets);
             };
@@ -169,8 +143,10 @@ impl NodeSession {
             interpretation.map_err(|unusable| raw.failure(unusable))
         };
         let interpretation = match request {
-            Request::Extra(Extra::Watch, asked) if ask.line().is_some() => {
-                let lines = self.connection.stream(self.http(ask, &fields)?, limit)?;
+            Request::Extra(Extra::Watch, asked) => {
+                let (transport, node) = self.transport(ask);
+                let call = Call { node, spec: ask, arguments: &arguments, fields: &fields, limit };
+                let lines = transport.stream(&call)?;
                 events(lines.map(interpret), asked["until"].as_u64())?
             }
             _ => interpret(self.ask(ask, &arguments, &fields, limit)?)?,
@@ -201,118 +177,22 @@ impl NodeSession {
     }
 
     /// Makes a request and returns the raw response.
-    fn ask(
+    pub(super) fn ask(
         &mut self,
         ask: &RequestSpec,
         arguments: &Arguments<'_>,
         fields: &Value,
         limit: Duration,
     ) -> Result<RawResponse, Failure> {
-        if let Some(op) = &ask.driver {
-            return self.ask_driver(op, arguments, limit);
-        }
-        let fill = |text| self.fill(text, fields);
-        if let Some(text) = &ask.send {
-            let socket = ask.socket.as_ref().map(fill).transpose()?;
-            return line::exchange(socket.as_ref().unwrap_or(&self.socket), &fill(text)?, limit);
-        }
-        if let Some(words) = &ask.command {
-            let words: Vec<String> = words.iter().map(fill).collect::<Result<_, _>>()?;
-            let stdin = ask.stdin.as_ref().map(fill).transpose()?;
-            let (program, args) = words.split_first().expect("checked when it was read");
-            let program = self.adapter.program(program).map_err(|e| not_sent(&e))?;
-            let mut command = std::process::Command::new(program);
-            command.args(args);
-            return command::run(command, stdin.as_deref(), self.directory.as_deref(), limit);
-        }
-        self.connection.call(self.http(ask, fields)?, limit)
+        let (transport, node) = self.transport(ask);
+        let raw = transport.call(&Call { node, spec: ask, arguments, fields, limit });
+        self.was_sent = !matches!(raw, Err(Failure::NotDone(_)));
+        raw
     }
 
-    fn fill(&self, text: &Template, fields: &Value) -> Result<String, Failure> {
-        self.adapter.templates.fill(&text.0, fields).map_err(|e| not_sent(&e))
-    }
-
-    fn http(&self, ask: &RequestSpec, fields: &Value) -> Result<HttpRequest<'static>, Failure> {
-        let fill = |text| self.fill(text, fields);
-        let (method, path) = ask.line().expect("checked when it was read");
-        let is_whole = path.0.starts_with("http://") || path.0.starts_with("https://");
-        let url = format!("{}{}", if is_whole { "" } else { &self.base }, fill(path)?);
-        let body = ask.body.as_ref().map(fill).transpose()?;
-        let headers = self.adapter.headers(&ask.headers, fields).map_err(|e| not_sent(&e))?;
-        Ok(HttpRequest { method, url, headers, body })
-    }
-
-    fn ask_driver(
-        &mut self,
-        op: &str,
-        arguments: &Arguments<'_>,
-        limit: Duration,
-    ) -> Result<RawResponse, Failure> {
-        let deadline = Deadline::after(limit);
-        let adapter = Arc::clone(&self.adapter);
-        let fields = adapter.file.driver.as_ref().expect("checked when it was read");
-        let driver = self.driver(fields).map_err(|e| Failure::NotDone(e.to_string()))?;
-        driver.wait_ready(deadline).map_err(Failure::NotDone)?;
-        let line: Map<_, _> =
-            arguments.iter().map(|(name, text)| ((*name).to_owned(), json!(text))).collect();
-        let raw = driver.call(op, line, deadline);
-        if raw.is_err() && !fields.shared {
-            // The driver may still be busy with this request, and would delay the next one.
-            self.driver = None;
-        }
-        Ok(RawResponse::Driver(raw?))
-    }
-
-    /// Returns a working driver, and starts one if there is none.
-    fn driver(&mut self, fields: &DriverFields) -> Result<Arc<Driver>> {
-        if let Some(driver) = self.driver.as_ref().filter(|driver| driver.works()) {
-            return Ok(Arc::clone(driver));
-        }
-        self.driver = None;
-        let start = self.start(fields)?;
-        let open = || {
-            let failed = || format!("the driver {}", start.program.display());
-            Driver::start(&start).map(Arc::new).context(failed)
-        };
-        // A driver calls from the network namespace of the thread that starts it.
-        let netns = std::fs::read_link("/proc/thread-self/ns/net").unwrap_or_default();
-        let key = format!("{} {}", netns.display(), start.hello);
-        let driver = if fields.shared {
-            let place = Arc::clone(self.drivers().shared.entry(key).or_default());
-            let mut place = place.lock().unwrap_or_else(PoisonError::into_inner);
-            let there = place.upgrade().filter(|driver| driver.works());
-            let driver = there.map_or_else(open, Ok)?;
-            *place = Arc::downgrade(&driver);
-            driver
-        } else {
-            let idle = self.drivers().idle.get_mut(&key).and_then(Vec::pop);
-            self.key = key;
-            idle.filter(|driver| driver.works()).map_or_else(open, Ok)?
-        };
-        self.driver = Some(Arc::clone(&driver));
-        Ok(driver)
-    }
-
-    fn drivers(&self) -> MutexGuard<'_, Drivers> {
-        self.adapter.drivers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn start(&self, fields: &DriverFields) -> Result<Start> {
-        let about = self.fields(&[]);
-        let fill = |text: &str| self.adapter.fill(text, &about);
-        let program = fill(&fields.program.0).context(|| "driver.program".into())?;
-        let env = fields.env.iter().map(|(name, text)| Ok((name.clone(), fill(&text.0)?)));
-        Ok(Start {
-            program: self.adapter.program(&program)?,
-            args: fields.args.iter().map(|arg| fill(&arg.0)).collect::<Result<_>>()?,
-            env: env.collect::<Result<_>>()?,
-            directory: self.directory.clone(),
-            hello: json!({
-                "hello": 1, "node": self.node, "nodes": self.nodes, "options": fields.options,
-            }),
-            log: self.logs.as_ref().map(|directory| driver::log(directory, &self.name)),
-            secrets: Arc::clone(&self.adapter.secrets),
-        })
+    fn transport(&mut self, ask: &RequestSpec) -> (&mut dyn Transport, &Destination) {
+        let open = || transport::open(ask.way(), &self.node);
+        (&mut **self.transports.entry(ask.way()).or_insert_with(open), &self.node)
     }
 
     /// The fields that templates can use.
@@ -320,38 +200,15 @@ impl NodeSession {
         let asked: Value =
             arguments.iter().map(|(name, value)| (*name, Value::from_serialize(value))).collect();
         let kept = self.adapter.progress.kept();
-        context! { node => self.node, nodes => self.nodes, target => self.target, kept, ..asked }
-    }
-
-    pub(super) fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
-        let adapter = Arc::clone(&self.adapter);
-        let status = &adapter.file.status;
-        let fields = self.fields(&[]);
-        let raw = self.ask(&status.ask, &[], &fields, limit)?;
-        if !raw.is_status() {
-            return Err(raw.unknown());
-        }
-        let context = raw.context(&fields);
-        let ask = |text: &Expression| adapter.templates.evaluate(&text.0, &context);
-        let text = |expression: &Option<Expression>| {
-            let value = expression.as_ref().map(ask).transpose()?;
-            Ok::<_, Failure>(value.as_ref().and_then(text_of))
-        };
-        Ok(NodeStatus {
-            leads: ask(&status.leads)?.is_true(),
-            leader: text(&status.leader)?,
-            member: text(&status.member)?,
-            term: text(&status.term)?.and_then(|term| term.parse().ok()),
-        })
+        context! { target => self.target, kept, ..merge_maps([asked, self.cluster.clone()]) }
     }
 }
 
-impl Drop for NodeSession {
-    fn drop(&mut self) {
-        let is_shared = self.adapter.file.driver.as_ref().is_none_or(|driver| driver.shared);
-        if let Some(driver) = self.driver.take().filter(|driver| !is_shared && driver.works()) {
-            let key = std::mem::take(&mut self.key);
-            self.drivers().idle.entry(key).or_default().push(driver);
+impl Inner {
+    fn offered(&self, request: &Request) -> Option<&ClientRequest> {
+        match request {
+            Request::Extra(extra, _) => self.file.extras.get(extra),
+            _ => Some(&self.file.operations.get(&request.operation()?)?.call),
         }
     }
 }
@@ -361,7 +218,11 @@ impl Session for NodeSession {
         let interpretation = self.request(request, limit).map_err(|failure| self.hidden(failure));
         self.promise =
             interpretation.as_ref().ok().and_then(|interpretation| interpretation.promise);
-        interpretation.map(|interpretation| interpretation.answer)
+        let result = interpretation.map(|interpretation| interpretation.answer);
+        if self.adapter.offered(request).is_some() {
+            self.adapter.templates.paths.attempted(request.word(), result.as_ref());
+        }
+        result
     }
 
     fn promise(&self) -> Option<Promise> {
@@ -369,8 +230,11 @@ impl Session for NodeSession {
     }
 }
 
-fn not_sent(error: &crate::Error) -> Failure {
-    Failure::NotDone(error.to_string())
+/// Each `HOST:PORT` by which a URL may name a node.
+fn authorities(node: &NodePlace) -> Vec<String> {
+    let local = (node.address == std::net::Ipv4Addr::LOCALHOST).then(|| "localhost".to_owned());
+    let hosts = local.into_iter().chain([bracketed(node.address)]);
+    hosts.flat_map(|host| node.ports.values().map(move |port| format!("{host}:{port}"))).collect()
 }
 
 /// Joins the events in the lines of a watch, up to the revision `until` or the first failure.

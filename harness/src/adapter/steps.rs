@@ -89,7 +89,7 @@ impl StatusWatch {
 
     /// Makes a request that has to be `done`. Returns the fields of its response.
     fn attempt(&mut self, request: &PlainRequest, limit: Duration) -> Result<Value, String> {
-        match self.session.asked(&request.ask, &request.answers, &[], limit) {
+        match self.session.asked("steps", &request.ask, &request.answers, &[], limit) {
             Ok((Response::Done, fields)) => Ok(fields),
             Ok((other, _)) => Err(format!(": it is not `done`, but {other:?}")),
             Err(Failure::NotDone(why) | Failure::Unknown(why)) => {
@@ -153,7 +153,7 @@ impl StatusWatch {
             self.attempt(prepare, limit).map_err(|why| format!("`prepare`{NOT_DONE}{why}"))?;
             self.is_prepared = true;
             // The driver is not needed any more, unless `status` uses it too.
-            self.session.driver = None;
+            self.session.transports.clear();
         }
         Ok(())
     }
@@ -163,9 +163,23 @@ impl Watch for StatusWatch {
     fn status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
         let deadline = Deadline::after(limit);
         let done = if self.is_ours { self.catch_up(limit) } else { Ok(()) };
-        let status = done
-            .map_err(Failure::Unknown)
-            .and_then(|()| self.session.status(deadline.left().max(Duration::from_millis(1))));
-        status.map_err(|failure| self.session.hidden(failure))
+        let adapter = Arc::clone(&self.session.adapter);
+        let Some(fields) = &adapter.file.status else {
+            return done.map(|()| NodeStatus::default()).map_err(Failure::Unknown);
+        };
+        let status = done.map_err(Failure::Unknown).and_then(|()| {
+            self.session.status(fields, deadline.left().max(Duration::from_millis(1)))
+        });
+        let status = status.map_err(|failure| self.session.hidden(failure));
+        let paths = &self.session.adapter.templates.paths;
+        paths.attempted("status", status.as_ref().map(|_| &Response::Done));
+        status
+    }
+
+    fn takes_write(&mut self, limit: Duration) -> Result<(bool, String), Failure> {
+        if !self.is_ours {
+            return Ok((false, "raftq does not write to a running cluster for that".into()));
+        }
+        self.session.takes_write(limit)
     }
 }

@@ -1,5 +1,7 @@
 //! Templates: fills in names, keys and values, and evaluates expressions about answers.
 
+use super::lookups::{self, Lookup};
+use super::paths::{Evaluation, Meaning, Paths};
 use super::secret::Secrets;
 use crate::system::Failure;
 use crate::{Error, Result};
@@ -20,6 +22,8 @@ pub(super) struct Templates {
     strict: Environment<'static>,
     /// The expressions that were compiled so far.
     expressions: Arc<RwLock<HashMap<String, Expression<'static, 'static>>>>,
+    /// What the expressions have found.
+    pub(super) paths: Arc<Paths>,
 }
 
 /// For responses: a field that a response does not have is undefined, not an error.
@@ -32,6 +36,7 @@ fn library(undefined: UndefinedBehavior) -> Environment<'static> {
     // The name of a template is its text, so that the library compiles each only once.
     library.set_loader(|text| Ok(Some(text.to_owned())));
     library.set_auto_escape_callback(|_| AutoEscape::None);
+    library.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
     library.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
     library.add_filter("b64decode", decode);
     library.add_filter("percent", |text: &str| {
@@ -52,7 +57,12 @@ fn library(undefined: UndefinedBehavior) -> Environment<'static> {
 impl Templates {
     pub(super) fn new() -> Self {
         let strict = library(UndefinedBehavior::Strict);
-        Self { strict, expressions: Arc::default() }
+        Self { strict, expressions: Arc::default(), paths: Arc::default() }
+    }
+
+    /// The same for another run, in which nothing was found yet.
+    pub(super) fn again(&self) -> Self {
+        Self { paths: Arc::default(), ..self.clone() }
     }
 
     /// Makes the secrets and the directory of the adapter file available to templates.
@@ -85,7 +95,11 @@ impl Templates {
     }
 
     /// Fills in a template about a response, and reads the result as JSON.
-    pub(super) fn data(text: &str, context: &Value) -> Result<serde_json::Value, Failure> {
+    pub(super) fn data<'e>(text: &'e str, context: &Value) -> Evaluated<'e, serde_json::Value> {
+        observed(text, context, |context| Self::json(text, context))
+    }
+
+    fn json(text: &str, context: &Value) -> Result<serde_json::Value, Failure> {
         let filled = LENIENT.get_template(text).and_then(|template| template.render(context));
         let filled =
             filled.map_err(|e| Failure::Unknown(format!("`data` of the adapter: {}", e.kind())))?;
@@ -94,8 +108,26 @@ impl Templates {
     }
 
     /// Evaluates an expression about a response. The request was already made, so if the expression
-    /// fails, the result of the request is unknown.
+    /// fails, the result of the request is unknown. Its fields have to be found at some time.
     pub(super) fn evaluate(&self, text: &str, context: &Value) -> Result<Value, Failure> {
+        let (value, mut evaluation) = self.evaluate_part(text, context);
+        if evaluation.lookups.iter().all(|lookup| lookup.is_found) {
+            // Only the result shows that a field of a number or of a text is missing.
+            let is_found = !value.as_ref().is_ok_and(Value::is_undefined);
+            evaluation.lookups.push(Lookup { path: text.into(), is_found, similar: None });
+        }
+        let is_true = value.as_ref().is_ok_and(Value::is_true);
+        let meaning = if is_true { Meaning::Positive } else { Meaning::Negative };
+        self.paths.record(None, &[evaluation], meaning);
+        value
+    }
+
+    /// The same for an expression of `answers`, whose fields are recorded together.
+    pub(super) fn evaluate_part<'e>(&self, text: &'e str, context: &Value) -> Evaluated<'e, Value> {
+        observed(text, context, |context| self.value(text, context))
+    }
+
+    fn value(&self, text: &str, context: &Value) -> Result<Value, Failure> {
         let known = self.expressions.read().unwrap_or_else(PoisonError::into_inner);
         let value = known.get(text).map(|expression| expression.eval(context));
         drop(known);
@@ -106,6 +138,20 @@ impl Templates {
         });
         value.map_err(|e| Failure::Unknown(explain(text, &e).to_string()))
     }
+}
+
+/// A result, and the fields that were looked up for it.
+pub(super) type Evaluated<'e, T> = (Result<T, Failure>, Evaluation<'e>);
+
+fn observed<'e, T>(
+    expression: &'e str,
+    context: &Value,
+    evaluate: impl FnOnce(&Value) -> Result<T, Failure>,
+) -> Evaluated<'e, T> {
+    let (result, mut lookups) = lookups::observe(expression, context, evaluate);
+    // The library looks for its functions in the context first.
+    lookups.retain(|it| it.is_found || LENIENT.globals().all(|(name, _)| name != it.path));
+    (result, Evaluation { expression, lookups, is_condition: false })
 }
 
 /// The library's own output would contain its values, including the secrets.

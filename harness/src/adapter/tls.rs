@@ -10,10 +10,11 @@ use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use rustls::{InconsistentKeys, RootCertStore};
+use rustls::{ClientConfig, InconsistentKeys, RootCertStore};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::path::Path;
+use std::sync::Arc;
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
 /// The section `tls` of an adapter file. Paths are relative to that file.
@@ -58,6 +59,28 @@ impl TlsFields {
             }
         }
         Ok(config.build())
+    }
+
+    /// The same for gRPC.
+    #[expect(deprecated, reason = "it is the provider that ureq uses for HTTP")]
+    pub(super) fn for_grpc(&self, directory: &Path) -> Result<Arc<ClientConfig>> {
+        let ca = self.ca.as_ref().ok_or_else(|| Error::new("gRPC over TLS needs `tls.ca`"))?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates(&directory.join(ca))?);
+        let builder =
+            ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let builder = builder.with_safe_default_protocol_versions().context(|| "TLS".into())?;
+        let builder = builder.with_root_certificates(roots);
+        let mut config = match self.cert.as_ref().zip(self.key.as_ref()) {
+            None => builder.with_no_client_auth(),
+            Some((cert, key)) => {
+                let (key, _) = private_key(&directory.join(key))?;
+                let chain = certificates(&directory.join(cert))?;
+                builder.with_client_auth_cert(chain, key).context(|| cert.clone())?
+            }
+        };
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(Arc::new(config))
     }
 }
 

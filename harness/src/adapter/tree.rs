@@ -7,6 +7,12 @@ use raftq_core::yaml::document::{self, Node};
 use raftq_core::yaml::source::Source;
 use serde_json::Value;
 
+/// Below these keys, `5` and `true` are text.
+const TEXTS: [&str; 6] = ["protocol", "when", "args", "env", "command", "resp"];
+
+/// What is below these keys is passed on as JSON.
+const DATA: [&str; 3] = ["body", "send", "options"];
+
 /// A line and a column, counted from 1.
 pub(super) type Place = (usize, usize);
 
@@ -37,7 +43,7 @@ impl Tree {
         let root = document::read(text, FileId::Adapter, &mut sink);
         let place = |span: Span| source.line_column(span.start as usize);
         if let Some(root) = root.filter(|_| sink.errors() == 0) {
-            return Ok(Self::of(&root, &place, false));
+            return Ok(Self::of(&root, &place, false, false));
         }
         let report = sink.into_report(Vec::new());
         let lines = report.errors().map(|error| {
@@ -48,16 +54,17 @@ impl Tree {
         Err(Error::new(lines.collect::<Vec<_>>().join("\n")))
     }
 
-    /// With `is_plain` all scalars are text, as a description of a protocol needs them.
-    fn of(node: &Node, place: &dyn Fn(Span) -> Place, is_plain: bool) -> Self {
+    /// With `is_plain` all scalars are text, and with `is_data` keys are the user's own.
+    fn of(node: &Node, place: &dyn Fn(Span) -> Place, is_plain: bool, is_data: bool) -> Self {
         let form = match &node.value {
             document::Value::List(all) => {
-                Form::List(all.iter().map(|it| Self::of(it, place, is_plain)).collect())
+                Form::List(all.iter().map(|it| Self::of(it, place, is_plain, is_data)).collect())
             }
             document::Value::Map(all) => {
                 let entry = |(key, value): &(document::Key, Node)| {
-                    let is_plain = is_plain || key.text == "protocol";
-                    (key.text.clone(), place(key.span), Self::of(value, place, is_plain))
+                    let is_data = is_data || DATA.contains(&key.text.as_str());
+                    let is_plain = is_plain || (!is_data && TEXTS.contains(&key.text.as_str()));
+                    (key.text.clone(), place(key.span), Self::of(value, place, is_plain, is_data))
                 };
                 Form::Map(all.iter().map(entry).collect())
             }

@@ -62,13 +62,13 @@ impl Counted {
         secrets: &Secrets,
     ) {
         let mut counted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let kind = (operation.to_owned(), raw.kind(), cause.is_some());
+        let kind = (operation.to_owned(), raw.kind.clone(), cause.is_some());
         if let Some(known) = counted.get_mut(&kind) {
             known.times += 1;
         } else if counted.len() < KINDS_MAX {
             let first = Unmatched {
                 operation: operation.to_owned(),
-                answer: raw.kind(),
+                answer: raw.kind.clone(),
                 times: 1,
                 example: secrets.hide(&raw.excerpt()),
                 cause: cause.map(|cause| shown(&secrets.hide(cause)).into_owned()),

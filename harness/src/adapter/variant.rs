@@ -12,7 +12,8 @@
 use super::tree::{Form, Tree};
 
 /// The keys that define how a request is made. Each request has exactly one of them.
-const WAYS: [&str; 6] = ["get", "put", "post", "delete", "command", "driver"];
+const WAYS: [&str; 9] =
+    ["get", "put", "post", "delete", "grpc", "resp", "send", "command", "driver"];
 
 /// Merges a variant into a file.
 pub(super) fn merge(file: &mut Tree, variant: &Tree) {
@@ -44,8 +45,9 @@ fn replace_way(call: &mut Tree, change: &Tree) {
     let Some(new) = way_of(change).filter(|way| call.get(way).is_none()) else { return };
     let Form::Map(entries) = &mut call.form else { return };
     entries.retain(|(key, ..)| match key.as_str() {
-        "body" => matches!(new, "put" | "post"),
-        "headers" => !matches!(new, "command" | "driver"),
+        "body" => matches!(new, "put" | "post" | "grpc"),
+        "headers" => !matches!(new, "resp" | "send" | "command" | "driver"),
+        "socket" => matches!(new, "grpc" | "resp" | "send"),
         "stdin" => new == "command",
         "answers" => new != "driver",
         key => !WAYS.contains(&key),

@@ -9,7 +9,7 @@ use super::operation::{Object, Operation};
 use super::state::{Action, State, Val};
 use super::{Check, Verdict, shortened};
 use crate::history::{Calls, Kind};
-use crate::system::{Operation as Asked, Promise};
+use crate::system::Promise;
 use raftq_common::check::CheckName;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
@@ -17,19 +17,17 @@ use std::collections::BTreeMap;
 const LOST: &str =
     "a change was acknowledged; at the end neither its value nor a later one is there";
 
-/// `None` if the check cannot be made: the history has no final reads, or the system does not
-/// promise that they are current.
+/// `None` if the check cannot be made: the history has no final reads, or the system promises too
+/// little.
 pub(crate) fn check(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
-    let is_ordered = [Asked::Write, Asked::Cas].iter().all(|change| {
-        calls.header.promises.get(change).is_none_or(|it| *it == Promise::Linearizable)
-    });
+    let is_ordered = Promise::orders_changes(&calls.header.promises);
     if let Some(lost) = is_ordered.then(|| lost_despite_stale_reads(objects)).flatten() {
         return Some(lost);
     }
     let finals = || calls.calls.iter().filter(|call| call.is_final);
     let has_current = objects.iter().flat_map(|o| &o.operations).any(is_final);
     if !has_current && (finals().next().is_none() || finals().any(|call| call.kind == Kind::Ok)) {
-        return None;
+        return only_stale_reads(calls);
     }
     let mut check = direct::check(CheckName::Durable, objects, lost);
     if check.verdict == Verdict::Holds {
@@ -41,6 +39,15 @@ pub(crate) fn check(calls: &Calls, objects: &[Object<'_>]) -> Option<Check> {
         }
     }
     Some(check)
+}
+
+/// The check of a history without a final read that is current, if it has others.
+pub(crate) fn only_stale_reads(calls: &Calls) -> Option<Check> {
+    let why = "the final reads may be stale, so a lost write would not be seen: no node returned a \
+               later write, and then steady values";
+    let is_due = Promise::orders_changes(&calls.header.promises)
+        && calls.calls.iter().any(|call| call.is_final);
+    is_due.then(|| Check::of(CheckName::Durable, calls, Err(Verdict::undecided(why))))
 }
 
 /// The verdict if a key and some more were changed, and not read at the end.

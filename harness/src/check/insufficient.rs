@@ -8,7 +8,7 @@ use super::state::{Action, State};
 use crate::history::{Call, Calls, Function, Kind};
 use crate::text::shown;
 use serde_json::Value;
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 /// Returns why nothing can be checked, or `None` if something can.
 pub(super) fn why(calls: &Calls, objects: &[Object<'_>]) -> Option<String> {
@@ -110,23 +110,22 @@ fn failed_write(calls: &Calls, key: &str, value: &Value) -> String {
     })
 }
 
-/// Prepares a register that no initial value explains for its evidence. A value that was read but
-/// never written becomes the initial value, so that such a read alone is not shown as a
+/// Prepares a register that no initial value explains for its evidence. The first value that was
+/// seen before it was written becomes the initial value, so that this read alone is not shown as a
 /// contradiction.
 pub(super) fn with_any_beginning<'c>(object: &Object<'c>) -> Object<'c> {
-    let mut object = object.clone();
-    let written: HashSet<Option<u32>> = object
-        .operations
-        .iter()
-        .filter_map(|operation| match operation.action {
-            Action::Write(to) | Action::Cas(_, to) => Some(to),
-            _ => None,
-        })
-        .collect();
-    let read = object.judged().into_iter().find_map(|operation| match operation.action {
-        Action::Read(value @ Some(_)) if !written.contains(&value) => Some(value),
-        _ => None,
+    let judged = object.judged();
+    let mut written = HashMap::new();
+    for operation in &judged {
+        if let Action::Write(to) | Action::Cas(_, to) = operation.action {
+            written.entry(to).or_insert(operation.begin);
+        }
+    }
+    let read = judged.iter().find_map(|operation| {
+        let (value, end) = (seen(operation)?.0, operation.end?);
+        written.get(&value).is_none_or(|begin| end < *begin).then_some(value)
     });
+    let mut object = object.clone();
     if let (State::Value(_), Some(value)) = (&object.initial, read) {
         object.initial = State::Value(value);
     }

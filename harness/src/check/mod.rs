@@ -20,9 +20,11 @@
 //! evidence    the smallest set of operations that is still a contradiction, described in words
 //! direct      contradictions that need no search
 //! durable     whether the final reads have all acknowledged changes
+//! bank        the totals in Jepsen's histories of a bank
 //! insufficient histories that contain too little to check
 //! ```
 
+pub(crate) mod bank;
 mod budget;
 mod chain;
 mod counter;

@@ -34,7 +34,9 @@ pub(crate) fn judge<'c>(
     let mut checks: Vec<Check> = model.direct_check(&objects).into_iter().collect();
     checks.extend(durable);
     // If all reads may be stale, and no change has a condition, any order would do.
-    let mut operations = objects.iter().flat_map(|object| &object.operations);
+    // Final reads behind a barrier are the subject of `durable`.
+    let is_own = |it: &&operation::Operation<'_>| !it.call.is_final || it.call.promise.is_none();
+    let mut operations = objects.iter().flat_map(|object| &object.operations).filter(is_own);
     if operations.any(|operation| operation.judged && insufficient::says_something(operation)) {
         let verdict = plain_reason(&checks, &objects)
             .unwrap_or_else(|| linearizable(calls, &objects, budget, watch));

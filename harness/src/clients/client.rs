@@ -16,6 +16,9 @@ use std::time::Duration;
 /// without a pause the client would loop over nodes that are down.
 const REST: Duration = Duration::from_millis(10);
 
+/// How often a client looks whether a pause is over.
+const PAUSED: Duration = Duration::from_millis(5);
+
 /// After this many successes a client of [`Sticky::Half`] tries the next node.
 const SPREAD: u64 = 50;
 
@@ -77,18 +80,21 @@ impl<'s> Client<'s> {
         sum.add(self.tally);
     }
 
-    /// Sleeps until `due`, and returns false if the load stops. Stopping wakes the client: a
-    /// thousand clients that check periodically would slow down other threads.
+    /// Sleeps until `due` and during a pause, and returns false if the load stops. Stopping wakes
+    /// the client: a thousand clients that check periodically would slow down other threads.
     fn wait_until(&self, due: Duration) -> bool {
         loop {
             if self.shared.stop.load(Ordering::Relaxed) {
                 return false;
             }
             let left = due.saturating_sub(now());
-            if left.is_zero() {
+            if !left.is_zero() {
+                park_timeout(left);
+            } else if self.shared.plan.gate.is_closed() {
+                park_timeout(PAUSED);
+            } else {
                 return true;
             }
-            park_timeout(left);
         }
     }
 

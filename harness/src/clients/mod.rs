@@ -10,18 +10,22 @@
 //! load      starts and stops the threads
 //! client    one client: its rate, its operations, its process numbers
 //! counts    counts the results of operations
+//! gate      pauses the clients and the probe
 //! layer     sessions that change or observe calls; large values
 //! replicas  compares the data of all nodes at the end
 //! writer    streams history.jsonl
 //! readback  reads everything at the end
+//! barrier   does that again through nodes that have caught up, if reads may be stale
 //! probe     checks continuously whether writes succeed, independently of the load
 //! baseline  how often the undisturbed system accepts a write, and the resulting limit
 //! window    periods in which no write succeeded
 //! ```
 
+mod barrier;
 mod baseline;
 mod client;
 mod counts;
+mod gate;
 mod layer;
 mod load;
 mod plan;
@@ -33,8 +37,10 @@ pub(crate) mod store;
 mod window;
 mod writer;
 
+pub use barrier::Barrier;
 pub use baseline::{Baseline, FLOOR, Limit, LimitFrom};
 pub use counts::Counts;
+pub use gate::{Closed, Gate, Pauses};
 pub use layer::{layered, padded};
 pub use load::{Load, Plan, Sessions, Sticky, Stopped};
 pub use probe::{Availability, Probe, Successes};

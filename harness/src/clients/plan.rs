@@ -1,6 +1,7 @@
 //! What the clients of a load do, and the state that they share.
 
 use super::counts::Tally;
+use super::gate::Gate;
 use super::writer::Recorder;
 use crate::Result;
 use crate::history::Function;
@@ -48,6 +49,8 @@ pub struct Plan {
     pub netns: Option<PathBuf>,
     /// The nodes' names.
     pub nodes: Vec<String>,
+    /// Pauses the clients.
+    pub gate: Gate,
 }
 
 /// Which clients stay with their node after a failure.

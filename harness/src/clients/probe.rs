@@ -7,18 +7,23 @@
 //! needs more than 50 ms per write, the interval is that time. A node with unanswered writes gets
 //! fewer writes, because otherwise a busy host would have no time for anything else.
 //!
+//! Acknowledged writes of clients count, too. No write is sent during a pause of the load, so a
+//! pause is no outage.
+//!
 //! One thread keeps the schedule and gives each write to a free worker. In the open loop it starts
 //! a new worker if none is free. Normally one worker per node is enough. Each worker has its own
 //! connection.
 
 use super::baseline::{Baseline, Limit};
+use super::gate::{Gate, Pauses};
+use super::layer::layered;
 use super::plan::{Sessions, nanos};
 use super::window::{Sample, Window, is_steady, windows};
 use crate::clock::now;
 use crate::error::Context;
 use crate::netns::enter;
 use crate::number::{to_u32, to_usize};
-use crate::system::{Request, Response, Session};
+use crate::system::{Extra, Request, Response, Session};
 use crate::{Error, Result};
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use hdrhistogram::Histogram;
@@ -35,6 +40,9 @@ const EVERY: Duration = Duration::from_millis(50);
 /// The time limit of a write. It is the default time limit of clients, so that a slow system does
 /// not look like a dead one.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// The longest time limit of [`Probe::allow_latency`]. The end of a run may have to wait that long.
+const LONG_MAX: Duration = Duration::from_secs(10);
 
 /// The limit of workers per node. If no write is answered, six wait for their responses at a time,
 /// and six more may exceed their time limit before a write is skipped.
@@ -62,7 +70,10 @@ pub struct Availability {
     pub limit: Limit,
     /// Periods in which no node acknowledged a write, if they are longer than [`Limit::reported`].
     pub unavailable: Vec<Window>,
-    /// Every write, in the order of sending.
+    /// When no write was sent, because the load was paused.
+    #[serde(skip)]
+    pub pauses: Pauses,
+    /// Every write of the probe and some of the clients, in the order of sending.
     #[serde(skip)]
     pub samples: Vec<Sample>,
 }
@@ -74,6 +85,7 @@ pub struct Probe {
     pace: Arc<Pace>,
     seen: Arc<Mutex<Seen>>,
     timer: Option<JoinHandle<()>>,
+    epoch: Duration,
 }
 
 /// The acknowledged writes of a probe.
@@ -81,15 +93,23 @@ pub struct Probe {
 pub struct Successes(Arc<Mutex<Seen>>);
 
 impl Successes {
-    /// As [`Probe::first_success_since`].
+    /// Whether a write that was sent at `t` or later was acknowledged. That of a client counts only
+    /// if the probe would have given it up, so that steps take as long under any load.
     #[must_use]
-    pub fn first_since(&self, t: u64) -> Option<u64> {
+    pub fn any_since(&self, t: u64) -> bool {
         let seen = lock(&self.0);
-        // Samples are sorted by the time they ended, except for small differences between threads.
-        let slack = nanos(ANSWER_MAX);
-        let late = seen.samples.iter().rev().take_while(|s| s.known.saturating_add(slack) >= t);
-        late.filter(|s| s.ok && s.sent >= t).map(|s| s.known).min()
+        let is_slow = |sample: &Sample| sample.known - sample.sent > nanos(ANSWER_MAX);
+        acknowledged(&seen.samples, t).next().is_some()
+            || acknowledged(&seen.of_clients, t).any(is_slow)
     }
+}
+
+/// The acknowledged writes that were sent at `t` or later.
+fn acknowledged(samples: &[Sample], t: u64) -> impl Iterator<Item = &Sample> {
+    // Samples are sorted by the time they ended, except for small differences between threads.
+    let slack = nanos(ANSWER_MAX);
+    let late = samples.iter().rev().take_while(move |s| s.known.saturating_add(slack) >= t);
+    late.filter(move |s| s.ok && s.sent >= t)
 }
 
 /// The schedule of writes.
@@ -99,11 +119,20 @@ struct Pace {
     is_open: AtomicBool,
     /// The interval between two writes to one node, in ns.
     every: AtomicU64,
+    /// The time limit of one write at a time to each node, in ns.
+    long: AtomicU64,
+    gate: Gate,
 }
 
 #[derive(Debug)]
 struct Seen {
     samples: Vec<Sample>,
+    /// Acknowledged writes of clients, at most one for each node in [`EVERY`].
+    of_clients: Vec<Sample>,
+    /// The shortest time that an acknowledged write of the probe took, in ns.
+    fastest: Option<u64>,
+    /// The median before the faults, without starved time; at least [`EVERY`].
+    usual: u64,
     late_us: Histogram<u64>,
     unsent: u64,
 }
@@ -112,6 +141,8 @@ struct Seen {
 struct Job {
     due: Duration,
     value: u64,
+    /// Its time limit, unless another write to its node has that one.
+    long: Duration,
 }
 
 impl Probe {
@@ -121,15 +152,24 @@ impl Probe {
         sessions: &Sessions,
         netns: Option<&Path>,
         epoch: Duration,
+        gate: Gate,
     ) -> Result<Self> {
         let late_us = Histogram::new(3).context(|| "the probe's histogram".into())?;
-        let seen = Seen { samples: Vec::new(), late_us, unsent: 0 };
+        let seen = Seen {
+            samples: Vec::new(),
+            of_clients: Vec::new(),
+            fastest: None,
+            usual: nanos(EVERY),
+            late_us,
+            unsent: 0,
+        };
         let seen = Arc::new(Mutex::new(seen));
         let node = |node| Node::new(node, sessions, netns, &seen, epoch);
         let mut nodes: Vec<Node> = (0..nodes).map(node).collect::<Result<_>>()?;
         let stop = Arc::new(AtomicBool::new(false));
         let every = AtomicU64::new(nanos(EVERY));
-        let pace = Arc::new(Pace { is_open: AtomicBool::new(false), every });
+        let long = AtomicU64::new(nanos(ANSWER_MAX));
+        let pace = Arc::new(Pace { is_open: AtomicBool::new(false), every, long, gate });
         let (stopped, paced) = (Arc::clone(&stop), Arc::clone(&pace));
         let timer = Builder::new().name("probe".into()).stack_size(STACK);
         let timer = timer.spawn(move || {
@@ -139,22 +179,61 @@ impl Probe {
             }
         });
         let timer = Some(timer.context(|| "the probe's thread".into())?);
-        Ok(Self { stop, pace, seen, timer })
+        Ok(Self { stop, pace, seen, timer, epoch })
+    }
+
+    /// The key that is written through a node. Its values are rising numbers.
+    #[must_use]
+    pub fn key(node: usize) -> String {
+        format!("probe/{node}")
+    }
+
+    /// Lets one write at a time to each node take this much longer, so that slow commits are seen.
+    pub fn allow_latency(&self, latency: Duration) {
+        self.pace.long.store(nanos((ANSWER_MAX + latency).min(LONG_MAX)), Ordering::Relaxed);
+    }
+
+    /// The same sessions, whose acknowledged writes count like those of the probe.
+    #[must_use]
+    pub fn observe(&self, sessions: &Sessions) -> Sessions {
+        let (seen, epoch) = (Arc::clone(&self.seen), self.epoch);
+        layered(sessions, move |node, request, call| {
+            let t = || nanos(now().saturating_sub(epoch));
+            let sent = t();
+            let response = call(request)?;
+            if is_commit(request, &response) {
+                let (known, mut seen) = (t(), lock(&seen));
+                let all = &mut seen.of_clients;
+                let mut recent = all.iter().rev().take_while(|it| it.known + nanos(EVERY) > known);
+                if recent.all(|it| it.node != node) && all.len() < SAMPLES_MAX {
+                    all.push(Sample { sent, known, node, ok: true });
+                }
+            }
+            Ok(response)
+        })
+    }
+
+    /// The pauses of the load so far.
+    #[must_use]
+    pub fn pauses(&self) -> Pauses {
+        self.pace.gate.pauses(self.epoch)
     }
 
     /// Switches to the open loop when the faults begin: from now on, no write waits for the
     /// response to another one. `starved` returns how long the host was starved during a time span.
     pub fn faults_begin(&self, starved: impl Fn(u64, u64) -> u64) {
-        let answered = |sample: &&Sample| sample.ok;
-        let took = |sample: &Sample| {
-            let Sample { sent, known, .. } = *sample;
-            known.saturating_sub(sent).saturating_sub(starved(sent, known))
+        let mut seen = lock(&self.seen);
+        let median = |took: &dyn Fn(&Sample) -> u64| {
+            let mut all: Vec<u64> = seen.samples.iter().filter(|it| it.ok).map(took).collect();
+            all.sort_unstable();
+            all.get(all.len() / 2).copied().unwrap_or_default()
         };
-        let mut took: Vec<u64> =
-            lock(&self.seen).samples.iter().filter(answered).map(took).collect();
-        took.sort_unstable();
-        let usual = took.get(took.len() / 2).copied().unwrap_or_default();
-        self.pace.every.store(usual.max(nanos(EVERY)), Ordering::Relaxed);
+        let took = |it: &Sample| it.known.saturating_sub(it.sent);
+        let usual = median(&|it| took(it).saturating_sub(starved(it.sent, it.known)));
+        // The system may have been slow without the starvation, and more writes would pile up.
+        let every = median(&took).min(3 * usual).max(nanos(EVERY));
+        seen.usual = usual.max(nanos(EVERY));
+        self.pace.every.store(every, Ordering::Relaxed);
         self.pace.is_open.store(true, Ordering::Relaxed);
     }
 
@@ -162,7 +241,11 @@ impl Probe {
     /// Times are in nanoseconds of the run's clock.
     #[must_use]
     pub fn first_success_since(&self, t: u64) -> Option<u64> {
-        self.successes().first_since(t)
+        let seen = lock(&self.seen);
+        acknowledged(&seen.samples, t)
+            .chain(acknowledged(&seen.of_clients, t))
+            .map(|it| it.known)
+            .min()
     }
 
     /// Its acknowledged writes, for other threads.
@@ -175,9 +258,10 @@ impl Probe {
     /// sent at `since` or later.
     #[must_use]
     pub fn is_steady(&self, from: u64, since: u64) -> bool {
-        let pause = nanos(ANSWER_MAX).max(5 * self.pace.every.load(Ordering::Relaxed));
-        let recent = from.max(since.saturating_sub(3 * pause));
         let seen = lock(&self.seen);
+        let usual = self.pace.every.load(Ordering::Relaxed).max(seen.fastest.unwrap_or_default());
+        let pause = nanos(ANSWER_MAX).max(5 * usual);
+        let recent = from.max(since.saturating_sub(3 * pause));
         let late = seen.samples.iter().rev().take_while(|sample| sample.known >= recent);
         is_steady(late.filter(|it| it.ok && it.sent >= from).copied().collect(), since, pause)
     }
@@ -201,15 +285,28 @@ impl Probe {
         self.join();
         let mut seen = lock(&self.seen);
         let mut samples = std::mem::take(&mut seen.samples);
+        let limit = Limit::new(Baseline::of(&samples, undisturbed, starved), seen.usual, scenario);
+        let tried = samples.len() as u64;
+        let succeeded = samples.iter().filter(|sample| sample.ok).count() as u64;
+        samples.append(&mut seen.of_clients);
         samples.sort_by_key(|sample| (sample.sent, sample.node));
-        let every = self.pace.every.load(Ordering::Relaxed);
-        let limit = Limit::new(Baseline::of(&samples, undisturbed, starved), every, scenario);
+        let pauses = self.pauses();
+        let unpaused = windows(&samples, limit.reported()).into_iter().flat_map(|whole| {
+            let parts = pauses.outside(whole.from, whole.to).map(move |(from, to)| Window {
+                from,
+                to,
+                ..whole
+            });
+            parts.filter(move |part| *part == whole || part.to - part.from > limit.reported())
+        });
+        let unavailable = unpaused.collect();
         Availability {
-            tried: samples.len() as u64,
-            succeeded: samples.iter().filter(|sample| sample.ok).count() as u64,
+            tried,
+            succeeded,
             unsent: seen.unsent,
             late_p99_us: seen.late_us.value_at_quantile(0.99),
-            unavailable: windows(&samples, limit.reported()),
+            unavailable,
+            pauses,
             limit,
             samples,
         }
@@ -230,6 +327,16 @@ impl Drop for Probe {
     }
 }
 
+/// Whether a response proves a commit. A removal does not: its key may have been absent.
+fn is_commit(request: &Request, response: &Response) -> bool {
+    let writes = match request {
+        Request::Write { .. } | Request::Cas { .. } | Request::Create { .. } => true,
+        Request::Extra(Extra::Txn | Extra::Enqueue, _) => !request.only_reads(),
+        _ => false,
+    };
+    writes && *response != Response::Refused
+}
+
 fn lock(seen: &Mutex<Seen>) -> std::sync::MutexGuard<'_, Seen> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -246,10 +353,11 @@ fn keep_time(nodes: &mut [Node], pace: &Pace, stop: &AtomicBool) {
         }
         let turn = to_usize(value % u64::from(turns));
         let every = Duration::from_nanos(pace.every.load(Ordering::Relaxed));
-        if let Some(node) = nodes.get_mut(turn) {
+        if let Some(node) = nodes.get_mut(turn).filter(|_| !pace.gate.is_closed()) {
             // If this thread was delayed, the missed writes are not sent later in a burst.
             let missed = now().saturating_sub(due) >= every;
-            let job = Job { due, value };
+            let long = Duration::from_nanos(pace.long.load(Ordering::Relaxed));
+            let job = Job { due, value, long };
             if pace.is_open.load(Ordering::Relaxed) {
                 node.send(job, missed);
             } else if !missed {
@@ -269,6 +377,8 @@ struct Node {
     workers: Vec<JoinHandle<()>>,
     /// The number of unanswered writes.
     owed: Arc<AtomicUsize>,
+    /// Whether one of them has the long time limit.
+    has_long: Arc<AtomicBool>,
     /// The number of turns in a row that were skipped because of unanswered writes.
     skipped: usize,
     sessions: Sessions,
@@ -293,6 +403,7 @@ impl Node {
             todo,
             workers: Vec::new(),
             owed: Arc::default(),
+            has_long: Arc::default(),
             skipped: 0,
             sessions: Arc::clone(sessions),
             netns: netns.map(Path::to_owned),
@@ -336,6 +447,7 @@ impl Node {
             sessions: Arc::clone(&self.sessions),
             session: None,
             owed: Arc::clone(&self.owed),
+            has_long: Arc::clone(&self.has_long),
             seen: Arc::clone(&self.seen),
             epoch: self.epoch,
         };
@@ -367,6 +479,7 @@ struct Worker {
     node: usize,
     sessions: Sessions,
     session: Option<Box<dyn Session>>,
+    has_long: Arc<AtomicBool>,
     owed: Arc<AtomicUsize>,
     seen: Arc<Mutex<Seen>>,
     epoch: Duration,
@@ -379,10 +492,14 @@ impl Worker {
         if self.session.is_none() {
             self.session = (self.sessions)(node).ok();
         }
-        let key = format!("probe/{node}");
+        let is_long = !self.has_long.swap(true, Ordering::Relaxed);
+        let (key, limit) = (Probe::key(node), if is_long { job.long } else { ANSWER_MAX });
         let request = Request::Write { key, value: job.value.to_string() };
         let sent = now();
-        let answer = self.session.as_mut().map(|session| session.call(&request, ANSWER_MAX));
+        let answer = self.session.as_mut().map(|session| session.call(&request, limit));
+        if is_long {
+            self.has_long.store(false, Ordering::Relaxed);
+        }
         let ok = matches!(answer, Some(Ok(Response::Done)));
         let sample = Sample { sent: t(sent), known: t(now()), node, ok };
         self.owed.fetch_sub(1, Ordering::Relaxed);
@@ -392,6 +509,8 @@ impl Worker {
         let late = sent.saturating_sub(job.due).as_micros();
         let mut seen = lock(&self.seen);
         let _ = seen.late_us.record(u64::try_from(late).unwrap_or(u64::MAX));
+        let took = ok.then(|| sample.known - sample.sent);
+        seen.fastest = seen.fastest.into_iter().chain(took).min();
         if seen.samples.len() < SAMPLES_MAX {
             seen.samples.push(sample);
         }

@@ -6,13 +6,14 @@ use crate::clock::{Deadline, interrupted, now, pause};
 use crate::error::Context;
 use crate::history::{Event, Kind};
 use crate::netns::enter;
+use crate::system::Promise;
 use crate::workloads::{Call, Keys, Workload};
 use crate::{Error, Result};
 use std::path::Path;
 use std::time::Duration;
 
 /// The time limit of one read, if the timeout of the load is shorter.
-const READ_TIMEOUT_MIN: Duration = Duration::from_secs(2);
+pub(super) const READ_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
 /// The pause after all nodes have failed to answer a read.
 const STEP: Duration = Duration::from_millis(50);
@@ -31,7 +32,7 @@ pub struct From<'a> {
 }
 
 /// Reads every key that was ever used, through each node in turn. A read that is not answered is
-/// repeated through the next node. Returns the number of reads that were answered, or an error if
+/// repeated through the next node. Returns whether a response was marked as stale, or an error if
 /// some were not answered within `limit`.
 pub fn read_back(
     workload: &'static dyn Workload,
@@ -41,28 +42,36 @@ pub fn read_back(
     from: From<'_>,
     process: u64,
     limit: Duration,
-) -> Result<u64> {
+) -> Result<bool> {
     let calls = workload.final_calls(keys);
     let (total, deadline) = (calls.len(), Deadline::after(limit));
     let read = || {
         from.netns.map_or(Ok(()), enter)?;
-        let mut reader =
-            Reader { workload, sessions, recorder, from, deadline, process, open: Vec::new() };
+        let mut reader = Reader {
+            workload,
+            sessions,
+            recorder,
+            from,
+            deadline,
+            process,
+            open: Vec::new(),
+            was_stale: false,
+        };
         let mut answered = 0;
         for (i, call) in calls.iter().enumerate() {
             answered += u64::from(reader.until_answered(call, i)?);
         }
-        Ok::<_, crate::Error>(answered)
+        Ok::<_, crate::Error>((answered, reader.was_stale))
     };
     // Uses its own thread, because a thread cannot leave the namespace that it enters.
-    let answered = std::thread::scope(|scope| scope.spawn(read).join())
+    let (answered, was_stale) = std::thread::scope(|scope| scope.spawn(read).join())
         .map_err(|_| Error::new("the final reads panicked"))??;
     if answered < total as u64 {
         return Err(Error::new(format!(
             "only {answered} of {total} final reads were answered within {limit:?}"
         )));
     }
-    Ok(answered)
+    Ok(was_stale)
 }
 
 struct Reader<'a> {
@@ -73,6 +82,7 @@ struct Reader<'a> {
     deadline: Deadline,
     process: u64,
     open: Vec<Option<Box<dyn crate::system::Session>>>,
+    was_stale: bool,
 }
 
 impl Reader<'_> {
@@ -121,6 +131,7 @@ impl Reader<'_> {
         let limit = self.from.timeout.max(READ_TIMEOUT_MIN).min(self.deadline.left());
         let outcome = self.workload.perform(session, call, limit);
         let answered = outcome.kind == Kind::Ok;
+        self.was_stale |= outcome.promise == Some(Promise::Stale);
         let end = Event {
             t: stamp(),
             kind: outcome.kind,

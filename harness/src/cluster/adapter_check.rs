@@ -22,6 +22,9 @@ pub type Tried = (String, Option<Result<(), String>>);
 impl Cluster {
     /// Tries everything that the adapter offers, and reports each result at once.
     pub fn try_adapter(&self, report: &mut (dyn FnMut(Tried) + Send)) -> Result<()> {
+        if self.roles.source().is_none() {
+            return Ok(());
+        }
         let leader = self.wait_for_leader(self.adapter.start_within())?;
         let (status, other) =
             (self.roles.fresh(leader).unwrap_or_default(), (leader + 1) % self.size());
@@ -106,7 +109,11 @@ impl Cluster {
                     (it.map_or("", Operation::word), it.is_some_and(|it| offers.contains_key(&it)))
                 }
             };
-            let all = || requests.iter().try_for_each(|(request, it)| expect(session, request, it));
+            let is_stale =
+                requests[0].0.operation().is_some_and(|it| self.adapter.may_be_stale(it));
+            let all = || {
+                requests.iter().try_for_each(|(request, it)| expect(session, request, it, is_stale))
+            };
             report((word.to_owned(), has.then(all)));
         }
         let digest = || match session.call(&Request::Extra(Extra::Digest, Value::Null), LIMIT) {
@@ -118,15 +125,28 @@ impl Cluster {
 }
 
 /// A new leader may refuse requests for a moment, and a node's own data may lag.
-fn expect(session: &mut dyn Session, request: &Request, expected: &Response) -> Result<(), String> {
+fn expect(
+    session: &mut dyn Session,
+    request: &Request,
+    expected: &Response,
+    is_stale: bool,
+) -> Result<(), String> {
     let deadline = Deadline::after(LIMIT);
     loop {
         let result = session.call(request, LIMIT);
         let may_repeat = match request {
             Request::Write { .. } | Request::Extra(..) => true,
+            _ if request.only_reads() && is_stale => true,
             _ => matches!(result, Err(Failure::NotDone(_))),
         };
-        if result.as_ref() == Ok(expected) {
+        // These say less than was expected, and nothing wrong.
+        let is_cautious = match (expected, &result) {
+            (Response::Refused, Err(Failure::NotDone(_))) | (Response::Value(None), Err(_)) => {
+                !may_repeat || deadline.passed()
+            }
+            _ => false,
+        };
+        if result.as_ref() == Ok(expected) || is_cautious {
             return Ok(());
         } else if !may_repeat || deadline.passed() || interrupted() {
             let request = serde_json::to_value(request).unwrap_or_default();

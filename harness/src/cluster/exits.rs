@@ -74,6 +74,7 @@ type OnChange = Box<dyn Fn(&Change) + Send>;
 pub(super) struct Deaths {
     pub(super) epoll: Epoll,
     inner: Mutex<Inner>,
+    starts: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -89,7 +90,7 @@ impl Deaths {
     pub(super) fn new() -> Result<Arc<Self>> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC);
         let epoll = epoll.context(|| "waiting for processes to end".into())?;
-        Ok(Arc::new(Self { epoll, inner: Mutex::default() }))
+        Ok(Arc::new(Self { epoll, inner: Mutex::default(), starts: Mutex::default() }))
     }
 
     /// Watches the process of a node until its pidfd is closed.
@@ -113,6 +114,12 @@ impl Deaths {
         if let Some(notify) = &self.inner().on_start {
             notify(start);
         }
+    }
+
+    /// Keeps other nodes from starting, if a callback has to see each process before the next.
+    pub(super) fn start_alone(&self) -> Option<MutexGuard<'_, ()>> {
+        let has_callback = self.inner().on_spawn.is_some();
+        has_callback.then(|| self.starts.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Reports the process of a node that runs this binary, or is about to.

@@ -10,6 +10,7 @@ use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
 use raftq_common::process::Stat;
 use raftq_core::rules::host_faults::{Activation, Request};
+use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -22,29 +23,37 @@ use std::time::Duration;
 /// How long a node may take to end after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
+/// All that can be done to a node, on any host, whether or not raftq has started it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum NodeAction {
+    /// Starts it with the data that it has.
+    Start(Joining),
+    /// Sends SIGKILL to all its processes.
+    Kill,
+    /// Sends SIGTERM, and SIGKILL if it does not end in time.
+    Stop,
+    /// Sends SIGSTOP.
+    Pause,
+    /// Sends SIGCONT.
+    Resume,
+    /// Removes its data.
+    Wipe,
+    /// Begins a fault of its host.
+    Inject(Activation),
+    /// Ends the fault of this rule.
+    End(String),
+}
+
 /// Runs the processes of one node.
 pub trait Machine: Debug + Send {
     /// The path of the node's program.
     fn path(&self, joining: &Joining) -> Result<PathBuf>;
     /// The node's program, with its version.
     fn program(&self) -> Result<Program>;
-    /// Starts the node. Its output goes to a file of this host.
-    fn start(&mut self, joining: &Joining, output: PathBuf) -> Result<()>;
-    /// Sends SIGKILL to all its processes. Returns when they have ended.
-    fn kill(&mut self) -> Result<()>;
-    /// Sends SIGTERM, and SIGKILL if the node does not end in time. Returns a message if SIGKILL
-    /// was necessary.
-    fn stop(&mut self) -> Result<Option<String>>;
-    /// Stops all its processes by SIGSTOP. Returns when they have stopped.
-    fn pause(&mut self) -> Result<()>;
-    /// Resumes them.
-    fn resume(&mut self) -> Result<()>;
-    /// Removes its data.
-    fn wipe(&mut self) -> Result<()>;
-    /// Begins a fault of the host. Returns a remark on it.
-    fn inject(&mut self, fault: &Activation) -> Result<Option<String>>;
-    /// Ends the fault of this rule. Returns a remark on it.
-    fn end(&mut self, rule: &str) -> Result<Option<String>>;
+    /// Sets the file of this host that gets the node's output from its next start on.
+    fn log_to(&mut self, _output: PathBuf) {}
+    /// Acts on the node. Returns when that has taken effect, maybe with a remark.
+    fn act(&mut self, action: &NodeAction) -> Result<Option<String>>;
     /// The exit status, if the node has ended by itself since its last start. That is also known
     /// after a `kill` or `stop` that came too late.
     fn ended(&mut self) -> Option<String>;
@@ -64,6 +73,7 @@ pub struct LocalNode {
     adapter: Adapter,
     places: Vec<NodePlace>,
     node: usize,
+    output: PathBuf,
     family: Option<ProcessTree>,
     /// How it has exited by itself.
     exit: Option<String>,
@@ -80,6 +90,7 @@ impl LocalNode {
             adapter: adapter.clone(),
             places: places.to_vec(),
             node,
+            output: "/dev/null".into(),
             family: None,
             exit: None,
             helper: None,
@@ -129,24 +140,8 @@ impl LocalNode {
         }
         self.ask(&Request::Write(files)).map(drop)
     }
-}
 
-impl Drop for LocalNode {
-    fn drop(&mut self) {
-        let _ = self.kill();
-    }
-}
-
-impl Machine for LocalNode {
-    fn path(&self, joining: &Joining) -> Result<PathBuf> {
-        Ok(self.adapter.launch(&self.places, self.node, joining)?.program)
-    }
-
-    fn program(&self) -> Result<Program> {
-        self.adapter.program(&self.places)
-    }
-
-    fn start(&mut self, joining: &Joining, output: PathBuf) -> Result<()> {
+    fn start(&mut self, joining: &Joining) -> Result<()> {
         let NodePlace { name, netns, .. } = self.places[self.node].clone();
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
         self.write(launch.files).context(|| name.clone())?;
@@ -163,8 +158,8 @@ impl Machine for LocalNode {
             args,
             env: launch.env,
             netns,
-            stdout: output.clone(),
-            stderr: output,
+            stdout: self.output.clone(),
+            stderr: self.output.clone(),
             ended_by: Signal::SIGKILL,
         };
         self.exit = None;
@@ -200,14 +195,6 @@ impl Machine for LocalNode {
             .then(|| format!("it was still running {STOP_MAX:?} after SIGTERM, and was killed")))
     }
 
-    fn pause(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), ProcessTree::pause)
-    }
-
-    fn resume(&mut self) -> Result<()> {
-        self.family.as_ref().map_or(Ok(()), ProcessTree::resume)
-    }
-
     fn wipe(&mut self) -> Result<()> {
         let NodePlace { name, data, .. } = &self.places[self.node];
         // A disk of its own is formatted at the next start.
@@ -222,6 +209,43 @@ impl Machine for LocalNode {
             _ => Ok(()),
         }
     }
+}
+
+impl Drop for LocalNode {
+    fn drop(&mut self) {
+        let _ = self.kill();
+    }
+}
+
+impl Machine for LocalNode {
+    fn path(&self, joining: &Joining) -> Result<PathBuf> {
+        Ok(self.adapter.launch(&self.places, self.node, joining)?.program)
+    }
+
+    fn program(&self) -> Result<Program> {
+        self.adapter.program(&self.places)
+    }
+
+    fn log_to(&mut self, output: PathBuf) {
+        self.output = output;
+    }
+
+    fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {
+        match action {
+            NodeAction::Start(joining) => self.start(joining)?,
+            NodeAction::Kill => self.kill()?,
+            NodeAction::Stop => return self.stop(),
+            NodeAction::Pause => self.family.iter().try_for_each(ProcessTree::pause)?,
+            NodeAction::Resume => self.family.iter().try_for_each(ProcessTree::resume)?,
+            NodeAction::Wipe => self.wipe()?,
+            NodeAction::Inject(fault) => {
+                self.ask(&Request::Adopt(self.pids()))?;
+                return self.ask(&Request::Inject(fault.clone()));
+            }
+            NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
+        }
+        Ok(None)
+    }
 
     fn ended(&mut self) -> Option<String> {
         if self.exit.is_none() {
@@ -230,15 +254,6 @@ impl Machine for LocalNode {
                 Some(self.release().map_or(status.to_string(), |it| format!("{status}, {it}")));
         }
         self.exit.clone()
-    }
-
-    fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(&Request::Adopt(self.pids()))?;
-        self.ask(&Request::Inject(fault.clone()))
-    }
-
-    fn end(&mut self, rule: &str) -> Result<Option<String>> {
-        self.ask(&Request::End(rule.to_owned()))
     }
 
     fn pids(&self) -> Vec<u32> {

@@ -10,6 +10,7 @@ use crate::clock::{Deadline, pause, wait_for};
 use crate::error::Context as _;
 use crate::system::{Failure, Response};
 use crate::{Error, Result};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The time limit of a change, including all attempts.
@@ -31,7 +32,16 @@ impl Cluster {
     /// Whether node `i` belongs to the cluster.
     #[must_use]
     pub fn is_member(&self, i: usize) -> bool {
-        self.node(i).member
+        self.membership[i].load(Ordering::SeqCst)
+    }
+
+    fn set_member(&self, i: usize, is_member: bool) {
+        self.membership[i].store(is_member, Ordering::SeqCst);
+    }
+
+    fn leave(&self, i: usize) -> Result<Option<String>> {
+        self.set_member(i, false);
+        self.node(i).leave()
     }
 
     /// The members of the cluster, in order.
@@ -46,15 +56,8 @@ impl Cluster {
         }
         // From now on, the process may end by itself.
         self.node(i).leaving = true;
-        let removed = self.administer(Admin::Remove, i);
-        let mut node = self.node(i);
-        match removed {
-            Ok(()) => node.leave(),
-            Err(error) => {
-                node.leaving = false;
-                Err(error)
-            }
-        }
+        self.administer(Admin::Remove, i).inspect_err(|_| self.node(i).leaving = false)?;
+        self.leave(i)
     }
 
     /// Adds a node that is not a member. It is started without data. Returns when all nodes follow
@@ -72,9 +75,8 @@ impl Cluster {
         let has_started = std::cell::Cell::new(false);
         let mut start = || {
             if !has_started.replace(true) {
-                let mut node = self.node(i);
-                (node.member, node.joined) = (true, true);
-                drop(node);
+                self.node(i).joined = true;
+                self.set_member(i, true);
                 self.restart(i)?;
             }
             Ok(())
@@ -86,8 +88,8 @@ impl Cluster {
             self.administer(call, i)
         };
         if let Err(error) = added {
-            let mut node = self.node(i);
-            (node.member, node.leaving) = (false, has_started.get());
+            self.node(i).leaving = has_started.get();
+            self.set_member(i, false);
             return Err(error);
         }
         self.node(i).note("added to the cluster")?;
@@ -134,7 +136,13 @@ impl Cluster {
 
     /// Makes a call about node `target` once, at the node `asked`, and describes its result. A
     /// removal may take effect at any later time, so [`Cluster::restore_members`] has to follow.
-    pub fn request(&self, what: Admin, target: usize, asked: usize) -> Result<String> {
+    /// The inner error says that the call has certainly had no effect.
+    pub fn request(
+        &self,
+        what: Admin,
+        target: usize,
+        asked: usize,
+    ) -> Result<Result<String, String>> {
         let call = format!("{} was asked for `{what}` of {}", self.name(asked), self.name(target));
         if what == Admin::Remove {
             let stays = |i: &usize| *i != target && !self.node(*i).leaving;
@@ -142,7 +150,8 @@ impl Cluster {
             // A leader without a majority may be asked for anything, but this one may succeed.
             let is_able = members.iter().any(|i| self.node(*i).was_removed);
             if members.iter().filter(|i| stays(i)).count() <= usize::from(is_able) {
-                return Ok(format!("{} is not removed: too few would be left", self.name(target)));
+                let name = self.name(target);
+                return Ok(Err(format!("{name} is not removed: too few would be left")));
             }
             self.node(target).leaving = true;
         }
@@ -150,13 +159,13 @@ impl Cluster {
         let subject = Subject { asked, target, member: member.as_deref() };
         let ask = || self.adapter.administer(what, &self.places, subject, REQUEST_MAX);
         Ok(match self.net.clients().inside(ask)?.context(|| call.clone())? {
-            Ok(Response::Refused) => format!("{call}: rejected"),
+            Ok(Response::Refused) => Err(format!("{call}: rejected")),
             Ok(_) => {
                 self.node(target).was_removed |= what == Admin::Remove;
-                format!("{call}: done")
+                Ok(format!("{call}: done"))
             }
-            Err(Failure::NotDone(why)) => format!("{call}: not done ({why})"),
-            Err(Failure::Unknown(why)) => format!("{call}: unknown ({why})"),
+            Err(Failure::NotDone(why)) => Err(format!("{call}: not done ({why})")),
+            Err(Failure::Unknown(why)) => Ok(format!("{call}: unknown ({why})")),
         })
     }
 
@@ -181,14 +190,14 @@ impl Cluster {
         all.chunks(together).try_for_each(|leaving| {
             leaving.iter().try_for_each(|&i| self.administer(Admin::Remove, i))?;
             has_settled()?;
-            leaving.iter().try_for_each(|&i| self.node(i).leave().map(drop))?;
+            leaving.iter().try_for_each(|&i| self.leave(i).map(drop))?;
             leaving.iter().try_for_each(|&i| self.add(i))
         })
     }
 
     /// Lets them run on, but does not count on them: it is unknown whether they are members.
     pub fn give_up_leaving(&self) {
-        self.leaving().into_iter().for_each(|i| self.node(i).member = false);
+        self.leaving().into_iter().for_each(|i| self.set_member(i, false));
     }
 
     /// Repeats a call about node `target` until it succeeds.

@@ -12,6 +12,7 @@
 //! expected_exits  faults that may make a correct node exit
 //! roles           queries all nodes continuously to find the leader
 //! start_errors    explains why a cluster has not come up
+//! listening       the ports at which a node listens; panics: the first one in its log
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
@@ -19,9 +20,11 @@ mod adapter_check;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
+mod listening;
 mod machine;
 mod members;
 mod node;
+mod panics;
 mod place;
 mod roles;
 mod start_errors;
@@ -39,7 +42,7 @@ use place::Net;
 use raftq_core::rules::host_faults::Activation;
 use std::fmt::Write;
 use std::fs;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -48,10 +51,10 @@ use std::time::Duration;
 pub use adapter_check::Tried;
 pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
-pub use machine::{LocalNode, Machine};
+pub use machine::{LocalNode, Machine, NodeAction};
 pub use node::NodeState;
 pub use place::Topology;
-pub use roles::{Roles, View};
+pub use roles::{OnWire, Roles, View};
 
 /// The interval between checks of a condition.
 const STEP: Duration = Duration::from_millis(20);
@@ -78,6 +81,9 @@ pub struct Cluster {
     _watchman: ExitMonitor,
     nodes: Arc<Vec<Mutex<Node>>>,
     deaths: Arc<Deaths>,
+    /// Whether each node is a member, by the calls so far. A node in a slow action is locked, and
+    /// must not delay the start of another.
+    membership: Vec<AtomicBool>,
     /// Whether the nodes ran already.
     is_adopted: bool,
     given_up: AtomicBool,
@@ -100,7 +106,9 @@ impl Cluster {
     /// Creates the network, but starts no node yet. With `loads_apart` the clients of the loads get
     /// an address of their own, which needs [`Topology::Namespaces`].
     pub fn prepare(adapter: &Adapter, options: &Options, loads_apart: bool) -> Result<Self> {
-        let net = Net::new(options.topology, options.nodes + usize::from(loads_apart))?;
+        let topology =
+            if adapter.needs_localhost() { Topology::Loopback } else { options.topology };
+        let net = Net::new(topology, options.nodes + usize::from(loads_apart))?;
         let adapter = &adapter.clone().with_workdir(&options.directory.join("node-files"))?;
         let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
             Ok(Box::new(LocalNode::new(adapter, places, i)))
@@ -128,7 +136,9 @@ impl Cluster {
         let parts = (Net::elsewhere(Vec::new()), Scratch::new("rqdata")?);
         let mut cluster = Self::assemble(parts, places, machine, adapter, directory)?;
         cluster.is_adopted = true;
-        cluster.host.count_pressure();
+        let nodes = Arc::downgrade(&cluster.nodes);
+        let pids = move |i: usize| Some(nodes.upgrade()?[i].lock().ok()?.pids());
+        cluster.host.follow_nodes(cluster.nodes.len(), move |i| pids(i).unwrap_or_default())?;
         (0..cluster.size()).try_for_each(|i| cluster.node(i).adopt())?;
         Ok(cluster)
     }
@@ -140,7 +150,7 @@ impl Cluster {
         options: &Options,
     ) -> Result<Self> {
         let data = Scratch::new("rqdata")?;
-        let places = net.places(adapter.ports(), options.nodes, data.path());
+        let places = net.places(adapter, options.nodes, data.path())?;
         Self::assemble((net, data), places, machine, adapter, &options.directory)
     }
 
@@ -183,6 +193,7 @@ impl Cluster {
             _watchman: watchman,
             nodes,
             deaths,
+            membership: places.iter().map(|_| AtomicBool::new(true)).collect(),
             is_adopted: false,
             given_up,
             places,
@@ -196,7 +207,19 @@ impl Cluster {
     /// Starts every node of a prepared cluster, and waits until all of them follow one leader.
     pub fn start_nodes(&self) -> Result<()> {
         (0..self.size()).try_for_each(|i| self.restart(i))?;
-        self.wait_for_leader(self.adapter.start_within()).map(drop)
+        self.wait_until_up("the start")
+    }
+
+    /// Waits for a leader. If nothing shows one, waits until the nodes listen.
+    fn wait_until_up(&self, since: &str) -> Result<()> {
+        let is_up = || {
+            if self.roles.source().is_some() {
+                return self.followed_by_all().map(drop);
+            }
+            let is_ready = |i| self.roles.fresh(i).is_some() && self.port_mismatch(i).is_none();
+            (0..self.size()).all(is_ready).then_some(())
+        };
+        self.wait_until(self.adapter.start_within(), since, is_up)
     }
 
     /// The number of nodes.
@@ -274,8 +297,14 @@ impl Cluster {
         }
         yaml.push_str("  nodes:\n");
         for place in &self.places {
-            let at = |name| std::net::SocketAddr::new(place.address, place.ports[name]).to_string();
-            let at: Vec<_> = self.adapter.peer_ports().into_iter().map(at).collect();
+            // Many programs try IPv6 first for the name localhost.
+            let other = self.adapter.needs_localhost().then_some(Ipv6Addr::LOCALHOST.into());
+            let mut at = Vec::new();
+            for address in [place.address].into_iter().chain(other.filter(|_| has_ipv6())) {
+                let ports = self.adapter.peer_ports().into_iter().map(|name| place.ports[name]);
+                at.extend(ports.map(|port| SocketAddr::new(address, port).to_string()));
+            }
+            at.dedup();
             let netns = match &place.netns {
                 Some(path) => format!(", netns: \"{}\"", path.display()),
                 None => String::new(),
@@ -303,8 +332,8 @@ impl Cluster {
         self.node(i).pause()
     }
 
-    /// Resumes a paused node.
-    pub fn resume(&self, i: usize) -> Result<()> {
+    /// Resumes a paused node. Returns a remark on it.
+    pub fn resume(&self, i: usize) -> Result<Option<String>> {
         self.node(i).resume()
     }
 
@@ -329,10 +358,7 @@ impl Cluster {
     pub fn roll(&self, i: usize) -> Result<Option<String>> {
         let killed = self.stop(i)?;
         self.restart(i)?;
-        self.wait_until_agreed(
-            self.adapter.start_within(),
-            &format!("the start of {}", self.name(i)),
-        )?;
+        self.wait_until_up(&format!("the start of {}", self.name(i)))?;
         Ok(killed)
     }
 
@@ -447,6 +473,15 @@ impl Cluster {
     }
 
     fn wait_until_agreed(&self, limit: Duration, since: &str) -> Result<usize> {
+        self.wait_until(limit, since, || self.followed_by_all())
+    }
+
+    fn wait_until<T>(
+        &self,
+        limit: Duration,
+        since: &str,
+        done: impl Fn() -> Option<T>,
+    ) -> Result<T> {
         let (begun, deadline) = (now(), Deadline::after(limit));
         let found = wait_for("a leader that all nodes follow", limit, STEP, || {
             if self.has_given_up() {
@@ -461,14 +496,14 @@ impl Cluster {
             if let Some((i, how)) = dead {
                 return Some(Err(self.exited(i, &how)));
             }
-            self.followed_by_all().map(Ok)
+            done().map(Ok)
         });
         match found {
             Ok(found) => found,
             Err(_) if deadline.passed() => Err(Error::new(format!(
                 "{} within {limit:?} of {since}{}; the last responses of the nodes were\n{}",
                 self.what_is_missing(),
-                self.blamed_on_host(begun),
+                self.obstacle().map_or_else(|| self.blamed_on_host(begun), |it| format!(": {it}")),
                 self.last_words()
             ))),
             Err(interrupted) => Err(interrupted),
@@ -502,6 +537,7 @@ impl Cluster {
         for i in 0..self.size() {
             let tail = self.node(i).log_tail();
             let _ = writeln!(words, "  {}: {}\n{tail}", self.name(i), self.roles.last_word(i));
+            words.extend(self.first_panic(i).map(|it| format!("  {it}\n")));
         }
         words
     }
@@ -516,4 +552,8 @@ impl Cluster {
     pub fn log(&self, i: usize) -> PathBuf {
         self.node(i).log().to_owned()
     }
+}
+
+fn has_ipv6() -> bool {
+    Path::new("/proc/net/if_inet6").exists()
 }

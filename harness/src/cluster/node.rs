@@ -2,7 +2,7 @@
 
 use super::exits::{Change, ChangedTo, Death, Deaths, Start};
 use super::expected_exits::Excuses;
-use super::machine::Machine;
+use super::machine::{Machine, NodeAction};
 use crate::adapter::{Adapter, CleanLog, Joining, Program};
 use crate::clock::now;
 use crate::error::Context;
@@ -51,8 +51,6 @@ pub(super) struct Node {
     adapter: Adapter,
     /// Copies its output to the log, if there are secrets to remove.
     output: Option<CleanLog>,
-    /// Whether the node is a member of the cluster, according to the calls made so far.
-    pub(super) member: bool,
     /// Whether the node was added to a running cluster.
     pub(super) joined: bool,
     /// Whether it is started with the release to which the cluster is upgraded.
@@ -64,6 +62,11 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Its processes, if it runs on this host.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.machine.pids()
+    }
+
     pub(super) fn new(
         index: usize,
         name: &str,
@@ -86,7 +89,6 @@ impl Node {
             deaths,
             adapter,
             output: None,
-            member: true,
             joined: false,
             upgraded: false,
             leaving: false,
@@ -127,7 +129,9 @@ impl Node {
             self.output = output.context(|| format!("{}: its log", self.name))?;
         }
         let output = self.output.as_ref().map_or_else(|| self.log.clone(), CleanLog::path);
-        self.machine.start(joining, output)?;
+        self.machine.log_to(output);
+        let _alone = self.deaths.start_alone();
+        self.machine.act(&NodeAction::Start(joining.clone()))?;
         self.adapter.node_started(self.index, self.starts == 1 || wiped, joining.joined);
         for pid in self.machine.pids() {
             self.deaths.spawned(pid, &program);
@@ -141,7 +145,7 @@ impl Node {
             NodeState::Running | NodeState::Paused => {}
             other => return Err(self.cannot("be killed", &other)),
         }
-        self.machine.kill()?;
+        self.machine.act(&NodeAction::Kill)?;
         // On another host it may have exited by itself just before.
         self.state();
         self.state = NodeState::Down;
@@ -156,7 +160,7 @@ impl Node {
             NodeState::Running | NodeState::Paused => {}
             other => return Err(self.cannot("be stopped", &other)),
         }
-        let killed = self.machine.stop()?;
+        let killed = self.machine.act(&NodeAction::Stop)?;
         self.state();
         self.state = NodeState::Down;
         let how = killed.as_deref().unwrap_or("stopped");
@@ -167,22 +171,22 @@ impl Node {
 
     pub(super) fn pause(&mut self) -> Result<()> {
         match self.state() {
-            NodeState::Running => self.machine.pause()?,
+            NodeState::Running => self.machine.act(&NodeAction::Pause)?,
             other => return Err(self.cannot("be paused", &other)),
-        }
+        };
         self.state = NodeState::Paused;
         self.changed(ChangedTo::Paused, now(), "paused");
         self.note("paused")
     }
 
-    pub(super) fn resume(&mut self) -> Result<()> {
-        match self.state() {
-            NodeState::Paused => self.machine.resume()?,
+    pub(super) fn resume(&mut self) -> Result<Option<String>> {
+        let remark = match self.state() {
+            NodeState::Paused => self.machine.act(&NodeAction::Resume)?,
             other => return Err(self.cannot("be resumed", &other)),
-        }
+        };
         self.state = NodeState::Running;
         self.changed(ChangedTo::Resumed, now(), "resumed");
-        self.note("resumed")
+        self.note("resumed").map(|()| remark)
     }
 
     pub(super) fn wipe(&mut self) -> Result<()> {
@@ -190,7 +194,7 @@ impl Node {
             NodeState::Down => {}
             other => return Err(self.cannot("be wiped", &other)),
         }
-        self.machine.wipe()?;
+        self.machine.act(&NodeAction::Wipe)?;
         self.wiped = true;
         self.note("its data was removed")
     }
@@ -211,7 +215,7 @@ impl Node {
         if let HostFault::Clock(_) = fault {
             self.clock_rule = Some(rule.clone());
         }
-        let done = self.machine.inject(activation);
+        let done = self.machine.act(&NodeAction::Inject(activation.clone()));
         if let HostFault::Command(Script { undo: None, .. }) = fault {
             self.excuses.command_done(rule, now());
         }
@@ -221,7 +225,7 @@ impl Node {
     /// Ends the fault of this rule. A node that has exited because of it is started again.
     pub(super) fn end(&mut self, rule: &str, joining: &Joining) -> Result<Option<String>> {
         self.state();
-        let done = self.machine.end(rule);
+        let done = self.machine.act(&NodeAction::End(rule.to_owned()));
         let done = self.note_fault(rule, "ends", done);
         let has_died = matches!(self.state(), NodeState::Died(_));
         if self.excuses.end(rule, now()) && has_died {
@@ -235,7 +239,7 @@ impl Node {
     /// its offset, so that can happen at any time.
     pub(super) fn check_clocks(&mut self) -> Result<()> {
         let Some(rule) = self.clock_rule.clone() else { return Ok(()) };
-        self.machine.end(&rule).map(drop)
+        self.machine.act(&NodeAction::End(rule)).map(drop)
     }
 
     fn note_fault(
@@ -256,7 +260,6 @@ impl Node {
     /// Marks the node as removed from the cluster, and stops it if it still runs. In some systems a
     /// removed node ends by itself.
     pub(super) fn leave(&mut self) -> Result<Option<String>> {
-        self.member = false;
         self.note("removed from the cluster")?;
         let stopped = if self.runs() { self.stop()? } else { None };
         (self.state, self.leaving, self.was_removed) = (NodeState::Down, false, false);

@@ -1,6 +1,6 @@
 //! The namespace, address and ports of each node.
 
-use crate::adapter::NodePlace;
+use crate::adapter::{Adapter, NodePlace};
 use crate::netns::{BridgeOptions, Bridged, Namespace, Stack};
 use crate::{Error, Result};
 use std::collections::BTreeMap;
@@ -57,10 +57,10 @@ impl Net {
 
     pub(super) fn places(
         &self,
-        ports: &BTreeMap<String, u16>,
+        adapter: &Adapter,
         nodes: usize,
         data: &Path,
-    ) -> Vec<NodePlace> {
+    ) -> Result<Vec<NodePlace>> {
         let place = |i: usize| {
             let number = u8::try_from(i + 1).expect("a cluster has a few nodes");
             let (address, step) = match self.topology {
@@ -70,14 +70,14 @@ impl Net {
                 }
                 Topology::Addresses127 => (IpAddr::V4(Ipv4Addr::new(127, 0, 0, number)), 0),
             };
-            let ports = ports.iter().map(|(name, port)| (name.clone(), port + step)).collect();
+            let ports = adapter.ports_of(i, step)?;
             let name = format!("n{number}");
             let (address, data) = match &self.made {
                 Built::Elsewhere(_, places) => places[i].clone(),
                 _ => (address, data.join(&name)),
             };
             let netns = self.node(i).map(Namespace::path);
-            NodePlace { name, address, ports, data, netns, url: None }
+            Ok(NodePlace { name, address, ports, data, netns, url: None })
         };
         (0..nodes).map(place).collect()
     }
@@ -88,7 +88,8 @@ impl Net {
         for place in places {
             for (name, port) in place.ports.iter().filter(|_| place.is_ours()) {
                 let own = (place.name.as_str(), name.as_str());
-                if let Some((node, other)) = taken.insert((place.address, *port), own) {
+                let before = taken.insert((place.address, *port), own);
+                if let Some((node, other)) = before.filter(|it| it.0 != place.name) {
                     return Err(Error::new(format!(
                         "{}: its {name} port {}:{port} is in use: it is {node}'s {other} port; \
                          change node.ports in the adapter",
@@ -173,13 +174,13 @@ mod tests {
 
     #[test]
     fn two_nodes_may_share_a_port_or_an_address_but_not_both() {
-        let ports = BTreeMap::from([("peer".to_owned(), 7000)]);
+        let adapter = Adapter::load("etcd").expect("it is built in");
         let places = |hosts: [u8; 2]| {
             let hosts = hosts.map(|host| (IpAddr::from([10, 0, 0, host]), PathBuf::from("/data")));
-            Net::elsewhere(hosts.into()).places(&ports, 2, Path::new(""))
+            Net::elsewhere(hosts.into()).places(&adapter, 2, Path::new("")).expect("ports")
         };
         assert_eq!(Net::check_distinct(&places([1, 2])), Ok(()));
         let error = Net::check_distinct(&places([1, 1])).expect_err("they collide");
-        assert!(error.message.starts_with("n2: its peer port 10.0.0.1:7000"), "{error}");
+        assert!(error.message.starts_with("n2: its client port 10.0.0.1:2379"), "{error}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Cluster, NodeState};
 use crate::Error;
-use crate::adapter::NOT_DONE;
+use crate::adapter::{LeaderSource, NOT_DONE};
 
 /// The exit status of a program that completed successfully, which a node should never do.
 const SUCCESS: &str = "exit status: 0";
@@ -29,7 +29,32 @@ impl Cluster {
                  failure, it may have gone into the background: {FOREGROUND}"
             ),
         };
-        Error::new(format!("{name} exited by itself: {how}{help}; its log ends\n{tail}"))
+        let panic = self.first_panic(i).map_or(String::new(), |it| format!("\n  {it}"));
+        Error::new(format!("{name} exited by itself: {how}{help}; its log ends\n{tail}{panic}"))
+    }
+
+    /// What keeps the nodes from following one leader, as far as raftq sees it.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        let (roles, nodes) = (&self.roles, || 0..self.size());
+        let claims = nodes().filter(|i| roles.fresh(*i).is_some_and(|it| it.leads));
+        let claims: Vec<_> = claims.map(|i| self.name(i)).collect();
+        nodes().find_map(|i| self.port_mismatch(i)).or_else(|| {
+            let all_respond = nodes().all(|i| roles.fresh(i).is_some());
+            match (roles.source().filter(|_| all_respond)?, &claims[..]) {
+                (LeaderSource::Status, []) => None,
+                (_, []) if self.adapter.has_write() => {
+                    Some("no response to a write is `done` by its `answers`".into())
+                }
+                (_, [one]) if self.adapter.reports_followed() => {
+                    Some(format!("{one} leads, but `status.leader` differs between the nodes"))
+                }
+                (LeaderSource::Status, [_, _, ..]) => Some(format!(
+                    "{} all report that they lead, so `status.leads` or the system is wrong",
+                    claims.join(", ")
+                )),
+                _ => None,
+            }
+        })
     }
 
     /// What has not happened, if the nodes do not follow one leader. A node is asked for its leader
@@ -40,8 +65,22 @@ impl Cluster {
             Some((self.roles.view(i).why.split_once(NOT_DONE)?.0.to_owned(), self.name(i)))
         });
         let waiting: Vec<_> = waiting.collect();
-        let Some((what, _)) = waiting.first() else { return "no leader was found".to_owned() };
+        let Some((what, _)) = waiting.first() else { return self.no_common_leader() };
         let names: Vec<_> = waiting.iter().filter(|it| it.0 == *what).map(|it| it.1).collect();
         format!("{what} of the adapter did not succeed through {}", names.join(", "))
+    }
+
+    fn no_common_leader(&self) -> String {
+        let is_down =
+            |i: &usize| self.state(*i) == NodeState::Running && self.roles.fresh(*i).is_none();
+        let down: Vec<_> = (0..self.size()).filter(is_down).map(|i| self.name(i)).collect();
+        match self.roles.leader().filter(|_| !down.is_empty()) {
+            Some((leader, _)) => format!(
+                "all members have to be up: {} leads, but {} reported no status",
+                self.name(leader),
+                down.join(", ")
+            ),
+            None => "no leader was found".to_owned(),
+        }
     }
 }

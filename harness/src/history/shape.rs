@@ -1,6 +1,7 @@
 //! The values of histories: what a workload allows, and the types that Jepsen's histories share.
 
 use super::{Function, Kind};
+use raftq_common::keyword::Keyword;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -46,6 +47,12 @@ impl Entry<'_> {
 
 /// Reads and changes several keys at once.
 pub const TXN: Function = Function::of_workload("txn");
+
+/// Gets a new id.
+pub const GENERATE: Function = Function::of_workload("generate");
+
+/// The workload of Jepsen's bank histories, which raftq judges and does not run.
+pub const BANK: Keyword = Keyword::new("bank");
 
 /// Adds an element at the end of a queue.
 pub const ENQUEUE: Function = Function::of_workload("enqueue");

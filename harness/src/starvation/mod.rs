@@ -14,8 +14,10 @@
 //! them all, a hypervisor had taken them away, or a control group had used up its share. Whatever
 //! delays raftq's own high-priority threads delays these threads too. The kernel's own figures
 //! ([`sources`]) are recorded as well. Some kernels do not have them, and they are high on every
-//! busy host, so they count only after [`Watch::count_pressure`].
+//! busy host. Nodes in other control groups may get no CPU while these threads do, so their own
+//! waiting is measured, too ([`Watch::follow_nodes`]).
 
+mod nodes;
 mod samples;
 mod sources;
 
@@ -24,7 +26,8 @@ pub use samples::{LoadHistory, Starved};
 use crate::Result;
 use crate::clock::{now, pause};
 use crate::error::Context;
-use samples::WATCHERS;
+use nodes::NodeWaits;
+use samples::{NODES, WATCHERS};
 use sources::Sources;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -46,13 +49,16 @@ pub struct Watch {
     course: Arc<Mutex<LoadHistory>>,
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
+    /// For each node that is followed, whether it had a process and has none now.
+    exited: Arc<[AtomicBool]>,
 }
 
 impl Watch {
     /// Starts measuring.
     pub fn start() -> Result<Self> {
         let course = Arc::new(Mutex::new(LoadHistory::starting_at(now())));
-        let mut watch = Self { course, stop: Arc::default(), threads: Vec::new() };
+        let mut watch =
+            Self { course, stop: Arc::default(), threads: Vec::new(), exited: Arc::default() };
         for i in 0..WATCHERS {
             let (course, stop) = (Arc::clone(&watch.course), Arc::clone(&watch.stop));
             let thread = Builder::new().name(format!("sleeper {i}")).stack_size(STACK);
@@ -62,10 +68,27 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Counts CPU pressure as starvation, for nodes in other control groups. These may get no CPU
-    /// while the threads here wake up in time.
-    pub fn count_pressure(&self) {
+    /// Also measures how long the processes of so many nodes wait. `pids` finds those of one node.
+    /// As long as none was visible, CPU pressure counts instead.
+    pub fn follow_nodes(
+        &mut self,
+        count: usize,
+        pids: impl Fn(usize) -> Vec<u32> + Send + 'static,
+    ) -> Result<()> {
         lock(&self.course).counts_pressure = true;
+        self.exited = (0..count).map(|_| AtomicBool::new(false)).collect();
+        let (course, stop) = (Arc::clone(&self.course), Arc::clone(&self.stop));
+        let exited = Arc::clone(&self.exited);
+        let thread = Builder::new().name("node waits".into());
+        let thread = thread.spawn(move || read_nodes(&pids, &exited, &course, &stop));
+        self.threads.push(thread.context(|| "a thread that measures the nodes".into())?);
+        Ok(())
+    }
+
+    /// Whether a node that is followed has lost its processes, and has no new ones.
+    #[must_use]
+    pub fn has_exited(&self, node: usize) -> bool {
+        self.exited.get(node).is_some_and(|it| it.load(Ordering::Relaxed))
     }
 
     /// The measurements so far.
@@ -110,6 +133,30 @@ fn sleep_and_compare(i: usize, course: &Mutex<LoadHistory>, stop: &AtomicBool) {
             lock(course).read(woken, reading);
             read_at = woken + READ_EVERY;
         }
+    }
+}
+
+fn read_nodes(
+    pids: &dyn Fn(usize) -> Vec<u32>,
+    exited: &[AtomicBool],
+    course: &Mutex<LoadHistory>,
+    stop: &AtomicBool,
+) {
+    let mut nodes: Vec<_> = exited.iter().map(|_| (NodeWaits::default(), false)).collect();
+    while !stop.load(Ordering::Relaxed) {
+        let mut longest = None;
+        for (i, (node, was_seen)) in nodes.iter_mut().enumerate() {
+            let waited = node.read(|| pids(i));
+            *was_seen |= waited.is_some();
+            exited[i].store(*was_seen && waited.is_none(), Ordering::Relaxed);
+            longest = longest.max(waited);
+        }
+        if let Some(waited) = longest {
+            let (at, mut course) = (now(), lock(course));
+            course.counts_pressure = false;
+            course.woken(NODES, at.saturating_sub(waited), at);
+        }
+        pause(READ_EVERY);
     }
 }
 

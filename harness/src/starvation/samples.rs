@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The number of threads that sleep and measure how late they wake up.
 pub(super) const WATCHERS: usize = 2;
 
+/// In the place of such a thread: that of any node which has waited longest.
+pub(super) const NODES: usize = WATCHERS;
+
 /// The resolution in time.
 const SLOT: Duration = Duration::from_millis(20);
 
@@ -21,18 +24,14 @@ const SLOTS_MAX: usize = 8_640_000;
 /// is normal on a busy host. Such waits during one write add up to less than the shortest limit.
 const SLICE: Duration = Duration::from_millis(4);
 
-/// How much more time a cluster gets for each second of starvation: that second itself, and the
-/// election that it caused, in which followers first wait for a leader and then for votes.
-const EXPLAINS: u32 = 3;
-
 /// Starvation is reported from this share of the time.
 const NOTABLE: f64 = 0.1;
 
-/// One slot. It takes only eight bytes, because a run may take days.
+/// One slot. It takes only twelve bytes, because a run may take days.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Slot {
     /// For how much of the slot each thread was late, in microseconds.
-    late_us: [u16; WATCHERS],
+    late_us: [u16; NODES + 1],
     /// The highest total delay of a thread that was late in this slot, in milliseconds.
     latest_ms: u32,
 }
@@ -96,7 +95,7 @@ impl LoadHistory {
             let within = woken.min(begin + SLOT).saturating_sub(due.max(begin));
             let slot = &mut self.slots[i];
             let sum = &mut slot.late_us[watcher];
-            *sum = sum.saturating_add(to_u16(within.as_micros()));
+            *sum = sum.saturating_add(to_u16(within.as_micros())).min(to_u16(SLOT.as_micros()));
             slot.latest_ms = slot.latest_ms.max(to_u32(late.as_millis()));
         }
     }
@@ -128,7 +127,7 @@ impl LoadHistory {
         let end = (self.slot(to) + 1).min(self.slots.len());
         let slots = self.slots.get(self.slot(from)..end).unwrap_or_default();
         let late = |i: usize| slots.iter().map(|slot| u64::from(slot.late_us[i])).sum::<u64>();
-        let late = (0..WATCHERS).map(late).max().map_or(Duration::ZERO, Duration::from_micros);
+        let late = (0..=NODES).map(late).max().map_or(Duration::ZERO, Duration::from_micros);
         let latest = slots.iter().map(|slot| slot.latest_ms).max().unwrap_or_default();
         let grown = |of: fn(&Reading) -> Option<Duration>| {
             let (before, after) = (self.counter(from, of)?, self.counter(to, of)?);
@@ -167,13 +166,7 @@ impl Starved {
     /// the host. With free CPUs it might have been in time.
     #[must_use]
     pub fn explains(&self, took: u64, limit: u64) -> bool {
-        took <= limit.saturating_add(self.allowance())
-    }
-
-    /// How much more time a cluster gets on such a host, in nanoseconds.
-    #[must_use]
-    pub fn allowance(&self) -> u64 {
-        self.starved_ns.saturating_mul(u64::from(EXPLAINS))
+        took <= limit.saturating_add(self.starved_ns)
     }
 
     /// Whether the host was starved for long enough to report it.

@@ -49,7 +49,8 @@ fn a_gap_much_longer_than_the_starvation_is_not_explained() {
     let busy = sleeps(4_000, |at| if at % 4 == 0 { 2 } else { 0 }).within(0, 4_000 * MS);
     assert!(!busy.explains(4_000 * MS, 250 * MS), "{busy:?}");
     let starved = sleeps(4_000, |_| 20).within(0, 4_000 * MS);
-    assert!(starved.explains(4_000 * MS, 250 * MS), "{starved:?}");
+    assert!(starved.explains(4_000 * MS, 800 * MS), "{starved:?}");
+    assert!(!starved.explains(4_000 * MS, 799 * MS), "only 3.2 s were lost");
 }
 
 #[test]
@@ -73,13 +74,14 @@ fn the_kernels_counters_are_reported_for_the_requested_span() {
 }
 
 #[test]
-fn pressure_explains_a_delay_only_of_nodes_in_other_control_groups() {
+fn pressure_explains_a_delay_only_of_nodes_whose_processes_are_not_visible() {
     let mut course = sleeps(2_000, |_| 0);
     for i in 0..=10 {
         let reading = Reading { host: Some(ms(190 * i)), group: None, stolen: ms(0) };
         course.read(ms(1_000 + 200 * i), reading);
     }
-    let explains = |course: &LoadHistory| course.within(0, 2_000 * MS).explains(2_000 * MS, MS);
+    let explains =
+        |course: &LoadHistory| course.within(0, 2_000 * MS).explains(2_000 * MS, 200 * MS);
     assert!(!explains(&course));
     course.counts_pressure = true;
     assert!(explains(&course));
@@ -92,4 +94,19 @@ fn real_threads_are_measured() {
     wait_for("a reading", ms(20_000), ms(5), read).expect("it comes");
     let seen = watch.within(from, now());
     assert!(seen.of_ns > 0 && seen.starved_ns <= seen.of_ns, "{seen:?}");
+}
+
+#[test]
+fn a_visible_node_is_measured_itself_and_its_exit_is_seen() {
+    let mut node = std::process::Command::new("sleep").arg("60").spawn().expect("a process");
+    let (mut watch, pid) = (Watch::start().expect("it starts"), node.id());
+    watch.follow_nodes(2, move |i| if i == 0 { vec![pid] } else { Vec::new() }).expect("a thread");
+    let is_measured = || (!watch.course().counts_pressure).then_some(());
+    let measured = wait_for("a reading", ms(20_000), ms(5), is_measured);
+    let had_exited = watch.has_exited(0);
+    node.kill().expect("it runs");
+    node.wait().expect("it ends");
+    assert!(measured.is_ok() && !had_exited);
+    wait_for("the exit", ms(20_000), ms(5), || watch.has_exited(0).then_some(())).expect("it");
+    assert!(!watch.has_exited(1), "it was never seen");
 }

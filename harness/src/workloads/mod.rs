@@ -26,7 +26,7 @@ pub mod txn;
 pub mod watch;
 mod workload;
 
-use crate::check::{Budget, Judgement, Verdict, Watch};
+use crate::check::{Budget, Judgement, Verdict, Watch, bank};
 use crate::history::{self, Calls};
 use crate::{Error, Result};
 use raftq_common::keyword::Keyword;
@@ -78,7 +78,10 @@ pub fn judge_watched(path: &Path, budget: Budget, watch: Watch<'_>) -> Result<Ju
 
 /// Judges a history. Returns an error for an operation that makes no sense in it.
 pub fn judge_calls(calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement> {
-    let mut judgement = named(calls.header.workload)?.check(calls, budget, watch)?;
+    let mut judgement = match calls.header.workload {
+        history::shape::BANK => bank::judge(calls),
+        name => named(name)?.check(calls, budget, watch)?,
+    };
     if let Some(why) = &calls.unsure {
         for check in judgement.checks.iter_mut().filter(|check| check.verdict == Verdict::Holds) {
             check.verdict = Verdict::undecided(why);

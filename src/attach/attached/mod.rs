@@ -281,16 +281,23 @@ impl Attached {
 
     /// The ways by which peer packets have come to bypass raftq's rules since the last call, each
     /// with its place.
-    pub fn gaps(&mut self) -> Vec<(String, Gap)> {
+    ///
+    /// Each namespace may need an `iptables-save`, which is slow on a busy host. So from the time
+    /// `due` on, the remaining ones are left to the next call.
+    pub fn gaps(&mut self, due: Option<Nanos>) -> Vec<(String, Gap)> {
         // If raftq or its guardian removes the rules, that is no gap.
         if !self.complete || self.is_broken() {
             return Vec::new();
         }
-        let look = |standing: &mut BypassCheck| {
-            let place = standing.place().to_owned();
-            standing.look().into_iter().map(move |gap| (place.clone(), gap))
-        };
-        let found = self.standing.iter_mut().flat_map(look).collect();
+        let mut found = Vec::new();
+        for _ in 0..self.standing.len() {
+            let check = &mut self.standing[0];
+            found.extend(check.look().into_iter().map(|gap| (check.place().to_owned(), gap)));
+            self.standing.rotate_left(1);
+            if found.is_empty() && due.is_some_and(|due| clock::now_ns() >= due) {
+                break;
+            }
+        }
         // The guardian may have removed the rules during the check.
         if self.is_broken() { Vec::new() } else { found }
     }
@@ -410,7 +417,7 @@ impl Attached {
     /// What was read on the wire so far, if it is watched.
     #[must_use]
     pub fn tally(&self) -> Option<&Tally> {
-        self.watcher.as_ref().map(Watcher::tally)
+        self.watcher.as_ref().map(|it| &**it.tally())
     }
 
     /// The next violation on the wire that was not reported yet.

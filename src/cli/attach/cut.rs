@@ -3,6 +3,7 @@
 use super::{AttachArgs, Target, run};
 use crate::cli::bad_input;
 use crate::cli::fleet::FleetArgs;
+use crate::control::status;
 use crate::discover::survey;
 use crate::kernel::doctor;
 use crate::rules::Source;
@@ -19,7 +20,7 @@ const LASTS: Nanos = Nanos::from_secs(10);
 #[command(mut_arg("lasts", |it| it.help("How long the cut lasts [default: 10s]")))]
 #[command(
     after_help = "Without options for the cluster, that of this directory's Compose project \
-                        is cut, or the only one on this host."
+                        is cut. Outside of a project it is the only one on this host."
 )]
 pub(in crate::cli) struct CutArgs {
     /// The node: its name, or a role
@@ -45,6 +46,12 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, fleet }: CutArgs) -> 
                 target.adapter.get_or_insert_with(|| "etcd".into());
                 target.attach.push(format!("http://{at}"));
             }
+            ([], None) if survey::is_in_project() => {
+                return bad_input(
+                    "raftq: the Compose project of this directory runs no cluster that a shipped \
+                     adapter fits; start it, or give its peer port: --compose . --port N\n",
+                );
+            }
             ([], None) => {
                 return bad_input(
                     "raftq: found no cluster that a shipped adapter fits; name one with --compose, \
@@ -60,7 +67,10 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, fleet }: CutArgs) -> 
             }
         }
     }
-    let lasts = format!("{}ms", target.lasts.take().unwrap_or(LASTS).0.div_ceil(1_000_000));
+    let lasts = target.lasts.take().unwrap_or(LASTS);
+    let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
+    status::put(&format!("raftq: will cut `{node}` off for {} s{place}\n", lasts.as_secs_f64()));
+    let lasts = format!("{}ms", lasts.0.div_ceil(1_000_000));
     let rule = json!({ "name": "cut", "between": [node, "rest"], "do": "drop", "for": lasts });
     let text = Some(Source::new("cut", format!("rules:\n  - {rule}\n")));
     let capture_max = crate::rules::size(super::CAPTURE_MAX).expect("it is a size");

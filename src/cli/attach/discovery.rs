@@ -23,7 +23,7 @@ pub(super) struct Discovered {
     /// Its nodes, if they are asked.
     pub(super) found: Option<Arc<Found>>,
     /// Its `cluster` section, unless that of a file is used.
-    cluster: Option<Source>,
+    pub(super) cluster: Option<Source>,
 }
 
 /// An error is an exit code.
@@ -69,9 +69,13 @@ fn by_adapter(args: &AttachArgs, name: &str, known: Discovered) -> Result<Discov
     let urls = &args.target.attach;
     let is_explicit = args.target.cluster.is_some();
     let inputs = read(args, &known).map(|inputs| Inputs { knows_leader: true, ..inputs });
-    let has_section = inputs
-        .as_ref()
-        .is_ok_and(|inputs| inputs.rules.text().lines().any(|line| line.starts_with("cluster:")));
+    let has_section = inputs.as_ref().is_ok_and(|inputs| {
+        let text = inputs.rules.text();
+        text.lines().any(|line| line.starts_with("cluster:"))
+            && ["nodes:", "compose:", "statefulset:", "selector:"]
+                .iter()
+                .any(|it| text.contains(it))
+    });
     let table = match inputs.and_then(Inputs::compile) {
         Ok(compiled) => Some(compiled.table),
         Err(report) if is_explicit || urls.is_empty() => {
@@ -99,8 +103,17 @@ fn by_adapter(args: &AttachArgs, name: &str, known: Discovered) -> Result<Discov
         );
     }
     let is_complete = |table: &Table| is_explicit || table.protocol == found.protocol();
-    let cluster = (!own.as_ref().is_some_and(is_complete)).then(|| found.cluster());
+    let cluster = (!own.as_ref().is_some_and(is_complete))
+        .then(|| with_optional(&found.cluster(), own.as_ref()));
     Ok(Discovered { found: Some(Arc::new(found)), cluster, ..known })
+}
+
+/// A `cluster` section with the optional nodes of the one that it replaces.
+fn with_optional(section: &Source, own: Option<&Table>) -> Source {
+    let own = own.filter(|table| table.optional_nodes != 0);
+    let names = own.map(|table| serde_json::json!(table.names(table.optional_nodes)));
+    let line = names.map_or(String::new(), |names| format!("  optional: {names}\n"));
+    Source::new(section.name(), section.text().to_owned() + &line)
 }
 
 fn ask(

@@ -3,8 +3,8 @@
 use crate::attach::attached::Attached;
 use crate::attach::tls::PeerSecrets;
 use crate::kernel::net::listeners::{self, Sockets};
-use crate::nemesis::foreign_processes::Signalled;
-use crate::nemesis::host::Host as _;
+use crate::nemesis::foreign::Foreign;
+use crate::results::ownership;
 use crate::rules::Table;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::Error;
@@ -62,6 +62,7 @@ impl<'a> Reading<'a> {
                 "name another file",
             ));
         }
+        args.write_tls_keys.as_deref().into_iter().for_each(ownership::expect_file);
         let secrets =
             args.read_tls.then(|| Arc::new(PeerSecrets::new(args.write_tls_keys.is_some())));
         for path in &args.key_log {
@@ -77,7 +78,7 @@ impl<'a> Reading<'a> {
         if self.secrets.is_none() && !self.args.reset_connections && !needs_first_bytes {
             return Ok(());
         }
-        let nodes = Signalled::new(None, &[]);
+        let nodes = Foreign::default();
         nodes.attached(attached);
         let mut pids = vec![Vec::new(); table.members().len()];
         if let Some(secrets) = &self.secrets {
@@ -93,6 +94,9 @@ impl<'a> Reading<'a> {
             }
         }
         let open = self.connections(&table, &nodes)?;
+        if let Some(watcher) = attached.watcher.as_ref().filter(|_| self.args.reset_connections) {
+            watcher.origin().note_reset();
+        }
         if open > 0 && !self.args.reset_connections {
             attached.warnings.push(format!(
                 "{open} connections between the nodes are older than raftq, and TLS and HTTP/2 are \
@@ -113,7 +117,7 @@ impl<'a> Reading<'a> {
 
     /// Counts the connections that nodes have accepted from nodes, and resets them if that is
     /// wanted.
-    fn connections(&self, table: &Table, nodes: &Signalled) -> Result<usize, Error> {
+    fn connections(&self, table: &Table, nodes: &Foreign) -> Result<usize, Error> {
         let all: Vec<_> = table
             .members()
             .iter()
@@ -158,7 +162,7 @@ impl<'a> Reading<'a> {
 }
 
 /// Probes the processes of nodes that have none in `pids`. Returns how many are Go programs.
-fn probe(secrets: &PeerSecrets, nodes: &Signalled, pids: &mut [Vec<u32>]) -> Result<usize, String> {
+fn probe(secrets: &PeerSecrets, nodes: &Foreign, pids: &mut [Vec<u32>]) -> Result<usize, String> {
     let mut count = 0;
     for (node, known) in pids.iter_mut().enumerate() {
         if known.iter().all(|pid| Stat::of(*pid).is_none_or(Stat::is_ending)) {

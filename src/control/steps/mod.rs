@@ -1,8 +1,9 @@
 //! Takes the steps of a table, one after the other.
 //!
 //! All steps up to the next one that waits change one table, so they come into force with the same
-//! packet. `waits.rs` has what they wait for.
+//! packet. `waits.rs` has what they wait for, and `acted.rs` whether they had an effect.
 
+mod acted;
 mod waits;
 
 use super::Control;
@@ -21,7 +22,6 @@ use waits::Waiting;
 
 /// The state of the steps.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct Sequence {
     /// The index of the next step.
     next: usize,
@@ -39,8 +39,8 @@ pub(super) struct Sequence {
     load_pause: Option<Box<dyn Any>>,
     /// Whether a removal was requested since the last `heal`.
     has_removed: bool,
-    /// Whether any fault of a node was done.
-    has_faults: bool,
+    /// The steps that had no nodes.
+    left_out: Vec<usize>,
     /// The rules that are to come into force.
     changed: Option<Table>,
     /// Whether the remaining steps are left out.
@@ -119,6 +119,7 @@ impl Control<'_> {
         self.sequence.changed.is_none()
             && self.tables.pending.is_empty()
             && !self.disturb.awaits_silence()
+            && !self.disturb.awaits_host()
     }
 
     /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.
@@ -140,18 +141,8 @@ impl Control<'_> {
         if std::mem::take(&mut self.sequence.has_removed) {
             self.sequence.waiting = Some(Waiting::for_healing(t));
         } else {
-            // On a fleet, the counters below are complete only once the last table is in force.
+            // On a fleet, the counters are complete only once the last table is in force.
             self.sequence.is_done = self.sequence.ending.is_empty() && self.is_in_force();
-        }
-        let own = file.own_rules().len();
-        let rules = file.rules.iter().zip(&self.attached.counters.rules).skip(own);
-        let mut rules = rules.filter(|(rule, _)| !rule.is_breakpoint());
-        let has_acted =
-            self.sequence.has_faults || rules.any(|(_, counts)| counts.matched.get() > 0);
-        let should = file.steps.all.iter().any(|step| step.act.is_some());
-        if self.sequence.is_done && !self.sequence.is_stopped && should && !has_acted {
-            let cause = "no step has acted on a packet or a node";
-            self.end.gaps.push(Gap::new(Missing::Fault, cause, (0.0, t.as_secs_f64())));
         }
     }
 
@@ -167,6 +158,7 @@ impl Control<'_> {
         }
         let acts = step.act.as_ref().is_none_or(|act| self.act(t, step, act, file));
         if !acts {
+            self.sequence.left_out.push(index);
             if step.wait == Some(Wait::Commit { is_expected: true }) {
                 let cause = format!("`{}` had no nodes, so its `expect` was not judged", step.name);
                 self.end.gaps.push(Gap::new(
@@ -201,9 +193,7 @@ impl Control<'_> {
                 let via = via.map(|bits| bits.trailing_zeros() as usize);
                 let removes = file.faults[*fault].action == ProcessAction::Remove;
                 self.sequence.has_removed |= removes && via.is_some();
-                let is_done = self.disturb.begin(t, *fault, nodes, via) != 0;
-                self.sequence.has_faults |= is_done;
-                is_done
+                self.disturb.begin(t, *fault, nodes, via) != 0
             }
             Act::PauseLoad => {
                 let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());

@@ -7,7 +7,7 @@ use crate::nemesis::{Happened, Hosted};
 use crate::packet::LinkId;
 use crate::results::facts::Fact;
 use crate::rules::Table;
-use crate::rules::table::steps::{Step, Wait};
+use crate::rules::table::steps::{Act, Step, Wait};
 use crate::rules::table::{NodeBits, On, OpenSet, OpenSides, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -223,7 +223,10 @@ impl Control<'_> {
                 let healed = self.has_healed(waiting, judge)?;
                 return Some(healed.inspect_err(|why| self.stop_steps(why)).is_ok());
             }
-            Wait::Time => t >= waiting.until,
+            Wait::Time => {
+                self.begin_counting(t, waiting)?;
+                t >= waiting.until
+            }
             Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
             Wait::Commit { is_expected } => {
                 if is_expected && waiting.in_force_at.is_none() {
@@ -236,6 +239,21 @@ impl Control<'_> {
             }
         };
         (came || t >= waiting.until || self.sequence.is_stopped).then_some(came)
+    }
+
+    /// Starts the time of `for` when the rules so far and the step's own fault are in force. `None`
+    /// until then.
+    fn begin_counting(&self, t: Nanos, waiting: &mut Waiting) -> Option<()> {
+        if waiting.in_force_at.is_some() || self.sequence.is_stopped {
+            return Some(());
+        }
+        let act = waiting.step.and_then(|step| self.attached.table.steps.all[step].act.as_ref());
+        let is_pending =
+            matches!(act, Some(Act::Fault { fault, .. }) if self.disturb.is_being_done(*fault));
+        (self.is_in_force() && !is_pending).then(|| {
+            waiting.until = t + waiting.until.saturating_sub(waiting.since);
+            (waiting.since, waiting.in_force_at) = (t, Some(t));
+        })
     }
 
     /// Starts the time for an expected commit when all faults are done: an earlier write says

@@ -69,6 +69,7 @@ impl Commands {
             net: Network::of(&net),
             directory: std::env::current_dir().unwrap_or_else(|_| "/".into()),
             environment: std::env::vars_os().collect(),
+            inherits: false,
         };
         let record = crate::record(&Change::Command(Box::new(undo.clone())))?;
         let (started, result) = run(&script.run, &undo, &net).context(|| "its command".into())?;
@@ -122,7 +123,10 @@ fn run(
     let mut command = Command::new("/proc/self/exe");
     let namespace = format!("--namespace=/proc/{}/fd/{net}", std::process::id());
     command.args(["host", "enter", &namespace, "--"]).args(words).process_group(0);
-    command.current_dir(&undo.directory).env_clear().envs(undo.environment.iter().cloned());
+    if !undo.inherits {
+        command.env_clear();
+    }
+    command.current_dir(&undo.directory).envs(undo.environment.iter().cloned());
     let node = undo.node.and_then(|it| it.pid()).map(|pid| pid.to_string());
     command.env("NODE_PID", node.unwrap_or_default()).env(MARK, &undo.mark);
     command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);

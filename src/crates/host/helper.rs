@@ -6,7 +6,7 @@ use crate::disk::{self, Disk};
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
-use raftq_core::rules::host_faults::{Activation, HostFault, Limit, Machine, Remark, Request};
+use raftq_core::rules::host_faults::{Activation, HostFault, Limit, NodeHost, Remark, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -89,7 +89,7 @@ impl Helper {
     }
 }
 
-impl Machine for Helper {
+impl NodeHost for Helper {
     fn lose_power(&mut self, torn: Option<u64>) -> Result<Remark> {
         self.disk()?.lose_power(torn)
     }

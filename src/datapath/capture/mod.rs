@@ -74,6 +74,8 @@ pub struct Pcap<'a> {
     pub path: &'a Path,
     /// Whether it contains all packets, not only disturbed ones.
     pub all: bool,
+    /// Whether it is for finding the protocol: it then begins before the rules, and has no clients.
+    pub is_survey: bool,
     /// Its maximum size.
     pub max: u64,
     /// The source of the rules: a rule file or a scenario.
@@ -181,12 +183,15 @@ pub struct PacketOutcome<'a> {
 }
 
 /// The verdict loop's side.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 #[derive(Debug)]
 pub struct Tracer {
     ring: Sender<Record>,
     bytes: Option<Producer<u8>>,
     lines: bool,
     captures_all: bool,
+    /// As in [`Pcap`].
+    pub is_survey: bool,
     /// Whether copies are captured, too.
     has_copies: bool,
     shared: Arc<Shared>,

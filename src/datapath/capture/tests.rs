@@ -92,7 +92,7 @@ fn tshark(file: &[u8], fields: &[&str]) -> Vec<String> {
     command.args(["-n", "-T", "fields", "-E", "separator=|", "-r"]).arg(&path);
     let output = command.args(fields.iter().flat_map(|field| ["-e", field])).output();
     let output =
-        output.expect("tshark reads it; where there is none, `make setup-dev` installs it");
+        output.expect("tshark reads it; where there is none, `make setup-test` installs it");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{stderr}");
     String::from_utf8(output.stdout).expect("text").lines().map(str::to_owned).collect()
@@ -335,8 +335,16 @@ fn tracer(records: usize, bytes: usize, lines: bool) -> (Tracer, impl Sized) {
     let (bytes, taken) = RingBuffer::new(bytes);
     let shared = Arc::new(Shared::default());
     let bytes = Some(bytes);
-    let tracer =
-        Tracer { ring, bytes, lines, captures_all: false, has_copies: false, shared, table: 0 };
+    let tracer = Tracer {
+        is_survey: false,
+        ring,
+        bytes,
+        lines,
+        captures_all: false,
+        has_copies: false,
+        shared,
+        table: 0,
+    };
     (tracer, (records, taken))
 }
 

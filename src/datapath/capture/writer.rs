@@ -100,6 +100,7 @@ pub fn open(asked: &CaptureOptions<'_>, names: Names) -> Result<Opened, (PathBuf
             bytes,
             lines: asked.lines.is_some(),
             captures_all: asked.pcap.is_some_and(|pcap| pcap.all),
+            is_survey: asked.pcap.is_some_and(|pcap| pcap.is_survey),
             has_copies: asked.copies,
             shared: Arc::clone(&shared),
             table: 0,

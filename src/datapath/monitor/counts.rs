@@ -11,6 +11,7 @@ use crate::rules::Table;
 use crate::wire::Kind;
 use raftq_harness::number::to_usize;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What was read so far.
 #[derive(Debug)]
@@ -19,6 +20,30 @@ pub struct Tally {
     nodes: Box<[NodeTally]>,
     missed: Count,
     term: Count,
+    is_wiped: AtomicBool,
+    lagging: Lagging,
+}
+
+/// The nodes whose last append ended before the commit index in it, in the selected group. Each has
+/// the index that follows the previous entry of that append; other nodes have 0.
+#[derive(Clone, Debug, Default)]
+pub struct Lagging(Arc<[Count]>);
+
+impl Lagging {
+    /// Where the leader appends to a node's log, if the node is behind.
+    #[must_use]
+    pub fn position(&self, node: usize) -> Option<u64> {
+        self.0.get(node).map(Count::get).filter(|index| *index > 0)
+    }
+
+    fn see(&self, Seen { to, message, .. }: &Seen) {
+        if let Some(node) = to.and_then(|to| self.0.get(usize::from(to.0)))
+            && let (Some(previous), Some(commit @ 1..)) = (message.previous, message.commit)
+        {
+            let is_behind = previous.index.saturating_add(message.entries.into()) < commit;
+            node.set(if is_behind { previous.index + 1 } else { 0 });
+        }
+    }
 }
 
 /// What was read from a node.
@@ -27,12 +52,20 @@ struct NodeTally {
     role: Count,
     term: Count,
     messages: Count,
+    /// Those that only a leader sends.
+    leading: Count,
 }
 
 /// The roles by their numbers in [`NodeTally::role`]. A node begins with the first.
 const ROLES: [Role; 4] = [Role::Unknown, Role::Follower, Role::Candidate, Role::Leader];
 
 impl Tally {
+    /// The nodes that are behind, now and later.
+    #[must_use]
+    pub fn lagging(&self) -> Lagging {
+        self.lagging.clone()
+    }
+
     /// Messages of each kind that were read.
     pub fn kinds(&self) -> impl Iterator<Item = (Kind, u64)> + '_ {
         Kind::ALL.into_iter().zip(self.kinds.iter().map(Count::get))
@@ -44,17 +77,28 @@ impl Tally {
         self.missed.get()
     }
 
+    /// Whether all nodes have lost their data since the last call.
+    pub fn take_wiped(&self) -> bool {
+        self.is_wiped.swap(false, Ordering::Relaxed)
+    }
+
     /// The highest term of the selected group. `None` if none was read.
     #[must_use]
     pub fn term(&self) -> Option<u64> {
         Some(self.term.get()).filter(|term| *term > 0)
     }
 
+    /// How many messages a node has sent as a leader.
+    #[must_use]
+    pub fn leading(&self, node: NodeId) -> u64 {
+        self.nodes[usize::from(node.0)].leading.get()
+    }
+
     /// A node's role in the selected group, the last term in which it sent a message there, and the
     /// number of its messages.
     #[must_use]
     pub fn node(&self, node: NodeId) -> (Role, Option<u64>, u64) {
-        let NodeTally { role, term, messages } = &self.nodes[usize::from(node.0)];
+        let NodeTally { role, term, messages, .. } = &self.nodes[usize::from(node.0)];
         let role = ROLES.get(to_usize(role.get())).copied().unwrap_or(Role::Unknown);
         (role, Some(term.get()).filter(|term| *term > 0), messages.get())
     }
@@ -77,6 +121,8 @@ impl TallyWriter {
             nodes: table.nodes.iter().map(|_| NodeTally::default()).collect(),
             missed: Count::default(),
             term: Count::default(),
+            is_wiped: AtomicBool::new(false),
+            lagging: Lagging(table.nodes.iter().map(|_| Count::default()).collect()),
         };
         let leaders = Leaders::of(table.group.as_deref());
         Self { tally: Arc::new(tally), leaders, led: None }
@@ -86,6 +132,12 @@ impl TallyWriter {
     #[must_use]
     pub fn tally(&self) -> Arc<Tally> {
         Arc::clone(&self.tally)
+    }
+
+    /// Notes that all nodes have lost their data.
+    pub fn all_wiped(&mut self) {
+        self.leaders.all_wiped();
+        self.tally.is_wiped.store(true, Ordering::Relaxed);
     }
 
     /// Counts an event. Has to get the same events as the observer.
@@ -103,9 +155,13 @@ impl TallyWriter {
         tally.kinds[message.kind as usize].add(1);
         let turns = leaders.receive(seen.from, message, &seen.entries);
         tally.term.set(leaders.term());
+        if leaders.group() == Some(message.group) {
+            tally.lagging.see(seen);
+        }
         if let Some(from) = seen.from.filter(|from| usize::from(from.0) < tally.nodes.len()) {
             let node_tally = &tally.nodes[usize::from(from.0)];
             node_tally.messages.add(1);
+            node_tally.leading.add(message.kind.is_leaders().into());
             let counts = leaders.group() == Some(message.group);
             if let Some(term) = adopted_term(message).filter(|_| counts) {
                 node_tally.term.set(term);

@@ -10,9 +10,11 @@
 pub mod counts;
 pub mod record;
 mod retention;
+mod ring;
 mod sink;
 mod time_origin;
 pub mod wire_check;
+use super::decoder_program;
 use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::file::Header;
 use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
@@ -20,12 +22,12 @@ use crate::packet::{LinkId, NodeId, PacketView};
 use crate::results::wire_outcome::WireOutcome;
 use crate::rules::Table;
 use crate::time::Nanos;
-use crate::wire::{Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
+use crate::wire::{Balance, Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
 use counts::{Tally, TallyWriter};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
 use raftq_common::clock;
-use raftq_harness::number::to_u32;
 use retention::Cause;
+use ring::{Note, RING};
 use sink::Sink;
 use std::io;
 use std::path::Path;
@@ -35,26 +37,15 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 pub use time_origin::TimeOrigin;
 
-/// Largest number of notes in the ring.
-const RING: usize = 65_536;
+/// How often late secrets of TLS are looked for, and for how long after a connection's last packet.
+const SECRETS_EVERY: Nanos = Nanos::from_millis(10);
+const SECRETS_FOR: Nanos = Nanos::from_secs(3);
 
 /// How long the watcher sleeps when there is nothing to read.
 const IDLE: Duration = Duration::from_millis(5);
 
 /// How often a watcher of other hosts checks whether more can come.
 const FOLLOWED: Duration = Duration::from_millis(100);
-
-/// What goes through the ring. The entries of a message follow it directly.
-#[derive(Clone, Copy, Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "the loop allocates nothing, so the ring holds all of it"
-)]
-enum Note {
-    Message { at: Nanos, origin: Origin, link: Option<LinkId>, message: Message, entries: u32 },
-    Entry(Entry),
-    Missed { at: Nanos, messages: u64 },
-}
 
 /// A restart of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,9 +85,12 @@ impl RestartNotifier {
 #[derive(Debug)]
 pub struct MessageReader {
     listener: Listener,
-    ring: Sender<Note>,
-    missed: u64,
-    end: Sender<Coverage>,
+    program: decoder_program::Running,
+    nodes: usize,
+    ring: ring::Writer,
+    /// When late secrets were last looked for.
+    caught_up: Nanos,
+    end: Sender<(Balance, Coverage)>,
     origin: Arc<TimeOrigin>,
 }
 
@@ -104,8 +98,24 @@ impl MessageReader {
     /// An end that only returns messages. Another one reads them for the watcher.
     #[must_use]
     pub fn alone(table: &Table, protocol: Protocol) -> Self {
-        let ((ring, _), (end, _)) = (bounded(1), bounded(1));
-        Self { listener: listener(table, protocol), ring, missed: 0, end, origin: Arc::default() }
+        Self {
+            listener: listener(table, protocol),
+            program: decoder_program::Running::default(),
+            nodes: table.nodes.len(),
+            ring: ring::Writer { notes: bounded(1).0, missed: 0 },
+            caught_up: Nanos::ZERO,
+            end: bounded(1).0,
+            origin: Arc::default(),
+        }
+    }
+
+    /// Starts the decoder program, if the protocol has one. No packet may wait for this reader.
+    pub fn start_program(&mut self, table: &Table) -> Result<(), raftq_common::Error> {
+        if let Some(protocol) = table.protocol.filter(|it| it.quirks.has_program) {
+            let (protocol, program) = decoder_program::start(protocol, true)?;
+            (self.listener, self.program) = (listener(table, protocol), program);
+        }
+        Ok(())
     }
 
     /// Sets the start of the rules' clock.
@@ -132,6 +142,7 @@ impl MessageReader {
     /// Reads a packet whose messages another host reports. They explain what comes back.
     pub fn read_outgoing(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
         self.listener.listen(now, view, bytes);
+        self.listener.reader().exclude();
         self.listener.take_missed();
         self.listener.forget();
     }
@@ -140,28 +151,28 @@ impl MessageReader {
     /// waits.
     #[inline]
     pub fn pass_on(&mut self, now: Nanos, link: Option<LinkId>) {
-        self.missed += self.listener.take_missed();
-        for (origin, message, entries) in self.listener.decoded() {
-            // A message is sent with all its entries, or not at all. Checking for room once is
-            // enough, because there is no other sender. One place is kept for the final count of
-            // missed messages.
-            let room = RING - self.ring.len();
-            if room < entries.len() + 2 + usize::from(self.missed > 0) {
-                self.missed += 1;
-                continue;
-            }
-            if self.missed > 0 {
-                let messages = std::mem::take(&mut self.missed);
-                let _ = self.ring.try_send(Note::Missed { at: now, messages });
-            }
-            let entries_len = to_u32(entries.len());
-            let note = Note::Message { at: now, origin, link, message, entries: entries_len };
-            let _ = self.ring.try_send(note);
-            for entry in entries {
-                let _ = self.ring.try_send(Note::Entry(*entry));
-            }
+        let link = link.map(|link| <[NodeId; 2]>::from(link.ends(self.nodes)));
+        if let Some([from, to]) = link {
+            self.listener.reader().attribute(from, to);
         }
+        self.ring.send_fit(self.listener.reader().fit(), link.is_some());
+        self.ring.missed += self.listener.take_missed();
+        self.listener.decoded().for_each(|decoded| self.ring.send(now, link, decoded));
         self.listener.forget();
+        if now.saturating_sub(self.caught_up) >= SECRETS_EVERY {
+            self.catch_up(self.caught_up.saturating_sub(SECRETS_FOR), now);
+        }
+    }
+
+    /// Sends the messages whose secrets came late. No rule applies to them: their packets are gone.
+    fn catch_up(&mut self, since: Nanos, now: Nanos) {
+        self.caught_up = now;
+        let reader = self.listener.reader();
+        reader.set_start(self.origin.zero().unwrap_or_default(), self.origin.has_reset());
+        reader.catch_up(since, now, &mut |link, origin, message, entries| {
+            self.ring.send(now, link, (*origin, *message, entries));
+        });
+        self.ring.send_fit(reader.fit(), true);
     }
 
     /// The reader of all connections.
@@ -171,11 +182,11 @@ impl MessageReader {
 
     /// Ends reading, and reports how much could be read.
     pub fn finish(&mut self, now: Nanos) {
-        if self.missed > 0 {
-            let messages = std::mem::take(&mut self.missed);
-            let _ = self.ring.try_send(Note::Missed { at: now, messages });
-        }
-        let _ = self.end.try_send(self.listener.reader().coverage(now));
+        self.catch_up(Nanos::ZERO, now);
+        self.ring.missed += u64::from(self.listener.reader().fit().has_notes());
+        self.ring.report_missed(now);
+        let reader = self.listener.reader();
+        let _ = self.end.try_send((reader.balance(), reader.coverage(now)));
     }
 }
 
@@ -279,7 +290,7 @@ fn prepare(
     let finished = Arc::new(AtomicBool::new(false));
     let has_event = Arc::new(AtomicBool::new(false));
     let names = table.members().iter().map(|node| node.name.clone()).collect();
-    let header = Header::of(protocol, names);
+    let header = Header { group: table.group.clone(), ..Header::of(protocol, names) };
     let sink = match copy {
         Some(Copy::File(path, bytes_max)) => {
             Some(Sink::create(path, Header { bytes_max, ..header.clone() })?)
@@ -295,7 +306,6 @@ fn prepare(
         has_event: Arc::clone(&has_event),
         origin: Arc::clone(&origin),
         lead: Nanos::ZERO,
-        nodes: table.nodes.len(),
         observer: Observer::new().named(header.nodes.clone()).with_quirks(protocol.quirks),
         protocol,
         sink,
@@ -305,11 +315,10 @@ fn prepare(
     };
     let tally = watch.writer.tally();
     let message_reader = MessageReader {
-        listener: listener(table, protocol),
-        ring,
-        missed: 0,
+        ring: ring::Writer { notes: ring, missed: 0 },
         end,
         origin: Arc::clone(&origin),
+        ..MessageReader::alone(table, protocol)
     };
     Ok(Some((
         message_reader,
@@ -352,8 +361,14 @@ impl Watcher {
 
     /// What was read so far.
     #[must_use]
-    pub fn tally(&self) -> &Tally {
+    pub fn tally(&self) -> &Arc<Tally> {
         &self.tally
+    }
+
+    /// Whether there is a violation that was not returned yet.
+    #[must_use]
+    pub fn has_alarm(&self) -> bool {
+        !self.alarms.is_empty()
     }
 
     /// The next violation that was not returned yet: its invariant, and a sentence.
@@ -387,13 +402,12 @@ impl Drop for Watcher {
 struct Watch {
     notes: Receiver<Note>,
     born: Receiver<Event>,
-    coverage: Receiver<Coverage>,
+    coverage: Receiver<(Balance, Coverage)>,
     finished: Arc<AtomicBool>,
     has_event: Arc<AtomicBool>,
     origin: Arc<TimeOrigin>,
     /// The lead of `origin` that the observer and the sink have.
     lead: Nanos,
-    nodes: usize,
     observer: Observer,
     protocol: Protocol,
     sink: Option<Sink>,
@@ -434,10 +448,12 @@ impl Watch {
             std::thread::park_timeout(IDLE);
         }
         loop {
+            // Read first: the last notes are sent before it is set.
+            let is_finished = self.finished.load(Ordering::Acquire);
             match self.notes.try_recv() {
                 Ok(note) => self.take(&note),
                 // A loop that is stuck keeps its end of the ring open.
-                Err(TryRecvError::Empty) if self.finished.load(Ordering::Acquire) => break,
+                Err(TryRecvError::Empty) if is_finished => break,
                 Err(TryRecvError::Empty) => {
                     self.receive_births();
                     self.pass_on();
@@ -447,7 +463,8 @@ impl Watch {
             }
         }
         self.receive_births();
-        if let Ok(coverage) = self.coverage.try_recv() {
+        if let Ok((balance, coverage)) = self.coverage.try_recv() {
+            self.see(&Event::Balance(balance));
             self.see(&Event::Coverage(coverage));
         }
         self.results()
@@ -459,11 +476,8 @@ impl Watch {
         self.receive_births();
         match *note {
             Note::Message { at, origin, link, message, entries } => {
-                let (from, to) = match link.map(|link| link.ends(self.nodes)) {
-                    Some((from, to)) => (Some(from), Some(to)),
-                    None => (None, None),
-                };
-                let entries = (0..entries).map_while(|_| self.entry()).collect();
+                let (from, to) = link.map(|[from, to]| (from, to)).unzip();
+                let entries = self.entries(entries);
                 let (at, opened) = (self.since(at), origin.opened.map(|at| self.since(at)));
                 let Origin { flow, way, .. } = origin;
                 self.see(&Event::Seen(Seen { at, flow, way, opened, from, to, message, entries }));
@@ -472,17 +486,21 @@ impl Watch {
                 let at = self.since(at);
                 self.see(&Event::Missed { at, messages });
             }
+            Note::Fit(note) => self.see(&Event::Fit(note.to_fit())),
             // Entries belong to a message, and were taken with it.
-            Note::Entry(_) => {}
+            Note::Entries(_) => {}
         }
     }
 
-    /// The next entry of a message. It is in the ring already, or about to arrive.
-    fn entry(&mut self) -> Option<Entry> {
-        match self.notes.recv() {
-            Ok(Note::Entry(entry)) => Some(entry),
-            _ => None,
+    /// The entries of a message. They are in the ring already, or about to arrive.
+    fn entries(&self, count: usize) -> Vec<Entry> {
+        let mut all = Vec::with_capacity(count);
+        while all.len() < count
+            && let Ok(Note::Entries(packed)) = self.notes.recv()
+        {
+            all.extend(packed.iter().take(count - all.len()));
         }
+        all
     }
 
     fn receive_births(&mut self) {
@@ -513,9 +531,13 @@ impl Watch {
         self.writer.see(event);
         // Otherwise the other host checks them, which also knows of restarts.
         if !matches!(self.sink, Some(Sink::Host(_))) {
+            let wipes = self.observer.wipes();
             self.observer.see(event);
+            if self.observer.wipes() > wipes {
+                self.writer.all_wiped();
+            }
         }
-        for alarm in &self.observer.alarms()[self.reported..] {
+        for alarm in self.observer.alarms().iter().skip(self.reported) {
             let _ = self.sender.send((alarm.invariant, alarm.said.clone()));
         }
         let reported = std::mem::replace(&mut self.reported, self.observer.alarms().len());

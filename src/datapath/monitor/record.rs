@@ -7,8 +7,8 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use raftq_harness::input::{self, Input};
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 const GZIP: [u8; 2] = [0x1f, 0x8b];
@@ -20,7 +20,11 @@ const BUFFER: usize = 64 << 10;
 
 /// Opens a file, and decompresses it if it is in gzip format.
 pub fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
-    let mut file = BufReader::with_capacity(BUFFER, input::open(path)?);
+    decompressed(input::open(path)?)
+}
+
+fn decompressed(file: impl Read + 'static) -> io::Result<Box<dyn BufRead>> {
+    let mut file = BufReader::with_capacity(BUFFER, file);
     Ok(if file.fill_buf()?.starts_with(&GZIP) {
         Box::new(BufReader::with_capacity(BUFFER, Input::new(MultiGzDecoder::new(file))))
     } else {
@@ -46,7 +50,8 @@ enum Output {
     Compressed(Box<BufWriter<GzEncoder<Counting>>>),
 }
 
-/// A file that is being written. After a failed write nothing more is written.
+/// A file that is being written. After a failed write nothing more is written. It is opened only
+/// once: the thread that writes it has no capabilities, and may not reach its path.
 pub(super) struct Record {
     path: PathBuf,
     header: Header,
@@ -57,7 +62,8 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn create(path: &Path, header: Header) -> io::Result<Self> {
-        Self::begin(File::create(path)?, path, header)
+        let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        Self::begin(file, path, header)
     }
 
     fn begin(file: File, path: &Path, mut header: Header) -> io::Result<Self> {
@@ -83,9 +89,13 @@ impl Record {
 
     /// The size of the file, without what is buffered.
     pub(super) fn bytes(&self) -> u64 {
+        self.file().1
+    }
+
+    fn file(&self) -> &Counting {
         match &self.output {
-            Output::Plain(file) => file.get_ref().1,
-            Output::Compressed(file) => file.get_ref().get_ref().1,
+            Output::Plain(file) => file.get_ref(),
+            Output::Compressed(file) => file.get_ref().get_ref(),
         }
     }
 
@@ -114,10 +124,14 @@ impl Record {
     }
 
     fn rewritten(&self, lead_ns: u64) -> io::Result<Self> {
-        let mut lines = open(&self.path)?.lines();
-        fs::remove_file(&self.path)?;
+        let (mut file, mut before) = (self.file().0.try_clone()?, Vec::new());
+        file.rewind()?;
+        (&file).take(self.bytes()).read_to_end(&mut before)?;
+        file.rewind()?;
+        file.set_len(0)?;
+        let mut lines = decompressed(io::Cursor::new(before))?.lines();
         let header = Header { lead_ns, ..self.header.clone() };
-        let mut record = Self::begin(File::create_new(&self.path)?, &self.path, header)?;
+        let mut record = Self::begin(file, &self.path, header)?;
         let first = lines.next().transpose()?.unwrap_or_default();
         let mut reader = file::Reader::new(&first).map_err(io::Error::other)?;
         for line in lines {

@@ -104,7 +104,9 @@ impl Retention {
     }
 
     fn write(&mut self, event: &Event, record: &mut Record) {
-        if record.bytes() + MARGIN < self.bytes_max || matches!(event, Event::Coverage(_)) {
+        if record.bytes() + MARGIN < self.bytes_max
+            || matches!(event, Event::Fit(_) | Event::Balance(_) | Event::Coverage(_))
+        {
             self.write_gap(record);
             record.put(event);
         } else if let Event::Seen(seen) = event {

@@ -2,7 +2,7 @@
 //! reading begins earlier, as in an experiment.
 
 use crate::time::Nanos;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Shared by the thread that reads messages, the one that checks them, and the main thread.
 #[derive(Debug, Default)]
@@ -11,6 +11,7 @@ pub struct TimeOrigin {
     zero: AtomicU64,
     /// How much later the rules' clock starts; [`Nanos::MAX`] until that is known.
     lead: AtomicU64,
+    has_reset: AtomicBool,
 }
 
 impl TimeOrigin {
@@ -28,6 +29,15 @@ impl TimeOrigin {
     /// Sets or corrects the start of the rules' clock.
     pub(super) fn start_rules(&self, at: Nanos) {
         self.zero.store(at.saturating_sub(self.lead()).0.max(1), Ordering::Release);
+    }
+
+    /// raftq has reset the connections from before this time.
+    pub fn note_reset(&self) {
+        self.has_reset.store(true, Ordering::Release);
+    }
+
+    pub(super) fn has_reset(&self) -> bool {
+        self.has_reset.load(Ordering::Acquire)
     }
 
     pub(super) fn zero(&self) -> Option<Nanos> {

@@ -51,6 +51,11 @@ pub struct Plan {
 
 /// Makes runs.
 pub trait Runner {
+    /// Why no further run can be made, if that is so.
+    fn refusal(&self) -> Option<String> {
+        None
+    }
+
     /// Makes a run with this seed, in this directory, which does not exist yet.
     fn run(&mut self, seed: u64, directory: &Path) -> Attempt;
     /// Called after each run, when it is part of the repetition.
@@ -100,7 +105,8 @@ pub fn repeat(plan: &Plan, runner: &mut impl Runner) -> Result<Repeat, String> {
         let one = One::new(directory, seed, attempt);
         failures = if one.exit_code == ENVIRONMENT { failures + 1 } else { 0 };
         repeat.add(one);
-        repeat.stopped = why_stop(&repeat, failures);
+        repeat.stopped = why_stop(&repeat, failures)
+            .or_else(|| runner.refusal().filter(|_| i + 1 < plan.times as usize));
         repeat.write(&plan.directory)?;
         runner.ended(&repeat);
         if repeat.stopped.is_some() {

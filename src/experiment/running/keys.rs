@@ -4,21 +4,33 @@
 //! change its keys. It removes them when it ends. If it is killed, `raftq clean` does that by a
 //! record, and so does the next run in that cluster.
 
+use super::budget::WriteBudget;
+use super::clients::Hurry;
 use super::{Running, Wanted};
 use crate::control::status;
+use crate::discover::pinned::Pinned;
 use crate::kernel::recovery::undo::Recorded;
 use crate::nemesis::discovered::target::Target;
+use crate::nemesis::permission::FaultFlags;
 use raftq_common::Error;
+use raftq_common::clock::{Deadline, interrupted};
 use raftq_common::error::Context as _;
 use raftq_harness::adapter::{Adapter, NodePlace, in_full};
 use serde::{Deserialize, Serialize};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// What all keys of raftq begin with.
 pub const PREFIX: &str = "raftq-test/";
 
+/// The words of the warning about keys that were not removed.
+pub const ARE_LEFT: &str = "are left in the cluster";
+
 /// How long the cluster may leave a request without a response. It may still elect a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
+
+/// How long removing them may take in all, once raftq has to end.
+const ENDING_MAX: Duration = Duration::from_secs(10);
 
 /// How long `raftq clean` waits for all keys to be removed.
 const CLEANING_MAX: Duration = Duration::from_secs(300);
@@ -29,6 +41,8 @@ pub struct Left {
     target: Target,
     adapter: String,
     prefix: String,
+    #[serde(default)]
+    pinned: Pinned,
 }
 
 impl Left {
@@ -37,9 +51,10 @@ impl Left {
         if !self.prefix.starts_with(PREFIX) {
             return Err(Error::input(format!("raftq removes only keys under `{PREFIX}`")));
         }
-        let wanted = Wanted { target: self.target.clone(), allows_faults: false };
-        let (adapter, deadline) =
-            (Adapter::load(&self.adapter)?, raftq_common::clock::Deadline::after(PATIENCE));
+        let budget = Arc::new(WriteBudget::new(0));
+        let wanted = Wanted { budget, target: self.target.clone(), allows: FaultFlags::default() };
+        let (adapter, deadline) = (Adapter::load(&self.adapter)?, Deadline::after(PATIENCE));
+        self.pinned.restore();
         // A container that the killed raftq had stopped has only just been started.
         let running = loop {
             match Running::find(&wanted, &adapter) {
@@ -49,8 +64,19 @@ impl Left {
                 found => break found?,
             }
         };
-        running.adapter.with_prefix(&self.prefix).remove_keys(&running.places, PATIENCE)
+        running.adapter.with_prefix(&self.prefix).remove_keys(
+            &running.places,
+            PATIENCE,
+            &|| false,
+            is_of_a_run,
+        )
     }
+}
+
+/// Whether a key is below the prefix of some run. Any other key below [`PREFIX`] is the user's.
+fn is_of_a_run(key: &str) -> bool {
+    let id = key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/'));
+    id.is_some_and(|(id, _)| id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 /// Removes the keys when it is dropped.
@@ -59,6 +85,7 @@ pub(in crate::experiment) struct Keys {
     pub(in crate::experiment) adapter: Adapter,
     prefix: String,
     places: Vec<NodePlace>,
+    hurry: Hurry,
     /// `None` until a key may have been written, and once they are removed.
     record: Option<Result<Recorded, Error>>,
 }
@@ -67,17 +94,28 @@ impl Keys {
     pub(in crate::experiment) fn new(running: &Running) -> Self {
         let prefix = format!("{PREFIX}{:08x}/", fastrand::u32(..));
         let adapter = running.adapter.clone().with_prefix(&prefix);
-        Self { adapter, prefix, places: running.places.clone(), record: None }
+        Self {
+            adapter,
+            prefix,
+            places: running.places.clone(),
+            hurry: running.hurry.clone(),
+            record: None,
+        }
     }
 
     /// Removes the keys of earlier runs, and writes the first one. raftq has to be attached, since
     /// only that shows that no other run is under way.
     pub(in crate::experiment) fn begin(&mut self, running: &Running) -> Result<usize, Error> {
         let all = running.adapter.clone().with_prefix(PREFIX);
-        let earlier = all.remove_keys(&self.places, all.start_within());
+        let earlier = all.remove_keys(&self.places, all.start_within(), &interrupted, is_of_a_run);
         let earlier = earlier.context(|| format!("cannot use keys under `{PREFIX}`"))?;
         let (target, prefix) = (running.wanted.target.clone(), self.prefix.clone());
-        let left = Left { target, adapter: in_full(self.adapter.name()), prefix };
+        let left = Left {
+            target,
+            adapter: in_full(self.adapter.name()),
+            prefix,
+            pinned: Pinned::without_members(),
+        };
         let left = serde_json::to_string(&left).unwrap_or_default();
         let words = vec!["/proc/self/exe".into(), "remove-keys".into(), left];
         // Without root there is no record.
@@ -89,10 +127,13 @@ impl Keys {
     pub(in crate::experiment) fn remove(&mut self) -> Result<usize, Error> {
         let Some(record) = self.record.take() else { return Ok(0) };
         let patience = PATIENCE.max(self.adapter.recovers_within());
-        self.adapter.remove_keys(&self.places, patience).map_err(|error| {
+        let end = OnceLock::new();
+        let gives_up =
+            || self.hurry.has_begun() && end.get_or_init(|| Deadline::after(ENDING_MAX)).passed();
+        self.adapter.remove_keys(&self.places, patience, &gives_up, is_of_a_run).map_err(|error| {
             record.into_iter().for_each(Recorded::leave);
             Error::with_hint(
-                format!("keys under `{}` are left in the cluster: {error}", self.prefix),
+                format!("keys under `{}` {ARE_LEFT}: {error}", self.prefix),
                 "`raftq clean` or the next run removes them",
             )
         })
@@ -101,6 +142,8 @@ impl Keys {
 
 impl Drop for Keys {
     fn drop(&mut self) {
+        // No thread reads signals any more.
+        self.hurry.begin();
         if let Err(error) = self.remove() {
             status::put(&format!("raftq: warning: {error}\n"));
         }

@@ -2,28 +2,37 @@
 //!
 //! ```text
 //! machine.rs  its nodes, as the harness acts on them
+//! budget.rs   the limit of the bytes that are written
+//! clients.rs  sessions that keep to it, and do not delay the end
 //! keys.rs     the prefix of the experiment's keys, and their removal
 //! ```
 
+pub mod budget;
+mod clients;
 pub mod keys;
 mod machine;
 
 use crate::discover::names::Names;
+use crate::discover::{member_states, pinned};
 use crate::fleet::controller::Fleet;
-use crate::nemesis::allowed_faults::Reach;
+use crate::nemesis::allowed_faults::{Reach, check_reversible};
 use crate::nemesis::cluster_host::leave_out_if;
 use crate::nemesis::discovered::Found;
 use crate::nemesis::discovered::target::Target;
-use crate::nemesis::foreign_processes::Signalled;
+use crate::nemesis::foreign::Foreign;
 use crate::nemesis::host::Host;
+use crate::nemesis::permission::FaultFlags;
 use crate::rules::Table;
 use crate::rules::host_faults::Needs;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::scenario::NODES_MAX;
-use machine::Foreign;
+use budget::WriteBudget;
+use clients::Hurry;
+use machine::ForeignNode;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
-use raftq_harness::cluster::{Cluster, Machine};
+use raftq_harness::clients::Sessions;
+use raftq_harness::cluster::{Cluster, Machine, Roles};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -32,8 +41,10 @@ use std::sync::Arc;
 pub struct Wanted {
     /// How it is found.
     pub target: Target,
-    /// `--allow-process-faults`.
-    pub allows_faults: bool,
+    /// What may be written there, by all runs of this command.
+    pub budget: Arc<WriteBudget>,
+    /// What may be done to its nodes.
+    pub allows: FaultFlags,
 }
 
 /// A running cluster that was found.
@@ -45,6 +56,7 @@ pub struct Running {
     /// The adapter, without calls that concern more than the experiment's keys.
     pub adapter: Adapter,
     places: Vec<NodePlace>,
+    hurry: Hurry,
 }
 
 impl Running {
@@ -52,11 +64,18 @@ impl Running {
     pub fn find(wanted: &Wanted, adapter: &Adapter) -> Result<Self, Error> {
         let adapter = adapter.for_running_cluster()?;
         let found = wanted.target.find(&adapter, &Names::new(wanted.target.is_remote))?;
+        pinned::members(&found.ids())?;
         let places = found.places()?;
         if places.len() > NODES_MAX as usize {
             return Err(Error::input(format!("an experiment has at most {NODES_MAX} nodes")));
         }
-        Ok(Self { wanted: wanted.clone(), found: Arc::new(found), adapter, places })
+        Ok(Self {
+            wanted: wanted.clone(),
+            found: Arc::new(found),
+            adapter,
+            places,
+            hurry: Hurry::default(),
+        })
     }
 
     /// Whether nodes that a fault has ended can be brought back.
@@ -68,7 +87,7 @@ impl Running {
     /// What may be done to its processes.
     #[must_use]
     pub fn reach(&self) -> Reach {
-        match (self.wanted.allows_faults, self.can_restart()) {
+        match (self.wanted.allows.permission().is_some(), self.can_restart()) {
             (false, _) => Reach::Nothing,
             (true, false) => Reach::Signals,
             (true, true) => Reach::Containers,
@@ -79,11 +98,51 @@ impl Running {
     #[must_use]
     pub fn announcement(&self) -> String {
         format!(
-            "writing to the running cluster: {}. Only keys under `{}` are used, and they are \
-             removed afterwards",
+            "writing at most {} to the running cluster{}: {}. Only keys under `{}` are used, and \
+             they are removed afterwards",
+            self.wanted.budget,
+            pinned::place(),
             self.found.names(),
             keys::PREFIX
         )
+    }
+
+    /// What may still be written there.
+    #[must_use]
+    pub fn budget(&self) -> &WriteBudget {
+        &self.wanted.budget
+    }
+
+    /// The same sessions, within that budget.
+    pub(super) fn limit(&self, sessions: Sessions) -> Sessions {
+        clients::limited(sessions, Arc::clone(&self.wanted.budget), self.hurry.clone())
+    }
+
+    /// From now on nothing waits long for the cluster.
+    pub(super) fn hurry(&self) {
+        self.hurry.begin();
+    }
+
+    /// Stops asking the members. The function asks them again, and returns their states.
+    pub fn into_last_look(self) -> impl FnOnce() -> String {
+        let (names, nodes) = (self.found.node_names(), self.found.nodes().map(<[_]>::to_vec));
+        let Self { wanted, adapter, places, .. } = self;
+        move || {
+            // Containers may have other addresses by now.
+            if let Some(nodes) = nodes {
+                return Self::find(&wanted, &adapter).map_or_else(
+                    |error| {
+                        let local = (!wanted.target.is_remote)
+                            .then(|| member_states::of_containers(&nodes));
+                        local.flatten().unwrap_or(format!("raftq: warning: {error}\n"))
+                    },
+                    |now| now.found.states(),
+                );
+            }
+            let roles = Roles::start(&adapter, &places, Path::new("/proc/self/ns/net"));
+            let view = |i| roles.as_ref().map(|it| it.view(i)).unwrap_or_default();
+            member_states::reported(&names, view)
+        }
     }
 
     /// Disables the faults that are impossible there. Returns a sentence about each.
@@ -102,25 +161,43 @@ impl Running {
         })
     }
 
-    /// What acts on its nodes, for these faults.
-    pub(super) fn host(&self, fleet: Option<&Fleet>, faults: &[Fault]) -> Arc<dyn Host> {
-        let found = Some(Arc::clone(&self.found));
-        match fleet {
-            Some(fleet) => fleet.acting(found),
-            None => Arc::new(Signalled::new(found, faults)),
+    /// Refuses faults that cannot be undone. The agents of a fleet are asked later, when attached.
+    pub fn check_reversible(&self, table: &Table) -> Result<(), Error> {
+        let nodes = self.found.nodes().unwrap_or_default();
+        check_reversible(table, nodes, &self.unattached(), self.wanted.allows)
+    }
+
+    /// The first node whose end cannot be undone, and why.
+    #[must_use]
+    pub fn first_loss(&self) -> Option<(&str, String)> {
+        let (nodes, foreign) = (self.found.nodes()?, self.unattached());
+        (0..nodes.len()).find_map(|i| Some((nodes[i].name.as_str(), foreign.loss(nodes, i)?)))
+    }
+
+    fn unattached(&self) -> Foreign {
+        if self.wanted.target.is_remote {
+            Foreign::remote(|_, _| Ok(None))
+        } else {
+            Foreign::default()
         }
     }
 
-    /// The cluster for clients with this adapter.
+    /// The cluster for clients with this adapter, and for rules.
     pub(super) fn adopt(
         &self,
         adapter: &Adapter,
-        host: &Arc<dyn Host>,
+        fleet: Option<&Fleet>,
         directory: &Path,
-    ) -> Result<Cluster, Error> {
+    ) -> Result<(Cluster, Host), Error> {
+        let (target, allows) = (&self.wanted.target, self.wanted.allows);
+        let all = Arc::new(fleet.map(Fleet::foreign).unwrap_or_default());
         let machine = |_: &[NodePlace], node| -> Result<Box<dyn Machine>, Error> {
-            Ok(Box::new(Foreign::new(host, node, &self.wanted.target)))
+            let origin =
+                target.deployment.as_ref().map_or("a running cluster".into(), ToString::to_string);
+            let (all, permission) = (Arc::clone(&all), allows.permission());
+            Ok(Box::new(ForeignNode { all, node, permission, origin }))
         };
-        Cluster::adopt(self.places.clone(), &machine, adapter, directory)
+        let cluster = Cluster::adopt(self.places.clone(), &machine, adapter, directory)?;
+        Ok((cluster, Host::running(all, Some(Arc::clone(&self.found)), allows, &[])))
     }
 }

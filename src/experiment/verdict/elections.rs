@@ -10,6 +10,7 @@ use crate::results::verdicts::CheckVerdict;
 use crate::results::wire_outcome::WireOutcome;
 use crate::scenario::{CountedFrom, ElectionLimits};
 use crate::time::Nanos;
+use crate::wire::{self, Groups};
 use std::collections::BTreeMap;
 
 /// A host that stands still for this long, ns, may cause an election: it is the shortest election
@@ -35,11 +36,12 @@ struct Group {
     is_complete: bool,
 }
 
-/// `start` is that of the rules' clock, on the run's.
+/// `start` is that of the rules' clock, on the run's. `named` is the scenario's `group`.
 pub(super) fn check(
     limits: ElectionLimits,
     found: &Findings,
     wire: Option<&WireOutcome>,
+    named: Option<&str>,
     start: Nanos,
 ) -> (CheckVerdict, String) {
     let (from, since) = match (limits.from, found.recovery) {
@@ -52,15 +54,31 @@ pub(super) fn check(
     if from >= found.final_reads_ns.1 {
         return (CheckVerdict::Undecided, format!("the run ended before {since}"));
     }
-    let mut groups = wire.map(|wire| on_wire(wire, start)).unwrap_or_default();
-    // A group that is created later has a first election, which replaces no leader.
-    groups.retain(|group| group.changes.iter().any(|change| change.at < from));
-    if groups.is_empty() {
-        groups.extend(found.reported.as_deref().map(as_reported));
+    let is_named = |group: &str| {
+        named.is_some_and(|it| Groups::of(it).has(&wire::Group::named(group.as_bytes())))
+    };
+    if let Some((name, wire)) = named.zip(wire)
+        && !wire.elections.iter().any(|it| is_named(&it.group))
+    {
+        return (CheckVerdict::Undecided, format!("no term of `{name}` was seen; correct `group`"));
+    }
+    let mut groups = wire.map(|wire| on_wire(wire, &is_named, start)).unwrap_or_default();
+    let is_older = |group: &Group| group.changes.iter().any(|change| change.at < from);
+    if !groups.iter().any(is_older) {
+        match found.reported.as_deref() {
+            Some(reported) => groups.push(as_reported(reported)),
+            None => groups.clear(),
+        }
     }
     let is_stalled =
         |at: u64| found.host.within(at.saturating_sub(STALL_BEFORE), at).latest_ns >= STALL;
-    let results = groups.iter().map(|group| judge(limits, group, from, &is_stalled));
+    let results = groups.iter().map(|group| {
+        // A group that is created later has a first election, which replaces no leader.
+        let first = group.changes.iter().find(|change| change.has_leader);
+        let is_new = group.is_complete && !is_older(group);
+        let from = if is_new { first.map_or(u64::MAX, |it| it.at + 1) } else { from };
+        judge(limits, group, from, &is_stalled)
+    });
     let worst = results.max_by_key(|(verdict, _)| {
         (*verdict == CheckVerdict::Violated, *verdict == CheckVerdict::Undecided)
     });
@@ -69,9 +87,9 @@ pub(super) fn check(
     (verdict, format!("since {since}: {detail}"))
 }
 
-/// The groups that have data of clients; if there are none, all.
-fn on_wire(wire: &WireOutcome, start: Nanos) -> Vec<Group> {
-    let is_internal = |group: &str| group.starts_with('_');
+/// The groups that are named or have data of clients; if there are none, all.
+fn on_wire(wire: &WireOutcome, is_named: &dyn Fn(&str) -> bool, start: Nanos) -> Vec<Group> {
+    let is_internal = |group: &str| group.starts_with('_') && !is_named(group);
     let has_others = wire.elections.iter().any(|election| !is_internal(&election.group));
     let mut groups: BTreeMap<&str, Vec<Change>> = BTreeMap::new();
     for election in wire.elections.iter().filter(|it| !(has_others && is_internal(&it.group))) {

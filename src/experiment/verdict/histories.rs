@@ -1,12 +1,15 @@
 //! The checks of the clients' histories, as results of the run.
 
-use super::{Judged, Recording};
+use super::{Judged, Recording, adapter_paths};
+use crate::results::gap::Gap;
+use crate::results::obligations::{Declared, Obligations};
 use crate::results::run_record::Checked;
 use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
 use raftq_harness::check::{Check, Evidence, Verdict};
 use raftq_harness::clients::Counts;
+use raftq_harness::system::Promise;
 use raftq_harness::workloads::Durability;
 
 impl Recording<'_> {
@@ -24,6 +27,27 @@ impl Recording<'_> {
             }
         }
         all
+    }
+
+    /// The paths of the adapter that were not found, and the writes that were not read.
+    pub(super) fn gaps_of_clients(&self, checked: &mut [Checked]) -> Vec<Gap> {
+        let (adapter, loads) = (&self.run.adapter, &self.found.loads);
+        let seconds = |ns| Nanos(ns).seconds_since(self.start);
+        let (span, paths) = ((seconds(0), seconds(self.end)), adapter.not_found());
+        adapter_paths::doubt(&paths, checked);
+        let is_promised =
+            self.run.wants(CheckName::Durable) && Promise::orders_changes(&adapter.promises());
+        let mut writes: Obligations = is_promised.then_some(Declared::Writes).into_iter().collect();
+        // Final reads that have failed are a gap already.
+        let is_accounted_for = |load: &Judged| {
+            durability(load) == Durability::NoData
+                || load.unread.is_some()
+                || load.judgement.checks.iter().any(|check| finds_lost_writes(load, check.name))
+        };
+        if loads.iter().all(is_accounted_for) {
+            writes.observe(&Declared::Writes, Ok(()));
+        }
+        [adapter_paths::gaps(&paths, span), writes.into_gaps(span)].concat()
     }
 
     fn of_load(&self, load: &Judged) -> Vec<Checked> {

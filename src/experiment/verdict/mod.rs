@@ -3,13 +3,17 @@
 //!
 //! ```text
 //! histories.rs  the checks of the clients' histories
+//! adapter_paths.rs  the paths of the adapter that were never found
 //! liveness/     available, recovers and progress
+//! limits.rs     whether each limit of the scenario was applied
 //! elections.rs  limits on elections and terms
 //! ```
 
+pub(crate) mod adapter_paths;
 pub(super) mod claims;
 mod elections;
 mod histories;
+mod limits;
 mod liveness;
 
 use super::fast_clocks::FastClocks;
@@ -103,6 +107,10 @@ pub struct Findings {
     pub is_dead: bool,
     /// Whether all nodes have the same data, if they were compared.
     pub replicas: Option<Checked>,
+    /// Why a fault that is aimed at the leader may have missed it.
+    pub missed_leader: Option<&'static str>,
+    /// What helps to understand the result.
+    pub notes: Vec<String>,
     /// Whether the user ended the run early.
     pub interrupted: bool,
 }
@@ -169,6 +177,7 @@ impl Summary {
                 .map(|one| (one.workload.name(), one.counts.clone()))
                 .collect(),
             unmatched: run.adapter.unmatched(),
+            notes: found.notes,
             network,
             histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
             directory: run.directory.display().to_string(),
@@ -224,6 +233,8 @@ impl Recording<'_> {
             violated.or_else(|| is_named(CheckName::Invariants).then(unread))
         });
         let mut gaps = [network.gaps.clone(), self.gaps(network)].concat();
+        gaps.extend(self.unapplied_limits(&checked));
+        gaps.extend(self.gaps_of_clients(&mut checked));
         if checked.iter().all(|one| one.verdict == CheckVerdict::NotMade) {
             gaps.push(self.gap(Missing::Checks, "nothing was judged", (0, self.end)));
         }
@@ -250,7 +261,8 @@ impl Recording<'_> {
             liveness::expected(found, *start).map(|it| Checked::new(CheckName::Progress, it)),
         );
         if let Some(limits) = scenario.elections {
-            let elections = elections::check(limits, found, network.wire.as_ref(), *start);
+            let (wire, group) = (network.wire.as_ref(), scenario.group.as_deref());
+            let elections = elections::check(limits, found, wire, group, *start);
             all.push(Checked::new(CheckName::Elections, elections));
         }
         all
@@ -260,6 +272,8 @@ impl Recording<'_> {
     fn gaps(&self, network: &Outcome) -> Vec<Gap> {
         let (found, mut gaps) = (self.found, Vec::new());
         let after_faults = (found.faults_ns.1, self.end);
+        gaps.extend(self.run.impossible_faults().into_gaps((0.0, network.seconds)));
+        gaps.extend(found.missed_leader.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
         // Every node has run, so each has sent messages.
         let unread = network.wire.iter().filter(|wire| !wire.unread_nodes.is_empty());
         gaps.extend(unread.map(|wire| {

@@ -7,8 +7,7 @@ use super::uplink::{Inboxes, Uplink};
 use super::{answer, busy, invalid, left, part, remote_session};
 use crate::fleet::messages::{Attach, RequestBody, error};
 use crate::fleet::{lock, validate};
-use crate::nemesis::foreign_processes::Signalled;
-use crate::nemesis::host::Host;
+use crate::nemesis::foreign::Foreign;
 use crate::results::directory::PCAP;
 use crate::time::Nanos;
 use raftq_bus::{Bus, PublicKey, Reply};
@@ -27,7 +26,7 @@ pub(super) struct Joined {
     pub(super) uplink: Uplink,
     /// Locked for as long as raftq is attached, and empty afterwards.
     attachment: Mutex<Option<Inboxes>>,
-    processes: Arc<Signalled>,
+    processes: Arc<Foreign>,
     experiment: OnceLock<Experiment>,
     hunting: Mutex<Option<Arc<Hunting>>>,
     bus: Arc<Bus>,
@@ -55,7 +54,7 @@ impl Joined {
         Ok(Self {
             uplink,
             attachment: Mutex::new(Some(inboxes)),
-            processes: Arc::new(Signalled::new(None, &[])),
+            processes: Arc::default(),
             experiment: OnceLock::new(),
             hunting: Mutex::default(),
             bus: Arc::clone(bus),
@@ -102,11 +101,9 @@ impl Joined {
             }
             RequestBody::Repeat(number) => self.uplink.repeat(number),
             RequestBody::Attach(attach) => self.attach(&attach, reply)?,
-            RequestBody::Act { action, node, undo } => {
+            RequestBody::Node(node, request) => {
                 self.uplink.has_here(node)?;
-                let host = &self.processes;
-                let done = if undo { host.try_undo(action, node) } else { host.act(action, node) };
-                answer(reply, &done.map_err(error));
+                answer(reply, &self.processes.serve(node, &request).map_err(error));
             }
             RequestBody::Capture(from) => answer(reply, &part(&self.directory().join(PCAP), from)),
             RequestBody::Prepare { adapter, places, node } => {
@@ -116,10 +113,6 @@ impl Joined {
                 self.experiment
                     .get_or_init(|| Experiment::new(adapter, places, node, self.directory()));
                 answer(reply, &Ok(()));
-            }
-            RequestBody::Inject { fault, node, undo } => {
-                self.uplink.has_here(node)?;
-                answer(reply, &self.processes.inject(&fault, node, undo).map_err(error));
             }
             RequestBody::Experiment(step) => {
                 self.experiment.get().ok_or_else(left)?.step(step, reply)?;

@@ -6,7 +6,7 @@ use crate::fleet::{lock, validate};
 use raftq_bus::Reply;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
-use raftq_harness::cluster::{LocalNode, Machine};
+use raftq_harness::cluster::{LocalNode, Machine, NodeAction};
 use raftq_harness::system::Session;
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
@@ -31,13 +31,16 @@ impl Experiment {
         node: usize,
         directory: &Path,
     ) -> Self {
-        let node = Mutex::new(Some(LocalNode::new(&adapter, &places, node)));
-        Self { adapter, places, node, log: directory.join("node.log"), sessions: Mutex::default() }
+        let (mut node, log) = (LocalNode::new(&adapter, &places, node), directory.join("node.log"));
+        node.log_to(log.clone());
+        Self { adapter, places, node: Mutex::new(Some(node)), log, sessions: Mutex::default() }
     }
 
     pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Error> {
         let nodes = match &step {
-            Step::Path(joining) | Step::Start(joining) => joining.members.as_slice(),
+            Step::Path(joining) | Step::Act(NodeAction::Start(joining)) => {
+                joining.members.as_slice()
+            }
             Step::Call { node, .. } => std::slice::from_ref(node),
             _ => &[],
         };
@@ -45,16 +48,9 @@ impl Experiment {
         match step {
             Step::Path(joining) => answer(reply, &self.node(|node| node.path(&joining))),
             Step::Program => answer(reply, &self.node(|node| node.program())),
-            Step::Start(joining) => {
-                answer(reply, &self.node(|node| node.start(&joining, self.log.clone())));
+            Step::Act(action) => {
+                answer(reply, &self.node(|node| Ok((node.act(&action)?, node.ended()))));
             }
-            Step::Kill => answer(reply, &self.node(|node| node.kill().map(|()| node.ended()))),
-            Step::Stop => answer(reply, &self.node(|node| Ok((node.stop()?, node.ended())))),
-            Step::Pause => answer(reply, &self.node(LocalNode::pause)),
-            Step::Resume => answer(reply, &self.node(LocalNode::resume)),
-            Step::Wipe => answer(reply, &self.node(LocalNode::wipe)),
-            Step::Inject(fault) => answer(reply, &self.node(|node| node.inject(&fault))),
-            Step::End(rule) => answer(reply, &self.node(|node| node.end(&rule))),
             Step::Log(from) => {
                 // First, so that the log of a node that has exited is complete.
                 let ended = self.node(|node| Ok(node.ended()))?;

@@ -1,12 +1,14 @@
 //! The limits that the owner of a host sets for all controllers: ports, kinds of faults, programs.
 
 use crate::fleet::messages::{ControllerCommand, RequestBody};
+use crate::nemesis::foreign::NodeRequest;
 use crate::rules::Table;
 use crate::rules::host_faults::HostAction;
-use crate::rules::table::{Action, Node, ProcessAction};
+use crate::rules::table::{Action, Node};
 use crate::time::Nanos;
 use clap::ValueEnum;
 use raftq_common::Error;
+use raftq_harness::cluster::NodeAction;
 use std::ops::RangeInclusive;
 
 /// The default of `--allow-timeout`.
@@ -84,10 +86,7 @@ impl Allowed {
                     )
                 })
             }
-            RequestBody::Act { action, .. } => self.action(*action),
-            RequestBody::Inject { fault, .. } => {
-                self.action(ProcessAction::Host(fault.fault.action()))
-            }
+            RequestBody::Node(_, NodeRequest::Act(_, action)) => self.action(action),
             RequestBody::Prepare { .. }
             | RequestBody::Experiment(_)
             | RequestBody::Hunt { .. }
@@ -95,6 +94,7 @@ impl Allowed {
             | RequestBody::Fetch { .. }
             | RequestBody::Forget(_) => self.program(),
             RequestBody::Attach(_)
+            | RequestBody::Node(_, NodeRequest::Loss)
             | RequestBody::Leave
             | RequestBody::Time
             | RequestBody::Start(_)
@@ -112,6 +112,7 @@ impl Allowed {
             | ControllerCommand::Hear { .. }
             | ControllerCommand::Moved(..)
             | ControllerCommand::QueueAll(_)
+            | ControllerCommand::AllWiped
             | ControllerCommand::Called(..)
             | ControllerCommand::StartAfter(_)
             | ControllerCommand::Observe
@@ -122,6 +123,9 @@ impl Allowed {
     /// Faults of nodes are checked when they are requested: they may be meant for other hosts.
     pub(super) fn table(&self, table: &Table) -> Result<(), Error> {
         self.nodes(&table.nodes)?;
+        if table.has_decoder_program() {
+            self.program()?;
+        }
         let mut actions = table.rules.iter().flat_map(|rule| &rule.actions);
         actions.try_for_each(|action| match action {
             Action::Accept => Ok(()),
@@ -163,15 +167,20 @@ impl Allowed {
         Err(Error::with_hint(why, "use a shorter one, or raise the agent's --allow-timeout"))
     }
 
-    fn action(&self, action: ProcessAction) -> Result<(), Error> {
+    fn action(&self, action: &NodeAction) -> Result<(), Error> {
         self.kind(match action {
-            ProcessAction::Kill | ProcessAction::Crash | ProcessAction::Stop => Kind::Kill,
-            ProcessAction::Pause | ProcessAction::Resume => Kind::Pause,
-            ProcessAction::Host(HostAction::Clock) => Kind::Clock,
-            ProcessAction::Host(HostAction::Cpu) => Kind::Cpu,
-            ProcessAction::Host(HostAction::Memory) => Kind::Memory,
-            ProcessAction::Host(HostAction::Files) => Kind::Files,
-            _ => return self.program(),
+            NodeAction::Kill | NodeAction::Stop | NodeAction::Start(_) => Kind::Kill,
+            NodeAction::Pause | NodeAction::Resume => Kind::Pause,
+            NodeAction::Inject(activation) => match activation.fault.action() {
+                HostAction::Clock => Kind::Clock,
+                HostAction::Cpu => Kind::Cpu,
+                HostAction::Memory => Kind::Memory,
+                HostAction::Files => Kind::Files,
+                _ => return self.program(),
+            },
+            // Only a fault that was allowed can be in force.
+            NodeAction::End(_) => return Ok(()),
+            NodeAction::Wipe => return self.program(),
         })
     }
 

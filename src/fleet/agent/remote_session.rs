@@ -25,7 +25,9 @@ use crate::kernel::process::sched::Urgency;
 use crate::kernel::queue::losses::Losses;
 use crate::nemesis::Hosted;
 use crate::nemesis::allowed_faults::Reach;
-use crate::nemesis::foreign_processes::Signalled;
+use crate::nemesis::foreign::Foreign;
+use crate::nemesis::host::Host;
+use crate::nemesis::permission::FaultFlags;
 use crate::packet::NodeId;
 use crate::rules::{Report as RuleReport, Table};
 use crate::time::Nanos;
@@ -73,7 +75,7 @@ pub(super) fn run(
     uplink: &Uplink,
     (commands, signal_requests): Inboxes,
     attach: &Attach,
-    host: Arc<Signalled>,
+    nodes: Arc<Foreign>,
     path: &Path,
     reply: Option<Reply>,
 ) -> Result<(), Error> {
@@ -84,11 +86,13 @@ pub(super) fn run(
     let nothing = || Err(RuleReport::default());
     let send = sends_messages(uplink);
     let pcap = attach.capture.as_ref().map(|Capture { all, max, title }| Pcap {
+        is_survey: false,
         path,
         all: *all,
         max: *max,
         title,
     });
+    let host = Arc::new(Host::running(nodes, None, FaultFlags::default(), &[]));
     let run = Run {
         options: Options {
             queue: QueueKind::Raw,

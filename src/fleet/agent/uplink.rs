@@ -163,6 +163,7 @@ impl Uplink {
             }
             ControllerCommand::EndSilence { fault, node, .. } => Order::EndSilence(fault, node),
             ControllerCommand::Called(event, node) => Order::Called(event, node),
+            ControllerCommand::AllWiped => Order::AllWiped,
             ControllerCommand::QueueAll(until) => Order::QueueAll(until),
             ControllerCommand::Hear { turned, .. } => Order::Hear(turned),
         };

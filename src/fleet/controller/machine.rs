@@ -4,13 +4,12 @@ use super::link::{ACT, ANSWER, Link};
 use super::progress_bar::Copying;
 use crate::fleet::lock;
 use crate::fleet::messages::{Part, RequestBody, Step};
-use crate::rules::host_faults::Activation;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
 use raftq_harness::adapter::{Joining, Program};
-use raftq_harness::cluster::Machine;
+use raftq_harness::cluster::{Machine, NodeAction};
 use raftq_harness::{Error, Result};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::PathBuf;
@@ -27,6 +26,7 @@ const LOG_MAX: u64 = 100_000_000;
 #[derive(Debug)]
 pub(super) struct Remote {
     shared: Arc<Shared>,
+    output: PathBuf,
     /// Dropping it ends the thread that copies.
     _copying: Sender<()>,
 }
@@ -58,7 +58,7 @@ impl Remote {
         };
         let thread = std::thread::Builder::new().name("raftq-log".into()).spawn(copy);
         thread.context(|| "a thread that copies a log".into())?;
-        Ok(Self { shared, _copying: copying })
+        Ok(Self { shared, output: PathBuf::new(), _copying: copying })
     }
 
     fn ask<T: DeserializeOwned>(&self, step: Step) -> Result<T> {
@@ -66,27 +66,6 @@ impl Remote {
             .link
             .ask(RequestBody::Experiment(step), ACT)
             .map_err(|e| Error::new(e.to_string()))
-    }
-
-    /// The node's lines until then come before raftq's line about this step.
-    fn ask_and_copy<T: DeserializeOwned>(&self, step: Step) -> Result<T> {
-        let done = self.ask(step)?;
-        self.shared.copy(&mut lock(&self.shared.log));
-        Ok(done)
-    }
-
-    /// Kills or stops the node. The response says whether it had exited by itself, which polling
-    /// would miss if that was just before, or if a request for the log fails.
-    fn end_node<R: DeserializeOwned, T>(
-        &self,
-        step: Step,
-        split: impl FnOnce(R) -> (T, Option<String>),
-    ) -> Result<T> {
-        let (done, ended) = split(self.ask_and_copy(step)?);
-        if ended.is_some() {
-            *lock(&self.shared.ended) = ended;
-        }
-        Ok(done)
     }
 }
 
@@ -127,40 +106,27 @@ impl Machine for Remote {
         self.ask(Step::Program)
     }
 
-    fn start(&mut self, joining: &Joining, output: PathBuf) -> Result<()> {
-        let mut log = lock(&self.shared.log);
-        let file = OpenOptions::new().create(true).append(true).open(&output);
-        log.file = Some(file.context(|| format!("the log {}", output.display()))?);
-        *lock(&self.shared.ended) = None;
-        self.ask(Step::Start(joining.clone()))
+    fn log_to(&mut self, output: PathBuf) {
+        self.output = output;
     }
 
-    fn kill(&mut self) -> Result<()> {
-        self.end_node(Step::Kill, |ended| ((), ended))
-    }
-
-    fn stop(&mut self) -> Result<Option<String>> {
-        self.end_node(Step::Stop, |both| both)
-    }
-
-    fn pause(&mut self) -> Result<()> {
-        self.ask(Step::Pause)
-    }
-
-    fn resume(&mut self) -> Result<()> {
-        self.ask(Step::Resume)
-    }
-
-    fn wipe(&mut self) -> Result<()> {
-        self.ask(Step::Wipe)
-    }
-
-    fn inject(&mut self, fault: &Activation) -> Result<Option<String>> {
-        self.ask(Step::Inject(fault.clone()))
-    }
-
-    fn end(&mut self, rule: &str) -> Result<Option<String>> {
-        self.ask_and_copy(Step::End(rule.to_owned()))
+    fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {
+        let ask = || self.ask::<(Option<String>, Option<String>)>(Step::Act(action.clone()));
+        if let NodeAction::Start(_) = action {
+            let mut log = lock(&self.shared.log);
+            let file = OpenOptions::new().create(true).append(true).open(&self.output);
+            log.file = Some(file.context(|| format!("the log {}", self.output.display()))?);
+            *lock(&self.shared.ended) = None;
+            return Ok(ask()?.0);
+        }
+        let (remark, ended) = ask()?;
+        // The node's lines until then come before raftq's line about this action.
+        self.shared.copy(&mut lock(&self.shared.log));
+        // Polling would miss an exit just before a kill.
+        if ended.is_some() {
+            *lock(&self.shared.ended) = ended;
+        }
+        Ok(remark)
     }
 
     fn ended(&mut self) -> Option<String> {
@@ -172,7 +138,8 @@ impl Drop for Remote {
     fn drop(&mut self) {
         let Shared { link, log, .. } = &*self.shared;
         // If this fails, the agent ends the node when it leaves the run.
-        let _ = link.ask::<Option<String>>(RequestBody::Experiment(Step::Kill), ANSWER);
+        let _ =
+            link.ask::<IgnoredAny>(RequestBody::Experiment(Step::Act(NodeAction::Kill)), ANSWER);
         let mut log = lock(log);
         let mut copying = Copying::new(format!("the log from {}", link.host));
         while let Some(size) = self.shared.copy(&mut log)

@@ -9,7 +9,6 @@
 //! attaching.rs       attaches all hosts, and starts their clocks together
 //! hosts/             the thread that speaks to the agents from then on (host.rs: one of them)
 //! merged_rules.rs    rules that are active on several hosts, as one
-//! process_faults.rs  faults of processes that raftq did not start
 //! machine.rs         nodes of an experiment
 //! clients.rs         its clients
 //! hunting.rs         the runs of a hunt
@@ -28,7 +27,6 @@ mod machine;
 mod merged_rules;
 mod owner;
 mod placement;
-mod process_faults;
 mod progress_bar;
 
 use super::messages::{CONTROLLER, Present, RequestBody, ToAll, decode, encode, error};
@@ -38,13 +36,12 @@ use crate::attach::outcome::uncaptured;
 use crate::datapath::mailbox::{self, Inbox};
 use crate::datapath::remote_reports::Live;
 use crate::kernel::poll;
-use crate::nemesis::discovered::Found;
+use crate::nemesis::foreign::Foreign;
 use crate::results::outcome::Outcome;
 use crate::time::Nanos;
 use host::Host;
 use hosts::Incoming;
 use link::{ACT, ANSWER, Link, ask_each};
-use process_faults::Acting;
 use raftq_bus::{Access, Bucket, Bus};
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::{Adapter, NodePlace};
@@ -127,9 +124,13 @@ impl Fleet {
         })
     }
 
-    /// Acts on the processes of nodes, on whatever host they are.
-    pub fn acting(&self, found: Option<Arc<Found>>) -> Arc<dyn crate::nemesis::host::Host> {
-        Arc::new(Acting { agents: Arc::clone(&self.agents), found, nodes: OnceLock::new() })
+    /// The nodes of a running cluster, on whatever host they are.
+    pub fn foreign(&self) -> Foreign {
+        let agents = Arc::clone(&self.agents);
+        Foreign::remote(move |node, request| {
+            let agent = &agents.get().ok_or("raftq is not attached")?[node];
+            agent.ask(RequestBody::Node(node, request), ACT).map_err(|e| e.to_string())
+        })
     }
 
     /// Prepares a cluster with one node on each of the first hosts, in the order of their names.

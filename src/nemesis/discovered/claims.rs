@@ -74,6 +74,7 @@ mod tests {
     /// The member `id` answers at a URL that the members `named_by` name: its leader, and its term.
     fn says(named_by: &[usize], id: &str, leader: &str, term: u64) -> Claim {
         let status = NodeStatus {
+            response: String::new(),
             leads: id == leader,
             leader: Some(leader.into()),
             member: Some(id.into()),

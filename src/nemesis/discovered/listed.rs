@@ -1,9 +1,11 @@
 //! Joins the nodes of a file with the members that a cluster reports. A cluster may leave out a
 //! member that it cannot reach at the moment, so the file decides. Pure.
 
+use crate::packet::Endpoint;
 use crate::rules::table::{Node, Place};
-use raftq_harness::adapter::Member;
+use raftq_harness::adapter::{Adapter, Member};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// The node that has the peer address of a member.
@@ -34,6 +36,33 @@ pub(super) fn members(
         Member { name, id: None, peer: peer(node), is_peer_tls: false, url }
     };
     nodes.iter().enumerate().map(member).collect()
+}
+
+/// The further ports at which the adapter's nodes reach each other, such as one for gossip. `None`
+/// if they are not known: members that share an address cannot all have the adapter's.
+pub(super) fn more_ports(adapter: &Adapter, members: &[Member]) -> Option<Vec<u16>> {
+    let port = |name: &&str| adapter.ports().get(*name).copied();
+    let mut ports: BTreeSet<u16> = adapter.peer_ports()[1..].iter().filter_map(port).collect();
+    ports.retain(|port| members.iter().all(|it| it.peer.port() != *port));
+    let addresses: BTreeSet<_> = members.iter().map(|it| it.peer.ip()).collect();
+    (ports.is_empty() || addresses.len() == members.len()).then(|| Vec::from_iter(ports))
+}
+
+/// Adds these ports to each address of a node.
+pub(super) fn with_ports(mut node: Node, ports: &[u16]) -> Node {
+    let addresses: Vec<_> = node.endpoints.iter().map(|at| at.socket_addr().ip()).collect();
+    for endpoint in Endpoint::all(&addresses, ports.iter().copied()) {
+        if !node.endpoints.contains(&endpoint) {
+            node.endpoints.push(endpoint);
+        }
+    }
+    node
+}
+
+/// The node of a member of which only the address is known.
+pub(super) fn node(member: &Member) -> Node {
+    let endpoints = vec![Endpoint::new(member.peer)];
+    Node { name: member.name.clone(), endpoints, place: Place::Unsaid }
 }
 
 /// Whether a URL has a loopback address.

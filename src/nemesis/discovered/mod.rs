@@ -2,7 +2,7 @@
 //!
 //! Requests are sent from the network namespace that raftq runs in, like those of the cluster's
 //! clients. If clients are in another one, run raftq there (`ip netns exec NAME raftq ...`). raftq
-//! did not start the cluster's processes, so nothing is done to them here; `foreign_processes.rs`
+//! did not start the cluster's processes, so nothing is done to them here; `foreign/`
 //! sends them signals.
 //!
 //! A URL does not identify the member that answers: all members on one host may name `localhost`,
@@ -13,18 +13,20 @@ mod claims;
 mod listed;
 pub mod target;
 
-use super::host::RoleReport;
 use crate::attach::attached::Attached;
 use crate::discover::names::Names;
+use crate::discover::{member_states, pinned};
 use crate::kernel::net::topology::ips;
-use crate::nemesis::host::Host;
 use crate::rules::table::Node;
 use crate::rules::{Source, Table};
 use crate::wire::Protocol;
 use claims::{Claim, Claims};
 use raftq_common::Error;
-use raftq_harness::adapter::{Adapter, Member, NodePlace, gives_up_tls, is_same_place, place_at};
+use raftq_harness::adapter::{
+    Adapter, Member, NodePlace, NotFound, gives_up_tls, is_same_place, place_at,
+};
 use raftq_harness::cluster::{Roles, View};
+use raftq_harness::system::NodeStatus;
 use raftq_harness::text::shown;
 use std::fmt::Write;
 use std::path::Path;
@@ -48,6 +50,8 @@ pub struct Found {
     /// order of `members`.
     listed: Option<Vec<Node>>,
     is_listed: bool,
+    /// The ports for peers besides that of `members`, if they are known.
+    more_ports: Option<Vec<u16>>,
     protocol: Option<Protocol>,
     adapter: Adapter,
     /// Where clients reach each member, if they can.
@@ -144,7 +148,9 @@ impl Found {
         let written = table.and_then(|table| table.protocol);
         let protocol = adapter.protocol().filter(|_| !by.is_empty()).or(written);
         let protocol = protocol.filter(|_| is_readable);
+        let more_ports = listed::more_ports(adapter, &members);
         Ok(Self {
+            more_ports,
             members,
             roles,
             asked,
@@ -208,7 +214,10 @@ impl Found {
         self.yaml(|node| match node.container() {
             Some(name) => {
                 let key = if name.contains('/') { "pod" } else { "container" };
-                format!("{{ {key}: {}, at: {} }}", scalar(name), node.endpoints[0].port)
+                let mut ports: Vec<u16> = node.endpoints.iter().map(|at| at.port).collect();
+                ports.dedup();
+                let at = if let [one] = ports[..] { one.to_string() } else { format!("{ports:?}") };
+                format!("{{ {key}: {}, at: {at} }}", scalar(name))
             }
             None => listed::written(node).to_string(),
         })
@@ -222,8 +231,12 @@ impl Found {
         yaml.push_str("  nodes:\n");
         for (i, member) in self.members.iter().enumerate() {
             let name = scalar(&member.name);
-            let listed = self.listed.as_ref().map(|nodes| written(&nodes[i]));
-            let at = listed.unwrap_or_else(|| scalar(&member.peer.to_string()));
+            let more = self.more_ports.as_deref().unwrap_or_default();
+            let at = match &self.listed {
+                Some(nodes) => written(&listed::with_ports(nodes[i].clone(), more)),
+                None if more.is_empty() => scalar(&member.peer.to_string()),
+                None => written(&listed::with_ports(listed::node(member), more)),
+            };
             let _ = writeln!(yaml, "    {name}: {at}");
         }
         yaml
@@ -237,6 +250,18 @@ impl Found {
         own.map(|url| self.roles.view(url)).max_by_key(|view| view.at).unwrap_or_default()
     }
 
+    /// The id of each member.
+    #[must_use]
+    pub fn ids(&self) -> pinned::Members {
+        self.members.iter().map(|it| (it.name.clone(), it.id.clone())).collect()
+    }
+
+    /// A line with the state of each member. This takes up to two seconds.
+    #[must_use]
+    pub fn states(&self) -> String {
+        member_states::reported(&self.node_names(), |i| self.view(i))
+    }
+
     /// Describes the members, for people.
     #[must_use]
     pub fn names(&self) -> String {
@@ -246,6 +271,10 @@ impl Found {
             .map(|one| format!("{} at {}", shown(&one.name), one.peer))
             .collect();
         let mut said = names.join(", ");
+        if self.more_ports.is_none() {
+            said += "; they share an address, so raftq cannot know their `node.peer_ports`, and \
+                     rules apply only to the ports that are named";
+        }
         if self.members.iter().any(|member| member.is_peer_tls) {
             said += "; they use TLS between each other, so their messages cannot be read";
         }
@@ -268,6 +297,12 @@ impl Found {
             );
         }
         said
+    }
+
+    /// The paths of the adapter that no response has had.
+    #[must_use]
+    pub fn not_found(&self) -> Vec<NotFound> {
+        self.adapter.not_found()
     }
 
     /// Removes the adapter's secrets from the directory of a session.
@@ -328,19 +363,39 @@ fn ask_members<'u>(
     ))
 }
 
-impl Host for Found {
-    fn leader(&self) -> Option<usize> {
+/// What a node reports of its role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RoleReport {
+    /// Whether it considers itself the leader.
+    pub leads: bool,
+    /// Its term, if the adapter reads one.
+    pub term: Option<u64>,
+}
+
+impl From<NodeStatus> for RoleReport {
+    fn from(status: NodeStatus) -> Self {
+        Self { leads: status.leads, term: status.term }
+    }
+}
+
+impl Found {
+    /// The leader, as last reported.
+    #[must_use]
+    pub fn leader(&self) -> Option<usize> {
         self.claims().leader()
     }
 
-    fn attached(&self, to: &Attached) {
+    /// Follows the members to their present addresses.
+    pub fn attached(&self, to: &Attached) {
         for (i, node) in self.followed.iter().filter_map(|&i| Some((i, to.nodes().get(i)?))) {
             let address = ips(node).next().filter(|_| node.is_located());
             self.adapter.move_node(&self.members[i].name, address);
         }
     }
 
-    fn reports(&self) -> Vec<Option<RoleReport>> {
+    /// What each member has reported in the last second.
+    #[must_use]
+    pub fn reports(&self) -> Vec<Option<RoleReport>> {
         let claims = self.claims();
         let of = |node| (0..claims.answers.len()).find(|url| claims.speaker(*url) == Some(node));
         (0..self.members.len())

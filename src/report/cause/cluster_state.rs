@@ -6,7 +6,7 @@
 
 use crate::observe::Seen;
 use crate::results::facts::ReportedRole;
-use crate::wire::{Group, Kind, Position};
+use crate::wire::{Group, Groups, Kind, Position};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 /// Limit of the appends on a connection whose responses are still expected.
@@ -56,6 +56,8 @@ pub struct Picture {
     /// By their index.
     pub nodes: Vec<NodeView>,
     group: Option<Group>,
+    /// The groups that the scenario names.
+    wanted: Option<Groups>,
     /// For each term, the lowest index that is known in it, and the term before that, if known.
     terms: BTreeMap<u64, (u64, Option<u64>)>,
     /// For each connection, the end and the commit index of the appends without a response.
@@ -85,6 +87,12 @@ impl Picture {
         Self { nodes: vec![NodeView::default(); nodes], ..Self::default() }
     }
 
+    /// Shows the group of `cluster.group`, if there is one.
+    #[must_use]
+    pub fn of_group(self, group: Option<&str>) -> Self {
+        Self { wanted: group.map(Groups::of), ..self }
+    }
+
     /// Takes in what a node has reported.
     pub fn hear(&mut self, node: usize, role: ReportedRole, term: Option<u64>) {
         let Some(node) = self.nodes.get_mut(node) else { return };
@@ -110,8 +118,15 @@ impl Picture {
         let Some(((from, to), term)) = ends.zip(crate::observe::adopted_term(message)) else {
             return false;
         };
+        if self.wanted.is_some_and(|wanted| !wanted.has(&message.group)) {
+            return false;
+        }
         if self.group.is_none_or(|group| group.is_internal() && !message.group.is_internal()) {
-            *self = Self { group: Some(message.group), ..Self::new(self.nodes.len()) };
+            *self = Self {
+                group: Some(message.group),
+                wanted: self.wanted,
+                ..Self::new(self.nodes.len())
+            };
         }
         if self.group != Some(message.group) {
             return false;
@@ -211,5 +226,38 @@ impl Picture {
     pub fn conflict(&self, one: Position, other: Position) -> bool {
         let index = one.index.min(other.index);
         self.term_at(one, index).zip(self.term_at(other, index)).is_some_and(|(a, b)| a != b)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::packet::NodeId;
+    use crate::time::Nanos;
+    use crate::wire::{Message, Way};
+
+    #[test]
+    fn the_named_group_is_shown() {
+        let shown = |wanted| {
+            let mut picture = Picture::new(2).of_group(wanted);
+            ["a", "_meta_", "b1", "a"].map(|name| {
+                let group = Group::named(name.as_bytes());
+                let message = Message { group, term: Some(1), ..Message::new(Kind::Heartbeat) };
+                let (at, way, from, to) = (Nanos(1), Way::There, Some(NodeId(0)), Some(NodeId(1)));
+                picture.see(&Seen {
+                    at,
+                    flow: 1,
+                    way,
+                    opened: None,
+                    from,
+                    to,
+                    message,
+                    entries: Vec::new(),
+                })
+            })
+        };
+        assert_eq!(shown(None), [true, false, false, true]);
+        assert_eq!(shown(Some("_meta_")), [false, true, false, false]);
+        assert_eq!(shown(Some("b*")), [false, false, true, false]);
     }
 }

@@ -30,8 +30,9 @@ pub enum Moment<'a> {
 
 /// Passes the messages and events of a run to `see` in their order, each with the cluster after it.
 pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &Picture)) {
-    let start = timeline.rules_start_ns.unwrap_or(0).saturating_sub(records::wire_lead_ns(run));
-    let mut picture = Picture::new(timeline.nodes.len());
+    let (lead_ns, group) = records::wire_header(run).map_or((0, None), |it| (it.lead_ns, it.group));
+    let start = timeline.rules_start_ns.unwrap_or(0).saturating_sub(lead_ns);
+    let mut picture = Picture::new(timeline.nodes.len()).of_group(group.as_deref());
     let mut events: Vec<Happening> = records::happenings(run).collect();
     events.sort_by_key(|event| event.run_ns);
     let mut wire = records::wire(run).peekable();

@@ -2,7 +2,7 @@
 
 use crate::datapath::monitor::record;
 use crate::observe::Event;
-use crate::observe::file::Reader;
+use crate::observe::file::{Header, Reader};
 use crate::results::directory::wire_in;
 use crate::results::facts::Fact;
 use crate::results::recorder::EVENTS;
@@ -43,9 +43,15 @@ pub fn wire(run: &Path) -> impl Iterator<Item = Event> + use<> {
     lines.filter_map(move |line| reader.as_mut()?.event(&line).ok()?)
 }
 
+/// The header of the recorded messages.
+#[must_use]
+pub fn wire_header(run: &Path) -> Option<Header> {
+    let first = lines(&run.join(wire_in(run))).next()?;
+    Some(Reader::new(&first).ok()?.header().clone())
+}
+
 /// How long before the rules' clock the times of [`wire`] begin.
 #[must_use]
 pub fn wire_lead_ns(run: &Path) -> u64 {
-    let reader = lines(&run.join(wire_in(run))).next().and_then(|first| Reader::new(&first).ok());
-    reader.map_or(0, |reader| reader.header().lead_ns)
+    wire_header(run).map_or(0, |header| header.lead_ns)
 }

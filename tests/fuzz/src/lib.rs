@@ -7,7 +7,10 @@ mod wire;
 
 pub use files::{adapter, capture, history, scenario};
 pub use tcp::tcp;
-pub use wire::{embedded, etcd, fixed, grpc, hashicorp, http, json, length, msgpack, nats, piece};
+pub use wire::{
+    embedded, etcd, fixed, gob, grpc, hashicorp, http, json, length, msgpack, nats, piece, resp,
+    tls, udp,
+};
 
 use raftq::kernel::net::netlink;
 use raftq::kernel::queue::nfqueue;
@@ -19,7 +22,7 @@ use raftq_harness::number::to_u32;
 pub type Target = fn(&[u8]);
 
 /// All targets, with the names of their programs.
-pub const TARGETS: [(&str, Target); 18] = [
+pub const TARGETS: [(&str, Target); 22] = [
     ("rules", rules),
     ("scenario", scenario),
     ("adapter", adapter),
@@ -36,6 +39,10 @@ pub const TARGETS: [(&str, Target); 18] = [
     ("grpc", grpc),
     ("length", length),
     ("fixed", fixed),
+    ("gob", gob),
+    ("resp", resp),
+    ("udp", udp),
+    ("tls", tls),
     ("history", history),
     ("capture", capture),
 ];

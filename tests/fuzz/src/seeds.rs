@@ -3,6 +3,7 @@
 
 use raftq::packet::{PacketView, Proto, tcp_flags};
 use raftq::simulate::capture::Capture;
+use raftq_traffic::{Framing, Write, tls};
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -49,21 +50,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     fs::write(out.join("netlink/packet"), DATAGRAM)?;
-    for (name, framing) in raftq_traffic::Framing::ALL {
-        let mut input = Vec::new();
-        let writes = framing.encode(&raftq_traffic::script(3, true));
-        for segment in raftq_traffic::segments(&writes) {
-            let syn = segment.flags == tcp_flags::SYN;
-            if syn || !segment.payload.is_empty() {
-                raftq_fuzz::piece(
-                    &mut input,
-                    segment.src != raftq_traffic::ends()[0],
-                    syn,
-                    segment.payload,
-                );
-            }
-        }
-        fs::write(out.join(name.split('-').next().unwrap_or(name)).join(name), input)?;
+    let script = raftq_traffic::script(3, true);
+    for (name, framing) in Framing::ALL {
+        let target = name.split('-').next().unwrap_or(name);
+        fs::write(out.join(target).join(name), pieces(&framing.encode(&script)))?;
+    }
+    let mut datagrams = Vec::new();
+    for (dials, bytes) in Framing::JsonStream.encode(&script) {
+        raftq_fuzz::piece(&mut datagrams, !dials, false, &bytes);
+    }
+    fs::write(out.join("udp/json"), datagrams)?;
+    for suite in tls::suites() {
+        let (wire, secrets) = tls::encrypt_with_log(&Framing::Length.encode(&script), suite);
+        let input = [secrets.as_bytes(), &[0], &pieces(&wire)].concat();
+        fs::write(out.join(format!("tls/{suite:?}")), input)?;
     }
     for entry in fs::read_dir("tests/pcaps")? {
         let path = entry?.path();
@@ -76,6 +76,19 @@ fn main() -> Result<(), Box<dyn Error>> {
         fs::write(out.join("packet").join(&name), packet)?;
     }
     Ok(())
+}
+
+/// One connection, as the input of a decoder.
+fn pieces(writes: &[Write]) -> Vec<u8> {
+    let mut input = Vec::new();
+    for segment in raftq_traffic::segments(writes) {
+        let (back, syn) =
+            (segment.src != raftq_traffic::ends()[0], segment.flags == tcp_flags::SYN);
+        if syn || !segment.payload.is_empty() {
+            raftq_fuzz::piece(&mut input, back, syn, segment.payload);
+        }
+    }
+    input
 }
 
 /// Copies the files in a directory that have one of these endings, cut to the size limit.

@@ -2,10 +2,11 @@
 
 use raftq::packet::Endpoint;
 use raftq::time::Nanos;
+use raftq::wire::tls::key_log::KeyLog;
 use raftq::wire::{Protocol, Reader, Segment, protocols};
 use raftq_harness::number::{to_u16, to_u32};
 use raftq_traffic::Framing;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// Decodes these bytes with the protocol of the embedded node.
 pub fn embedded(data: &[u8]) {
@@ -57,17 +58,46 @@ pub fn fixed(data: &[u8]) {
     described(Framing::Fixed, data);
 }
 
+/// The same for Go's net/rpc.
+pub fn gob(data: &[u8]) {
+    described(Framing::GoRpc, data);
+}
+
+/// The same for RESP.
+pub fn resp(data: &[u8]) {
+    described(Framing::Resp, data);
+}
+
+/// The same for datagrams.
+pub fn udp(data: &[u8]) {
+    static PROTOCOL: LazyLock<Protocol> = LazyLock::new(raftq_traffic::in_datagrams);
+    read(*PROTOCOL, data);
+}
+
+/// Decrypts a connection. The input is a key log, a zero byte, and the pieces.
+pub fn tls(data: &[u8]) {
+    static PROTOCOL: LazyLock<Protocol> = LazyLock::new(|| Framing::Length.protocol());
+    let Some(end) = data.iter().position(|byte| *byte == 0) else { return };
+    let secrets = KeyLog::new(&String::from_utf8_lossy(&data[..end]));
+    read_with(*PROTOCOL, Some(secrets), &data[end + 1..]);
+}
+
 /// Compiling would take longer than reading.
 fn described(framing: Framing, data: &[u8]) {
-    static ALL: LazyLock<[(Framing, Protocol); 7]> =
+    static ALL: LazyLock<[(Framing, Protocol); Framing::ALL.len()]> =
         LazyLock::new(|| Framing::ALL.map(|(_, it)| (it, it.protocol())));
     ALL.iter().filter(|it| it.0 == framing).for_each(|it| read(it.1, data));
 }
 
 /// Reads one connection. The input consists of pieces: three bytes and a payload (see [`piece`]).
-fn read(protocol: Protocol, mut data: &[u8]) {
+fn read(protocol: Protocol, data: &[u8]) {
+    read_with(protocol, None, data);
+}
+
+fn read_with(protocol: Protocol, secrets: Option<KeyLog>, mut data: &[u8]) {
     let ends = [1, 2].map(|host| Endpoint::new(([10, 0, 0, host], 7000).into()));
     let mut reader = Reader::new(protocol, &ends[1..]);
+    let decrypts = secrets.map(|secrets| reader.decrypt(Arc::new(secrets))).is_some();
     let (mut next, mut at) = ([1_u32; 2], Nanos::ZERO);
     let mut bytes = 0;
     while let Some((&[how, low, high], rest)) = data.split_first_chunk() {
@@ -78,11 +108,12 @@ fn read(protocol: Protocol, mut data: &[u8]) {
         let (way, syn, gap) = (usize::from(how & BACK), how & SYN != 0, how & GAP != 0);
         at = at + Nanos::from_millis(1);
         next[way] = next[way].wrapping_add(u32::from(gap) * 100);
-        let flags = if syn { 2 } else { 16 };
+        let flags = if syn { 2 } else { 16 * u8::from(!reader.reads_datagrams()) };
         let (src, dst, seq) = (ends[way], ends[1 - way], next[way]);
-        let segment = Segment { at, src, dst, seq, flags, payload, whole: true };
+        let segment = Segment { at, src, dst, seq, flags, payload, whole: flags > 0 || !gap };
         reader.take(&segment, &mut |origin, message, entries| {
-            assert_eq!((origin.src, origin.dst), (src, dst));
+            // Records of either direction may have waited for the handshake.
+            assert!(decrypts || (origin.src, origin.dst) == (src, dst));
             assert!(entries.len() <= message.entries as usize);
         });
         next[way] = next[way].wrapping_add(to_u32(len) + u32::from(syn));

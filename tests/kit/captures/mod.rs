@@ -96,11 +96,11 @@ pub fn names() -> Vec<String> {
     names
 }
 
-/// The same, and the names of made-up captures in each framing of a description. gRPC can be read
-/// only from the start of a connection.
+/// The same, and the names of made-up captures in each framing of a description. gRPC and gob can
+/// be read only from the start of a connection.
 pub fn all_names() -> Vec<String> {
     let made_up = Framing::ALL.map(|(name, framing)| match framing {
-        Framing::Grpc => format!("{MADE_UP}{name} startup"),
+        Framing::Grpc | Framing::GoRpc => format!("{MADE_UP}{name} startup"),
         _ => format!("{MADE_UP}{name}"),
     });
     [names(), made_up.into()].concat()

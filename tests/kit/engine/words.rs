@@ -45,6 +45,7 @@ impl TableLines {
                 nodes: Vec::new(),
                 seed: 7,
                 max_rate: 20_000,
+                optional_nodes: 0,
                 unattributed: Unattributed::Accept,
                 protocol: None,
                 group: None,

@@ -87,7 +87,7 @@ impl Lab {
 
     /// Writes a rule file with these rules, for a cluster of addresses without processes.
     pub fn rules_file(&self, rules: &str) -> PathBuf {
-        let mut text = String::from("cluster:\n  nodes:\n");
+        let mut text = String::from("cluster:\n  optional: any\n  nodes:\n");
         let Home::Empty(net) = &self.home else { panic!("etcd has its own section") };
         for (i, space) in net.nodes().iter().enumerate() {
             let (n, at, netns) = (i + 1, Bridged::v4(i), space.name());

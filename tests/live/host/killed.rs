@@ -7,7 +7,7 @@ use raftq_common::clock::Deadline;
 use raftq_common::process::{self, Stat};
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
 use raftq_harness::clock::wait_for;
-use raftq_harness::cluster::{LocalNode, Machine};
+use raftq_harness::cluster::{LocalNode, Machine, NodeAction};
 use raftq_harness::helper::Helper;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
@@ -188,12 +188,13 @@ fn a_node_that_has_ended_before_a_kill_or_stop_keeps_its_status() {
     for (line, status) in [("exit 3", Some("exit status: 3")), ("exec sleep 600", None)] {
         fs::write(&script, line).expect("a script");
         for by_kill in [true, false] {
-            node.start(&Joining::new(1), directory.path().join("log")).expect("it starts");
+            node.act(&NodeAction::Start(Joining::new(1))).expect("it starts");
             if status.is_some() {
                 let pidfd = node.pidfd().expect("a process");
                 assert!(process::ends_before(pidfd, Deadline::after(LIMIT)));
             }
-            if by_kill { node.kill() } else { node.stop().map(drop) }.expect("it is down");
+            node.act(&if by_kill { NodeAction::Kill } else { NodeAction::Stop })
+                .expect("it is down");
             assert_eq!(node.ended().as_deref(), status, "by kill: {by_kill}");
         }
     }

@@ -36,7 +36,13 @@ fn a_packet_that_is_traced_allocates_nothing_either() {
 #[test]
 fn a_packet_that_is_captured_allocates_nothing_either() {
     way_of_packets(|directory| {
-        let pcap = Pcap { path: &directory[1], all: true, max: 100_000_000, title: "a test" };
+        let pcap = Pcap {
+            path: &directory[1],
+            all: true,
+            is_survey: false,
+            max: 100_000_000,
+            title: "a test",
+        };
         CaptureOptions { lines: Some(&directory[0]), pcap: Some(pcap), copies: false }
     });
 }

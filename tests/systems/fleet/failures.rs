@@ -48,7 +48,7 @@ fn must_be_undecided(raftq: Raftq<'_>) {
 
 fn must_serve_the_next_controller(fleet: &Fleet) {
     let rules = CUT.replace("do: drop", "do: drop, optional: true, for: 100ms");
-    fleet.control(&fleet.cluster(2380), &rules, &["--json"]).end().must_be_clean(0);
+    fleet.control(&fleet.idle_cluster(2380), &rules, &["--json"]).end().must_be_clean(0);
 }
 
 #[test]

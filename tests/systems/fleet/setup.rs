@@ -85,7 +85,7 @@ fn a_fleet_is_set_up_used_and_removed() {
     assert!(said.contains("h2 (n2): times") && !said.contains("--controller-key"), "{said}");
 
     let keys = fleet.file("home/.local/state/raftq-fleet-raftq");
-    let rules = fleet.write("rules.yaml", &(fleet.cluster(7000) + NOTHING));
+    let rules = fleet.write("rules.yaml", &(fleet.idle_cluster(7000) + NOTHING));
     let attach = ["--rules", &rules, "--for=100ms", "--fleet", url];
     let login = format!("--fleet-nkey={keys}/key");
     let refused = printed(&fleet, RAFTQ, &[&attach[..], &[&login]].concat());
@@ -120,7 +120,7 @@ fn agents_of_another_server_get_a_key_and_limits_and_no_password_in_their_argume
     let lines: String = fleet.hosts[0].processes().into_iter().filter_map(read).collect();
     assert!(lines.contains("--fleet-login") && !lines.contains("s3cret"), "{lines:?}");
     let attach = |port| {
-        let rules = fleet.write("rules.yaml", &(fleet.cluster(port) + NOTHING));
+        let rules = fleet.write("rules.yaml", &(fleet.idle_cluster(port) + NOTHING));
         at_home(&fleet, &["--rules", &rules, "--for=100ms", &url])
     };
     assert!(!attach(7000).expect("the key is found").contains("--controller-key"));

@@ -53,7 +53,7 @@ fn each_shipped_agent_logs_in_and_has_the_controllers_key() {
     let login = format!("--fleet-nkey={keys}/key");
     let key = format!("--fleet-signing-key={keys}/controller.key");
     let args = ["--json", "--for=100ms", &login, &key];
-    fleet.control_keyless(&fleet.cluster(7000), NOTHING, &args).end().must_be_clean(0);
+    fleet.control_keyless(&fleet.idle_cluster(7000), NOTHING, &args).end().must_be_clean(0);
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Run {
         fs::write(file("a.yaml"), change(text)).expect("a file");
         fs::copy(server("hraftkv"), file("hraftkv")).expect("a program");
         let scenario = format!(
-            "cluster: {{ adapter: 'a.yaml{variant}' }}\n\
+            "cluster: {{ adapter: 'a.yaml{variant}', optional: any }}\n\
              load: {{ workload: register, clients: 2, rate: 50, mix: {{ read: 1, write: 1 }} }}\n\
              warm_up: 0s\nlasts: 1s\nsettle: 0s\nrecovers_within: 1s\nrules: []\n\
              checks: [linearizable]\n"
@@ -201,7 +201,9 @@ fn of_sets(scenario: &str) -> String {
 
 #[test]
 fn final_reads_get_the_timeout_of_their_load() {
-    let slow = |text: String| with_list(&text, "sleep 2.5; echo []");
+    // It has the key with which the adapter is tried before the run.
+    let script = r#"sleep 2.5; echo "[{\"key\": \"a\", \"value\": \"a\"}]""#;
+    let slow = |text: String| with_list(&text, script);
     let run =
         Run::changed(slow, |text| of_sets(&text).replace("rate: 50", "rate: 50, timeout: 20s"));
     let history =

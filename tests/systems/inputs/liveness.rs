@@ -130,10 +130,13 @@ fn a_slow_system_is_held_to_its_own_pace() {
     assert_ne!(ran.check("recovers"), "violated", "{}", ran.said());
     let limit = &ran.summary()["availability_limit"];
     assert_eq!(limit["from"], "baseline", "{limit}");
-    // The baseline leaves out the time in which the host was short of CPU.
-    let starved_ns = ran.summary()["host"]["starved_ns"].as_u64().expect("a figure");
-    let median_ns = limit["undisturbed"]["median_ns"].as_u64().expect("a figure");
-    assert!(median_ns + starved_ns >= 90_000_000, "{limit}");
+    // Three writes wait for each other, so each takes about 300 ms, less any starved time.
+    let figure = |of: &Value| of.as_u64().expect("a figure");
+    let usual = figure(&limit["undisturbed"]["p90_ns"]).max(figure(&limit["every_ns"]));
+    assert_eq!(figure(&limit["ns"]), 5 * usual, "{limit}");
+    let most = figure(&ran.summary()["faults_ns"][0]) / 100_000_000;
+    assert!((1..=most).contains(&figure(&limit["undisturbed"]["writes"])), "{limit}");
+    assert!(usual >= 90_000_000, "{limit}");
 }
 
 #[test]

@@ -1,14 +1,12 @@
 //! This version repeats a run, and resumes a hunt, that earlier releases have recorded.
 
-use raftq_testkit::experiment::root;
+use raftq_testkit::experiment::{root, run_text};
 use std::process::Command;
+use tempfile::TempDir;
 
 #[test]
 fn a_released_run_is_repeated() {
-    let scratch = tempfile::tempdir().expect("a directory");
-    let archive = root().join("tests/released/run-embedded.tar.gz");
-    let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
-    assert!(done.expect("tar runs").success());
+    let scratch = unpacked("run-embedded.tar.gz");
     let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
         .arg("replay")
         .arg(scratch.path().join("run-embedded"))
@@ -25,18 +23,34 @@ fn a_released_run_is_repeated() {
     );
 }
 
+fn unpacked(archive: &str) -> TempDir {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let archive = root().join("tests/released").join(archive);
+    let done = Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(scratch.path()).status();
+    assert!(done.expect("tar runs").success());
+    scratch
+}
+
 #[test]
 fn a_released_hunt_goes_on() {
-    let scratch = tempfile::tempdir().expect("a directory");
-    let archive = root().join("tests/released/hunt.tar.gz");
-    let done = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(scratch.path()).status();
-    assert!(done.expect("tar runs").success());
-    let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
-        .args(["hunt", "embedded", "--node-arg=--bug=stale-reads", "--for=1s", "-j1"])
-        .arg("--out")
-        .arg(scratch.path().join("hunt"))
-        .output()
-        .expect("raftq runs");
-    assert_eq!(raftq.status.code(), Some(1), "{raftq:?}");
-    assert!(String::from_utf8_lossy(&raftq.stdout).contains("1-linearizable"), "{raftq:?}");
+    // The next run of the second one has many episodes, so it is only opened.
+    for (archive, time) in [("hunt.tar.gz", "--for=1s"), ("ae41ff31/hunt.tar.xz", "--for=0s")] {
+        let scratch = unpacked(archive);
+        let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
+            .args(["hunt", "embedded", "--node-arg=--bug=stale-reads", time, "-j1"])
+            .arg("--out")
+            .arg(scratch.path().join("hunt"))
+            .output()
+            .expect("raftq runs");
+        assert_eq!(raftq.status.code(), Some(1), "{raftq:?}");
+        assert!(String::from_utf8_lossy(&raftq.stdout).contains("1-linearizable"), "{raftq:?}");
+    }
+}
+
+#[test]
+fn the_scenario_of_a_released_hunt_keeps_its_exit_code() {
+    let scratch = unpacked("ae41ff31/hunt.tar.xz");
+    let scenario = std::fs::read_to_string(scratch.path().join("hunt/1-linearizable.yaml"));
+    let ran = run_text(&scenario.expect("a scenario"), &[]);
+    assert_eq!(ran.code, Some(1), "{}", ran.said());
 }

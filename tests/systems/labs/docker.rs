@@ -3,7 +3,11 @@
 use super::{Lab, RAFTQ, ROOT, Scratch, endless, sh, until};
 
 fn up() -> Lab {
-    sh("cd examples/compose; docker compose up --detach");
+    up_by("docker compose up --detach")
+}
+
+fn up_by(command: &str) -> Lab {
+    sh(&format!("cd examples/compose; {command}"));
     let lab = Lab {
         nodes: ["etcd1", "etcd2", "etcd3"],
         cluster: "{ compose: compose, port: 2380 }",
@@ -104,6 +108,33 @@ fn nothing_is_left_after_raftqs_container_was_killed_and_started_again() {
     lab.assert_clean();
 }
 
+#[test]
+fn ctrl_c_while_settling_restarts_no_container_and_no_other_project_is_taken() {
+    let lab = up();
+    let before = lab.nodes.map(process);
+    let text = "cluster: { adapter: etcd }\nload: [{ workload: register, rate: 20 }]\n\
+                rules: [{ do: { delay: 1ms }, for: 1s }]\nsettle: 10m";
+    let (scenario, out) = (lab.file("harmless.yaml", text), lab.directory.path().display());
+    let said = sh(&format!(
+        "cd examples/compose; {RAFTQ} run {scenario} --compose . --out {out}/run 2>{out}/log &
+         until grep -qs healed {out}/log; do kill -0 $!; sleep 0.1; done
+         kill -INT $!; wait $! || cat {out}/log"
+    ));
+    for words in ["in the Compose project compose", "while settling", "members at the end: etcd1"] {
+        assert!(said.contains(words), "{said}");
+    }
+    assert_eq!(lab.nodes.map(process), before);
+    lab.assert_clean();
+
+    let service = "{ image: 'localhost/etcd:example', entrypoint: [sleep, 1d] }";
+    lab.file("compose.yml", &format!("{{ name: other, services: {{ idle: {service} }} }}"));
+    let said = sh(&format!(
+        "cd {out}; docker compose up --detach; cd run
+         {RAFTQ} cut 2>&1 || {RAFTQ} cut --compose . --port 2380 2>&1 || true"
+    ));
+    assert!(said.contains("runs no cluster") && said.contains("listens at the port"), "{said}");
+}
+
 fn process(node: &str) -> String {
     Lab::process(node).expect("it runs").display().to_string()
 }
@@ -122,4 +153,64 @@ fn an_adapter_starts_its_nodes_from_an_image() {
         directory.path().display()
     ));
     assert!(said.contains("kill done") && said.contains("\nholds: "), "{said}");
+}
+
+/// What raftq says, with its exit code at the end.
+fn said(lab: &Lab, words: &str) -> String {
+    let directory = lab.directory.path().display();
+    sh(&format!(
+        "cd {directory}; set +e; {RAFTQ} {words} --allow-process-faults 2>&1; echo code $?"
+    ))
+}
+
+/// The words that run a scenario with these rules in the project.
+fn run(lab: &Lab, rules: &str) -> String {
+    let head = "cluster: { adapter: etcd }\nload: { workload: set, rate: 20 }\nsettle: 200ms";
+    let file = lab.file("kills.yaml", &format!("{head}\nrules: [{rules}]"));
+    format!("run {file} --compose compose")
+}
+
+#[test]
+fn data_in_memory_is_destroyed_only_if_it_is_disposable_and_etcd_is_not_blamed() {
+    let lab = up_by(
+        "sed 's/volumes: .data.:/tmpfs: [/' compose.yml | docker compose -p compose -f - up -d",
+    );
+    let before = lab.nodes.map(process);
+    let kill = "{ node: any, do: kill, for: 1s }";
+    let rules = lab.file("kill.yaml", &format!("cluster: {}\nrules: [{kill}]", lab.cluster));
+    let attach = format!("--rules {rules}");
+    for words in [&run(&lab, kill), &attach, "hunt etcd --compose compose"] {
+        let said = said(&lab, words);
+        assert!(said.contains("is in memory") && said.contains("--disposable"), "{said}");
+        assert!(!said.contains("attached to") && !said.ends_with("code 0"), "{said}");
+    }
+    let raftq = lab.attach("");
+    assert!(sh(&format!("! {RAFTQ} rules load {rules} 2>&1")).contains("is in memory"));
+    let _ = raftq.interrupt();
+    assert_eq!(lab.nodes.map(process), before);
+    let said = said(&lab, &(run(&lab, kill) + " --disposable"));
+    assert!(said.contains("has destroyed the data of") && said.ends_with("code 2"), "{said}");
+}
+
+#[test]
+fn a_majority_is_spared_and_a_removed_container_is_the_last_victim() {
+    let lab = up();
+    let before = lab.nodes.map(process);
+    let text = said(&lab, &(run(&lab, "{ node: any, do: kill, for: 1s }") + " --only-minority"));
+    let after = lab.nodes.map(process);
+    assert!(after[0] != before[0] && after[1..] == before[1..], "{text}");
+
+    sh("docker run -d --rm --name once --net compose_default --entrypoint busybox \
+        localhost/etcd:example httpd -f -p 2380");
+    until("its start", || sh("docker exec once busybox netstat -ltn").contains(":2380"));
+    let rules = "cluster:
+  nodes: { a: { container: once, at: 2380 }, b: { service: etcd2, at: 2380 } }
+rules: [{ node: a, do: kill, for: 3s }, { node: b, do: kill, at: 3s, for: 1s }]";
+    let words = format!("--rules {}", lab.file("once.yaml", rules));
+    let text = said(&lab, &words);
+    assert!(text.contains("(--rm)") && sh("docker ps").contains("once"), "{text}");
+    let text = said(&lab, &(words + " --disposable"));
+    assert!(text.contains("no further fault begins") && text.ends_with("code 2"), "{text}");
+    assert_eq!(lab.nodes.map(process), after);
+    assert!(sh(&format!("{RAFTQ} clean")).contains("nothing to clean"));
 }

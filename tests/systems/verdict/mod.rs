@@ -21,7 +21,7 @@ settle: 200ms
 fn run_flawed(flaw: &str, nodes: &str, more_rules: &str) -> Ran {
     let adapter = root().join("tests/systems/verdict/flawed.yaml");
     let scenario = format!(
-        "cluster: {{ adapter: '{}' }}
+        "cluster: {{ adapter: '{}', optional: any }}
 load: {{ workload: register, clients: 1, keys: 1, rate: 10, timeout: 5s }}
 warm_up: 1s
 settle: 200ms
@@ -35,7 +35,7 @@ rules:
 }
 
 /// The details of all findings of a check.
-fn detail(ran: &Ran, check: &str) -> String {
+pub(crate) fn detail(ran: &Ran, check: &str) -> String {
     let summary = ran.summary();
     let findings = summary["findings"].as_array().expect("findings").iter();
     let own = findings.filter(|finding| finding["check"] == check);
@@ -45,7 +45,7 @@ fn detail(ran: &Ran, check: &str) -> String {
 /// Checks that a limit on time was exceeded: violated, or undecided with the figures of a starved
 /// host.
 #[track_caller]
-fn exceeds_limit(ran: &Ran, check: &str, words: &str) {
+pub(crate) fn exceeds_limit(ran: &Ran, check: &str, words: &str) {
     let detail = detail(ran, check);
     let is_starved = detail.contains("the host was starved") || detail.contains("host stood still");
     let expected = if is_starved { "undecided" } else { "violated" };

@@ -106,7 +106,8 @@ fn a_body_of_more_than_sixteen_megabytes_is_unknown() {
     let mut answer = b"HTTP/1.1 200 OK\r\nContent-Length: 17000000\r\n\r\n".to_vec();
     answer.resize(answer.len() + 17_000_000, b'x');
     let found = once(answer.leak(), LIMIT);
-    assert!(is_unknown(&found), "{found:?}");
+    let names_limit = |why: &str| why.contains(&format!("limit: {}", 16 << 20));
+    assert!(matches!(&found, Err(Failure::Unknown(why)) if names_limit(why)), "{found:?}");
 }
 
 #[test]

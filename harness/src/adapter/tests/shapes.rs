@@ -63,9 +63,12 @@ fn errors_of_etcd_mean_the_same_in_all_releases() {
     let etcd = Adapter::load("etcd").expect("the adapter");
     let Inner { file, templates, .. } = &*etcd.inner;
     let means = |body: String| {
-        let answered = response::RawResponse::Http { status: 400, text: body };
+        let answered = response::RawResponse::http(400, body);
         let answers = &file.admin[&Admin::Promote].answers;
-        answered.interpret(answers, &minijinja::context! {}, templates).ok().map(|it| it.answer)
+        answered
+            .interpret("promote", answers, &minijinja::context! {}, templates)
+            .ok()
+            .map(|it| it.answer)
     };
     let why = "etcdserver: can only promote a learner member";
     for key in ["error", "message"] {

@@ -3,7 +3,7 @@
 
 use super::super::plan::nanos;
 use super::super::store::{Bug, Store};
-use super::super::{From, HistoryWriter, read_back};
+use super::super::{From, Gate, HistoryWriter, read_back};
 use super::*;
 use crate::check::{Budget, Judgement, Verdict};
 use crate::clock::{now, since, wait_for};
@@ -35,6 +35,7 @@ fn plan(workload: &'static dyn Workload) -> Plan {
         seed: 7,
         epoch: now(),
         netns: None,
+        gate: Gate::default(),
         nodes: vec!["n1".into(), "n2".into()],
     }
 }

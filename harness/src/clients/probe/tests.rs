@@ -32,7 +32,7 @@ fn probe(manner: Manner) -> (Probe, Arc<AtomicU64>, Arc<AtomicU64>) {
         made.fetch_add(1, Ordering::Relaxed);
         Ok(Box::new(Stub { manner, calls: Arc::clone(&counted) }))
     });
-    let probe = Probe::start(1, &sessions, None, now()).expect("it starts");
+    let probe = Probe::start(1, &sessions, None, now(), Gate::default()).expect("it starts");
     probe.faults_begin(|_, _| 0);
     (probe, calls, opened)
 }
@@ -116,7 +116,7 @@ fn a_slow_system_is_measured_before_the_faults_and_not_flooded() {
         counted.fetch_add(1, Ordering::Relaxed);
         Ok(Box::new(Queue(Arc::clone(&turn))))
     });
-    let probe = Probe::start(3, &sessions, None, now()).expect("it starts");
+    let probe = Probe::start(3, &sessions, None, now(), Gate::default()).expect("it starts");
     let writes = |n| move |probe: &Probe| (probe.succeeded() >= n).then_some(());
     let step = Duration::from_millis(5);
     wait_for("writes", LIMIT, step, || writes(10)(&probe)).expect("they come");
@@ -146,7 +146,7 @@ fn a_write_sent_before_a_moment_does_not_count_as_success_behind_it() {
     let epoch = now();
     let sessions: Sessions =
         Arc::new(move |_| Ok(Box::new(Stub { manner: late, calls: Arc::default() })));
-    let probe = Probe::start(1, &sessions, None, epoch).expect("it starts");
+    let probe = Probe::start(1, &sessions, None, epoch, Gate::default()).expect("it starts");
     probe.faults_begin(|_, _| 0);
     let all = || probe.first_success_since(0);
     let step = Duration::from_millis(5);
@@ -155,4 +155,16 @@ fn a_write_sent_before_a_moment_does_not_count_as_success_behind_it() {
     let since = || probe.first_success_since(first);
     let second = wait_for("a later success", LIMIT, step, since).expect("it comes");
     assert!(second >= first + 200_000_000, "sent at {first} or later, known at {second}");
+}
+
+#[test]
+fn a_write_of_a_client_is_a_commit_and_a_removal_is_none() {
+    let (probe, ..) = probe(|_| Err(Failure::Unknown("no response".into())));
+    let sessions: Sessions =
+        Arc::new(|_| Ok(Box::new(Stub { manner: |_| Ok(Response::Done), calls: Arc::default() })));
+    let mut client = probe.observe(&sessions)(0).expect("a session");
+    client.call(&Request::Remove { key: "k".into() }, LIMIT).expect("done");
+    assert_eq!(probe.first_success_since(0), None);
+    client.call(&Request::Write { key: "k".into(), value: "1".into() }, LIMIT).expect("done");
+    assert!(probe.first_success_since(0).is_some());
 }

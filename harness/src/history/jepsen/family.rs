@@ -1,9 +1,14 @@
 //! Detects the workload of a history by its functions.
 
+use super::super::shape::GENERATE;
 use super::super::{CUT_OFF, Calls, Header, Place, VERSION};
 use super::pair::{Pair, Pairs};
+use super::value::json;
 use super::workload::{Converted, Form};
-use super::{Read, Word, queue, txn};
+use super::{Read, Word, bank, queue, txn};
+use crate::system::Promise;
+use raftq_common::keyword::Keyword;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Functions that are used together.
@@ -17,10 +22,12 @@ enum Family {
     Txn,
     Lock,
     Queue,
+    Ids,
+    Bank,
 }
 
 impl Family {
-    const ALL: [(Self, &'static [Word]); 7] = [
+    const ALL: [(Self, &'static [Word]); 9] = [
         (Self::Register, &[Word::Read, Word::Write, Word::Cas]),
         (Self::Adds, &[Word::Read, Word::Add]),
         (Self::List, &[Word::Read, Word::Append]),
@@ -28,6 +35,8 @@ impl Family {
         (Self::Txn, &[Word::Txn]),
         (Self::Lock, &[Word::Acquire, Word::Release]),
         (Self::Queue, &[Word::Enqueue, Word::Dequeue, Word::Drain]),
+        (Self::Ids, &[Word::Generate]),
+        (Self::Bank, &[Word::Read, Word::Transfer]),
     ];
 
     /// Finds the family that contains all functions of a history.
@@ -93,6 +102,8 @@ pub(super) fn calls(pairs: Pairs) -> Read {
         Family::List => made.lists(all)?,
         Family::Queue => queue::calls(all, &mut made)?,
         Family::Keys => made.keys(all)?,
+        Family::Ids => ids(all, &mut made)?,
+        Family::Bank => bank::calls(all, &mut made)?,
     };
     let header = Header {
         raftq_history: VERSION,
@@ -103,4 +114,16 @@ pub(super) fn calls(pairs: Pairs) -> Read {
     };
     let Converted { calls, notes, unsure, are_texts, .. } = made;
     Ok(Calls { header, calls, notes, unsure, initial: None, are_texts })
+}
+
+/// Converts Maelstrom's `unique-ids`, which need not rise.
+fn ids(pairs: Vec<Pair>, made: &mut Converted) -> Result<Keyword, Place> {
+    for pair in pairs {
+        let (key, _, id) = made.parts(&pair)?;
+        made.push(&pair, GENERATE, key, Value::Null, json(id));
+    }
+    for call in &mut made.calls {
+        call.promise = Some(Promise::Stale);
+    }
+    Ok(Keyword::new("ids"))
 }

@@ -14,6 +14,7 @@
 //! workload   converts operations to calls for the checkers
 //! txn        transactions
 //! queue      queues
+//! bank       transfers between accounts
 //! value      EDN to the values of operations
 //! ```
 //!
@@ -22,6 +23,7 @@
 //! but the nemesis. The order of operations is that of the file, and times are ignored, as in
 //! Knossos.
 
+mod bank;
 mod family;
 mod pair;
 mod queue;
@@ -54,10 +56,12 @@ enum Word {
     Enqueue,
     Dequeue,
     Drain,
+    Generate,
+    Transfer,
 }
 
 impl Word {
-    const ALL: [(Self, &'static str); 13] = [
+    const ALL: [(Self, &'static str); 15] = [
         (Self::Read, "read"),
         (Self::Write, "write"),
         (Self::Cas, "cas"),
@@ -71,11 +75,13 @@ impl Word {
         (Self::Enqueue, "enqueue"),
         (Self::Dequeue, "dequeue"),
         (Self::Drain, "drain"),
+        (Self::Generate, "generate"),
+        (Self::Transfer, "transfer"),
     ];
 
     /// Whether the operation is invoked without a value, and returns one.
     fn reads(self) -> bool {
-        matches!(self, Self::Read | Self::Get | Self::Dequeue | Self::Drain)
+        matches!(self, Self::Read | Self::Get | Self::Dequeue | Self::Drain | Self::Generate)
     }
 
     fn text(self) -> &'static str {

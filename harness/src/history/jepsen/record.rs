@@ -180,7 +180,8 @@ fn word_of(f: Option<&Edn>) -> Result<Word, String> {
         format!(
             "{given} cannot be judged; supported are registers (:read, :write, :cas), sets and \
              counters (:add, :read), lists (:append, :read, :txn), keys (:get, :put, :append), \
-             queues (:enqueue, :dequeue, :drain) and locks (:acquire, :release)"
+             queues (:enqueue, :dequeue, :drain), locks (:acquire, :release), ids (:generate) and \
+             banks (:transfer, :read)"
         )
     })
 }

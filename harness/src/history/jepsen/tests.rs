@@ -2,9 +2,12 @@
 
 use super::super::{Calls, Function, Kind};
 use super::{Read, read_edn, read_lines, value};
+use crate::check::{Budget, Verdict};
+use crate::workloads::judge_calls;
 use proptest::prelude::*;
 use raftq_common::keyword::Keyword;
 use serde_json::{Value, json};
+use std::ops::ControlFlow;
 
 fn edn(text: &str) -> Calls {
     read_edn(text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}"))
@@ -115,7 +118,7 @@ fn what_is_not_understood_is_refused_with_its_line() {
     let write = "{:process 0, :type :invoke, :f :write, :value 1}\n";
     let wrong: [(&str, usize, &str); 13] = [
         ("{:process :nemesis, :index 4}{:process :nemesis, :index 4}", 2, "sort operations"),
-        ("{:process 1, :type :invoke, :f :transfer}", 2, "`:f :transfer` cannot be judged"),
+        ("{:process 1, :type :invoke, :f :poll}", 2, "`:f :poll` cannot be judged"),
         ("{:process 1, :type :done, :f :read}", 2, "`:type :done`"),
         ("{:type :invoke, :f :read}", 2, "no `:process`"),
         ("{:process \"1\", :type :invoke, :f :read}", 2, "not the number of a client"),
@@ -187,4 +190,46 @@ proptest! {
             prop_assert!(is_text || value::json(&other) != as_text, "{}", text);
         }
     }
+}
+
+fn verdict(operations: &[(&str, &str, &str)]) -> Verdict {
+    let calls = edn(&done(operations));
+    let judgement = judge_calls(&calls, Budget::default(), &mut |_| ControlFlow::Continue(()));
+    judgement.expect("a history").checks.remove(0).verdict
+}
+
+#[test]
+fn a_read_of_the_initial_value_is_not_blamed() {
+    for initial in ["nil", "0", "2"] {
+        let (first, wrong) = (("read", "nil", initial), ("read", "nil", "7"));
+        let found = verdict(&[first, ("write", "1", "1"), wrong, ("write", "2", "2")]);
+        let Verdict::Violated { evidence } = found else { panic!("{found}") };
+        let blamed = evidence.lines.iter().find(|line| line.blamed);
+        assert_eq!(blamed.map(|line| line.begin), Some(5), "{evidence}");
+    }
+}
+
+#[test]
+fn generated_ids_are_unique_and_need_not_rise() {
+    let ids = |all: [&str; 3]| verdict(&all.map(|id| ("generate", "nil", id))).to_string();
+    assert_eq!(ids(["9", "2", "[1 2]"]), "holds");
+    assert_eq!(ids(["\"n1-1\"", "\"n2-1\"", "\"n1-1\""]), "violated");
+}
+
+#[test]
+fn a_bank_keeps_its_total() {
+    let transfer = "{:from 0, :to 1, :amount 5}";
+    let (first, transfer) = (("read", "nil", "{0 60, 1 40}"), ("transfer", transfer, transfer));
+    for (last, expected) in [
+        ("{0 55, 1 45}", "holds"),
+        ("[55 45]", "holds"),
+        ("{0 55, 1 40}", "violated"),
+        ("{0 100, 1 nil}", "violated"),
+        ("{0 -5, 1 105}", "undecided"),
+        ("nil", "undecided"),
+    ] {
+        let found = verdict(&[first, transfer, ("read", "nil", last)]);
+        assert_eq!(found.to_string(), expected, "{last}");
+    }
+    assert_eq!(verdict(&[first, transfer]).to_string(), "undecided");
 }

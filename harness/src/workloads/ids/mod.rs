@@ -6,16 +6,13 @@ use super::requests::{self, Outcome};
 use super::workload::{Description, Durability, Workload};
 use crate::Result;
 use crate::check::{Budget, Check, Judgement, Verdict, Watch, value_text};
-use crate::history::shape::{Format, text};
-use crate::history::{self, Calls, Function, Kind};
+use crate::history::shape::{Format, GENERATE, text};
+use crate::history::{self, Calls, Kind};
 use crate::system::{Extra, Promise, Request, Response, Session};
 use raftq_common::check::CheckName;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::time::Duration;
-
-/// Gets a new id.
-const GENERATE: Function = Function::of_workload("generate");
 
 /// Gets ids from one sequence.
 #[derive(Debug)]

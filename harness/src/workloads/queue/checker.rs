@@ -50,6 +50,8 @@ pub(super) fn checks(calls: &Calls) -> Vec<Check> {
     } else if finals().next().is_some() && finals().all(|call| call.kind != Kind::Ok) {
         let why = "no final read succeeded, so nothing was judged";
         checks.push(Check::of(CheckName::Durable, calls, Err(Verdict::undecided(why))));
+    } else {
+        checks.extend(durable::only_stale_reads(calls));
     }
     checks
 }

@@ -1,5 +1,7 @@
 //! The workload `register`: reads, writes and compare-and-sets on single keys.
 
+mod once;
+
 use super::generator::{Call, Choices, Generator, Mix};
 use super::keys::Keys;
 use super::requests::{self, Outcome};
@@ -15,6 +17,8 @@ use crate::system::{Extra, Operation, Request, Session};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::time::Duration;
+
+pub use once::WrittenOnce;
 
 /// Reads, writes and compare-and-sets per key.
 #[derive(Debug)]

@@ -5,6 +5,7 @@
 
 pub use super::count::Count;
 use super::lateness::Late;
+use super::port_use::PortUse;
 use crate::packet::LinkId;
 use crate::time::Nanos;
 
@@ -40,6 +41,8 @@ pub struct LinkCounts {
     pub trimmed: Count,
     /// Segments held for a time.
     pub delayed: Count,
+    /// The peer ports that were used.
+    pub ports: PortUse,
 }
 
 /// The traffic of the whole cluster, and limits that were reached.
@@ -127,6 +130,7 @@ impl Counters {
         }
         for (old, new) in old.links.iter().zip(&self.links) {
             copy(old.each(), new.each());
+            new.ports.merge(old.ports.read());
         }
         copy(old.totals.each(), self.totals.each());
         self.totals.late.inherit(&old.totals.late);
@@ -138,10 +142,10 @@ fn copy<const N: usize>(from: [&Count; N], to: [&Count; N]) {
 }
 
 impl LinkCounts {
-    /// All of them.
+    /// All but `ports`.
     #[must_use]
     pub fn each(&self) -> [&Count; 5] {
-        let Self { packets, bytes, dropped, trimmed, delayed } = self;
+        let Self { packets, bytes, dropped, trimmed, delayed, ports: _ } = self;
         [packets, bytes, dropped, trimmed, delayed]
     }
 }

@@ -83,6 +83,9 @@ impl Engine {
             if self.plan.follows() {
                 self.follow_leader();
             }
+            if turns.is_new_start {
+                self.leadership.acted.fill(0);
+            }
             if turns.is_empty() {
                 continue;
             }
@@ -137,6 +140,11 @@ impl Engine {
             Ends::ToNode(_) => self.receive(now, None, None, messages, entries),
             Ends::Foreign => {}
         }
+    }
+
+    /// Notes that all nodes have lost their data, so that terms may begin again.
+    pub fn all_wiped(&mut self) {
+        self.leadership.leaders.all_wiped();
     }
 
     /// Takes over what was learnt about leaders elsewhere.

@@ -18,7 +18,7 @@
 //!               it
 //! observing.rs  packets before the rules start, and after they were lifted
 //! random/         randomness;  mangle/  changes to packets
-//! counters.rs, count.rs, lateness.rs  statistics
+//! counters.rs, count.rs, lateness.rs, port_use.rs  statistics
 //! ```
 //!
 //! A packet enters by [`Engine::decide`]. If it has to wait, the caller passes it to
@@ -49,6 +49,7 @@ mod matching;
 mod memory;
 mod observing;
 mod packet_facts;
+pub mod port_use;
 mod prepared;
 pub mod random;
 mod rare_state;

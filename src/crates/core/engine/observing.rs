@@ -1,7 +1,7 @@
 //! Packets while no rule applies: before the rules' clock has started, and after the rules were
 //! lifted. All pass, but their messages are read, so the link of each packet is still needed.
 
-use super::flows::Dialler;
+use super::flows::{Dialler, FlowKey};
 use super::identity::Ends;
 use super::{Content, Decision, Engine, Facts};
 use crate::packet::{LinkId, PacketView};
@@ -12,6 +12,14 @@ impl Engine {
     /// [`Engine::drain`]. Such packets are not counted.
     pub fn observe(&mut self) {
         self.observes = true;
+    }
+
+    /// Whether one end of a packet is known to be no node.
+    #[must_use]
+    pub fn is_of_stranger(&self, view: &PacketView) -> bool {
+        let (key, _) = FlowKey::of(view.src, view.dst, view.proto);
+        matches!(self.plan.identity.ends(view), Ends::Foreign)
+            || self.flows.find(&key).is_some_and(|it| matches!(it.dialler, Dialler::Stranger(_)))
     }
 
     /// Lets a packet pass while the rules' clock does not run.
@@ -61,6 +69,8 @@ impl Engine {
     ) -> Decision {
         let (from, _) = link.ends(self.plan.table.nodes.len());
         self.receive(now, Some(from), Some(link), content.messages, content.entries);
-        Decision { facts: Some(Facts::of(view, link)), ..Decision::foreign() }
+        let facts = Facts::of(view, link);
+        self.note_ports(&facts);
+        Decision { facts: Some(facts), ..Decision::foreign() }
     }
 }

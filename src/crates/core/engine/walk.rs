@@ -13,6 +13,7 @@ use super::random::{self, Draw};
 use super::silence::Silence;
 use super::stalls::Stalled;
 use super::{Decision, Engine, Extras, Facts, Keep, Reached, Verdict};
+use crate::packet::tcp_flags::RST;
 use crate::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Dropped, LossModel, Order, Part, Reject, Trigger,
 };
@@ -79,6 +80,7 @@ impl Engine {
         let link = self.plan.counters.link(facts.link);
         link.packets.add(segments);
         link.bytes.add(u64::from(facts.len));
+        self.note_ports(&facts);
         self.plan.number_connection(&facts, &mut self.flows);
         if self.stop.until.is_none()
             && let Some(decision) = self.judge(now, start, facts, messages, true)
@@ -99,20 +101,19 @@ impl Engine {
         may_stop: bool,
     ) -> Option<Decision> {
         let segments = u64::from(facts.segments);
-        if self.silence.covers(facts.link, self.plan.table.nodes.len()) {
-            self.plan.counters.link(facts.link).dropped.add(segments);
-            self.plan.counters.totals.silenced.add(segments);
-            return Some(Decision {
-                verdict: Verdict::Drop,
-                facts: Some(facts),
-                ..Decision::foreign()
-            });
+        let is_silenced = self.silence.covers(facts.link, self.plan.table.nodes.len());
+        if is_silenced && may_stop {
+            return Some(self.drop_silenced(facts));
         }
         let mut walk = match self.held.has_rules().then(|| self.meet_late(&facts)).flatten() {
             None => self.walk(now, start, &facts, messages, may_stop),
             Some(Late::Joins) => Walk::to(End::Through),
             Some(Late::Dropped) => Walk::to(End::Drop),
         };
+        // The packet of a breakpoint was sent before the fault, so a step can still hold it.
+        if is_silenced && !matches!(walk.end, End::Hold | End::Late) {
+            return Some(self.drop_silenced(facts));
+        }
         let rule = walk.rule.unwrap_or_default();
         match walk.end {
             End::Stall => self.stalls.begin(&facts, rule, walk.reset_after.map(|it| now + it)),
@@ -170,6 +171,20 @@ impl Engine {
             (extras.damage, extras.copies) = (None, None);
         }
         Some(decide(verdict, extras))
+    }
+
+    #[inline]
+    pub(super) fn note_ports(&self, facts: &Facts) {
+        let &Facts { link, proto, src_port, dst_port, segments, .. } = facts;
+        let ports = &self.plan.counters.link(link).ports;
+        ports.note(&self.plan.table.nodes, link, proto, [src_port, dst_port], segments.into());
+        ports.note_process(facts.flags & RST == 0);
+    }
+
+    fn drop_silenced(&self, facts: Facts) -> Decision {
+        self.plan.counters.link(facts.link).dropped.add(facts.segments.into());
+        self.plan.counters.totals.silenced.add(facts.segments.into());
+        Decision { verdict: Verdict::Drop, facts: Some(facts), ..Decision::foreign() }
     }
 
     /// Applies a stall of the packet's direction to a packet that the rules let pass.

@@ -4,7 +4,7 @@ use super::Seen;
 use super::alarm_text::Names;
 use super::incarnations::Incarnations;
 use crate::time::Nanos;
-use crate::wire::{Group, Invariants};
+use crate::wire::{Group, Invariants, Quirks};
 use rustc_hash::FxHashSet;
 
 /// The most alarms that are kept for each invariant. More are only counted.
@@ -140,6 +140,8 @@ pub(super) struct Alarms {
     made: [u64; Invariant::ALL.len()],
     /// The invariants that do not apply to the protocol.
     pub(super) unchecked: Invariants,
+    /// For each invariant: why a test of it had no result.
+    pub(super) open: [Option<&'static str>; Invariant::ALL.len()],
 }
 
 impl Alarms {
@@ -147,6 +149,11 @@ impl Alarms {
     #[inline]
     pub(super) fn made(&mut self, invariant: Invariant) {
         self.made[invariant as usize] += 1;
+    }
+
+    /// Notes that a test of an invariant had no result.
+    pub(super) fn leave_open(&mut self, invariant: Invariant, why: &'static str) {
+        self.open[invariant as usize] = Some(why);
     }
 
     /// How often an invariant was tested.
@@ -193,4 +200,5 @@ pub(super) struct Context<'a> {
     pub(super) names: &'a Names,
     pub(super) lives: &'a Incarnations,
     pub(super) alarms: &'a mut Alarms,
+    pub(super) quirks: Quirks,
 }

@@ -30,6 +30,12 @@ impl Names {
         }
     }
 
+    /// The member that has sent from a node, unless there were several.
+    pub(super) fn only_member(&self, node: NodeId) -> Option<Member> {
+        let mut all = self.members.iter().filter(|(_, at)| *at == node).map(|(member, _)| *member);
+        all.next().filter(|_| all.next().is_none())
+    }
+
     /// The time of an event on the rules' clock, or on its own before that has started.
     pub(super) fn time(&self, at: Nanos) -> String {
         match self.rules_start {
@@ -107,12 +113,13 @@ fn entries(entries: &[Entry]) -> String {
     runs.collect::<Vec<_>>().join(", ")
 }
 
-/// A member as text: eight characters if all its bytes are visible ASCII, a small number as it is,
-/// anything else in hexadecimal, as etcd writes it.
+/// A member as text: up to eight characters if its bytes are visible ASCII, a small number as it
+/// is, anything else in hexadecimal, as etcd writes it.
 #[must_use]
 pub fn member_text(member: Member) -> String {
     let bytes = member.0.to_be_bytes();
-    if bytes.iter().all(u8::is_ascii_graphic) {
+    let bytes = &bytes[..8 - member.0.trailing_zeros() as usize / 8];
+    if !bytes.is_empty() && bytes.iter().all(u8::is_ascii_graphic) {
         return bytes.iter().map(|&b| char::from(b)).collect();
     }
     if member.0 < 1_000_000 { member.0.to_string() } else { format!("{:x}", member.0) }

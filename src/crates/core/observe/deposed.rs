@@ -47,7 +47,8 @@ enum AppendResult {
     Awaited {
         alone: bool,
     },
-    Accepted(Arc<Seen>),
+    /// With the index up to which the receiver may commit, if the response has it.
+    Accepted(Arc<Seen>, Option<u64>),
     Rejected(Arc<Seen>),
     /// A response was seen that may be to an earlier append.
     Unclear,
@@ -158,6 +159,11 @@ impl Deposed {
 
     fn answered(&mut self, term: u64, keep: &mut SharedMessage<'_>, context: &mut Context<'_>) {
         let seen = keep.seen;
+        // A match index says nothing about the entries after it.
+        let last = seen
+            .message
+            .index
+            .filter(|_| !context.quirks.is_described || context.quirks.has_last_index);
         for late in &mut self.late {
             let AppendResult::Awaited { alone } = late.answer else { continue };
             if (late.append.flow, late.append.way) != (seen.flow, seen.way.other()) {
@@ -166,16 +172,25 @@ impl Deposed {
             late.answer = match seen.message.granted {
                 // Terms only rise, so a rejection in a later term covers this append, too.
                 Some(false) if alone || term > late.term => AppendResult::Rejected(keep.arc()),
-                Some(true) if alone && term == late.term => AppendResult::Accepted(keep.arc()),
+                Some(true) if alone && term == late.term => {
+                    AppendResult::Accepted(keep.arc(), last)
+                }
                 _ => AppendResult::Unclear,
             };
             late.check(context);
         }
     }
 
-    /// Whether it is unknown if a receiver accepted such an append.
-    pub(super) fn is_open(&self) -> bool {
-        self.late.iter().any(|late| late.has_learnt && late.outcome() == Outcome::Unknown)
+    /// Why the effect of such an append is unknown, if it is.
+    pub(super) fn why_open(&self) -> Option<&'static str> {
+        let open =
+            self.late.iter().find(|late| late.has_learnt && late.outcome() == Outcome::Unknown)?;
+        Some(match open.answer {
+            AppendResult::Accepted(..) => {
+                "a deposed leader's append was accepted, and `commit` or `last_index` is unknown"
+            }
+            _ => "a deposed leader sent an append, and no response to it was seen",
+        })
     }
 
     /// Appends of deposed leaders that are no violation, but should be reported.
@@ -194,17 +209,19 @@ impl Late {
     fn end(&self) -> u64 {
         let message = &self.append.message;
         let before = message.previous.map_or(0, |previous| previous.index);
-        before.saturating_add(message.entries.into())
+        let has_entry_0 = self.append.entries.first().is_some_and(|it| it.at.index == 0);
+        before.saturating_add(message.entries.into()).saturating_sub(has_entry_0.into())
     }
 
     fn outcome(&self) -> Outcome {
         match &self.answer {
             AppendResult::Rejected(_) => Outcome::Rejected,
-            AppendResult::Accepted(answer) => {
-                let end = self.end();
-                let commits_more = self.append.message.commit.is_none_or(|commit| commit > end);
-                let has_more = answer.message.index.is_none_or(|last| last > end);
-                if commits_more && has_more { Outcome::Dangerous } else { Outcome::Harmless }
+            AppendResult::Accepted(_, last) => {
+                match [self.append.message.commit, *last].map(|index| Some(index? > self.end())) {
+                    [Some(false), _] | [_, Some(false)] => Outcome::Harmless,
+                    [Some(true), Some(true)] => Outcome::Dangerous,
+                    _ => Outcome::Unknown,
+                }
             }
             _ if self.beyond.is_some() => Outcome::Rejected,
             _ => Outcome::Unknown,
@@ -231,7 +248,7 @@ impl Late {
 
     fn evidence(&self) -> Vec<&Seen> {
         let answer = match &self.answer {
-            AppendResult::Accepted(answer) | AppendResult::Rejected(answer) => Some(answer),
+            AppendResult::Accepted(answer, _) | AppendResult::Rejected(answer) => Some(answer),
             _ => self.beyond.as_ref(),
         };
         let all = [self.before.as_ref(), Some(&self.append), answer];
@@ -251,14 +268,17 @@ impl Late {
             (Outcome::Harmless, _) => {
                 format!("{to} accepted it, and had no further entries that it could commit")
             }
-            (Outcome::Dangerous, AppendResult::Accepted(answer)) => {
+            (Outcome::Dangerous, AppendResult::Accepted(_, last)) => {
                 let first = self.end().saturating_add(1);
-                let last = answer.message.index.zip(message.commit).map(|(i, c)| i.min(c));
+                let last = last.zip(message.commit).map(|(i, c)| i.min(c));
                 let last = last.map_or("on".into(), |last| format!("to {last}"));
                 format!(
                     "{to} accepted it, and may have committed its own entries from {first} {last}, \
                      which no leader has confirmed"
                 )
+            }
+            (_, AppendResult::Accepted(..)) => {
+                format!("{to} accepted it, and may have had further entries")
             }
             _ => format!("whether {to} accepted it was not seen"),
         };

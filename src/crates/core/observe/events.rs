@@ -2,7 +2,8 @@
 
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Coverage, Entry, Message, Way};
+use crate::wire::fit::Fit;
+use crate::wire::{Balance, Coverage, Entry, Message, Way};
 
 /// One message as it was seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Event {
             | Self::Wiped { at, .. }
             | Self::Replaced { at, .. }
             | Self::Missed { at, .. } => Some(*at),
-            Self::ClockError(_) | Self::Coverage(_) => None,
+            Self::ClockError(_) | Self::Fit(_) | Self::Balance(_) | Self::Coverage(_) => None,
         }
     }
 }
@@ -96,6 +97,10 @@ pub enum Event {
     /// Events come from several hosts, and from here on the time between two of them may be wrong
     /// by this much. No order is concluded from times that are closer.
     ClockError(Nanos),
-    /// The final numbers of the wire reader.
+    /// What the following messages show about the description of the protocol.
+    Fit(Fit),
+    /// The bytes that are not accounted for at the end.
+    Balance(Balance),
+    /// The final numbers of the wire reader. They are the end mark of a record.
     Coverage(Coverage),
 }

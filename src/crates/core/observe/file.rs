@@ -5,12 +5,15 @@
 //! began. `from` and `to` are indexes into the nodes of the header. Members and hashes are
 //! hexadecimal text, since many readers of JSON keep only 53 bits of a number. `previous` and
 //! `known` are `[index, term]` and `[index, term, hash]`. Unknown values are left out.
+//!
+//! A whole file ends with `balance`, whose times count from when reading began, and `coverage`.
 
 use super::{Coverage, Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::wire::fit::Fit;
 use crate::wire::{
-    Entry, Group, Kind, Member, Message, Position, Protocol, Quirks, Way, protocols,
+    Balance, Entry, Group, Kind, Member, Message, Position, Protocol, Quirks, Way, protocols,
 };
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
@@ -35,6 +38,9 @@ pub struct Header {
     pub quirks: Option<Quirks>,
     /// The nodes' names, in the order of the table.
     pub nodes: Vec<String>,
+    /// The group that the rules are about, if they name one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// How long before the start of the rules' clock reading began.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lead_ns: u64,
@@ -48,7 +54,15 @@ impl Header {
     #[must_use]
     pub fn new(protocol: &str, nodes: Vec<String>) -> Self {
         let protocol = protocol.to_owned();
-        Self { raftq_wire: VERSION, protocol, quirks: None, nodes, lead_ns: 0, bytes_max: None }
+        Self {
+            raftq_wire: VERSION,
+            protocol,
+            quirks: None,
+            group: None,
+            nodes,
+            lead_ns: 0,
+            bytes_max: None,
+        }
     }
 
     /// The same with the quirks of a protocol.
@@ -107,6 +121,8 @@ pub fn line_with_lead(event: &Event, lead_ns: u64) -> String {
         &Event::Replaced { at, node } => Line::Replaced { at: time(at), node: node.0 },
         &Event::Missed { at, messages } => Line::Missed { at: time(at), messages },
         &Event::ClockError(error) => Line::ClockError { ns: error.0 },
+        Event::Balance(balance) => Line::Balance(balance.clone()),
+        Event::Fit(fit) => Line::Fit(fit.clone()),
         &Event::Coverage(coverage) => Line::Coverage(coverage),
     })
 }
@@ -165,6 +181,8 @@ impl Reader {
             }
             Line::Missed { at, messages } => Event::Missed { at: time(at)?, messages },
             Line::ClockError { ns } => Event::ClockError(Nanos(ns)),
+            Line::Balance(balance) => Event::Balance(balance),
+            Line::Fit(fit) => Event::Fit(fit),
             Line::Coverage(coverage) => Event::Coverage(coverage),
         })
     }
@@ -200,6 +218,8 @@ enum Line {
     Replaced { at: i64, node: u16 },
     Missed { at: i64, messages: u64 },
     ClockError { ns: u64 },
+    Balance(Balance),
+    Fit(Fit),
     Coverage(Coverage),
 }
 

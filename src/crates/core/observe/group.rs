@@ -1,9 +1,10 @@
 //! One group: the leader of each term, the votes, and the terms of restarted members.
 
 use super::alarm::{Context, Invariant};
+use super::ballots::Ballots;
 use super::incarnations::{Incarnations, Place};
 use super::results::{ELECTIONS_MAX, Election, GroupSeen};
-use super::{Seen, SharedMessage, alarm_text};
+use super::{Seen, SharedMessage, alarm_text, members};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Member, Position};
@@ -28,7 +29,10 @@ const CANDIDATES_MAX: usize = 16;
 /// Limit of members of a group whose terms and requests are remembered.
 const MEMBERS_MAX: usize = 1_024;
 
-/// The sender of a message: a member, or its node if the responses do not contain the member's id.
+const TWO_NAMES: &str = "one node has sent as two members: correct `from`, or leave it out";
+
+/// The sender of a message. The first member on a node is known by that node, because responses
+/// may not contain its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Who {
     Member(Member),
@@ -44,16 +48,6 @@ pub(super) struct Voter {
 }
 
 impl Voter {
-    /// The voter that sent a message; `None` if it cannot be determined.
-    pub(super) fn of(seen: &Seen, place: Place) -> Option<Self> {
-        let who = match (seen.message.from, seen.from) {
-            (Some(member), _) => Who::Member(member),
-            (None, Some(node)) => Who::Node(node),
-            (None, None) => return None,
-        };
-        Some(Self { who, node: seen.from, life: place.life? })
-    }
-
     /// A number for the key of an alarm.
     fn number(self) -> u64 {
         match self.who {
@@ -116,6 +110,9 @@ pub(super) struct GroupState {
     vote_order: VecDeque<(Voter, u64)>,
     /// The highest term in which each member requested votes.
     asked: FxHashMap<Member, u64>,
+    pub(super) ballots: Ballots,
+    /// The first member that sent from each node, in each of its lives.
+    first: FxHashMap<(NodeId, u32), Member>,
     terms: FxHashMap<Voter, Vec<Adopted>>,
     /// How many terms were forgotten.
     pub(super) forgotten: u64,
@@ -133,10 +130,33 @@ impl GroupState {
             votes: FxHashMap::default(),
             vote_order: VecDeque::new(),
             asked: FxHashMap::default(),
+            ballots: Ballots::default(),
+            first: FxHashMap::default(),
             terms: FxHashMap::default(),
             forgotten: 0,
             past: Vec::new(),
         }
+    }
+
+    /// The voter that sent a message; `None` if it cannot be determined.
+    pub(super) fn voter(&mut self, seen: &Seen, place: Place) -> Option<Voter> {
+        let life = place.life?;
+        let named = seen.message.from.filter(|it| Some(*it) != seen.from.map(members::unnamed));
+        let who = match (named, seen.from) {
+            (Some(member), Some(node))
+                if *self.first.entry((node, life)).or_insert(member) == member =>
+            {
+                Who::Node(node)
+            }
+            (Some(member), _) => Who::Member(member),
+            (None, node) => Who::Node(node?),
+        };
+        Some(Voter { who, node: seen.from, life })
+    }
+
+    /// Whether a term's leader was elected while its messages were read.
+    pub(super) fn saw_election(&self, term: u64) -> bool {
+        self.stood.contains_key(&term) || self.leaders.range(..term).next().is_some()
     }
 
     /// Forgets all terms and votes, because every node was started without data and is no longer
@@ -263,9 +283,8 @@ impl GroupState {
 
     /// Notes that a member grants a vote.
     ///
-    /// The vote counts only if the candidate was seen to request votes in that term, and in none
-    /// above it: NATS 2.9 answers with the term that it had before it received the candidate's, and
-    /// such a response proves nothing about the term that it contains.
+    /// NATS 2.9 responds with the term that it had before it received the candidate's. There the
+    /// vote counts only if the candidate was seen to request votes in that term, and in none above.
     pub(super) fn grant(
         &mut self,
         voter: Voter,
@@ -274,7 +293,8 @@ impl GroupState {
         context: &mut Context<'_>,
     ) {
         let Some(candidate) = keep.seen.message.to else { return };
-        if self.asked.get(&candidate) == Some(&term) {
+        let may_be_old = context.quirks.vote_may_have_old_term() || self.ballots.has_old_terms;
+        if !may_be_old || self.asked.get(&candidate) == Some(&term) {
             self.vote(voter, term, candidate, keep, context);
         }
     }
@@ -300,6 +320,13 @@ impl GroupState {
         };
         if vote.candidate == candidate {
             return;
+        }
+        let node = |it: &Seen| if it.message.kind == Kind::VoteRequest { it.from } else { it.to };
+        if context.quirks.is_described
+            && node(keep.seen).is_some()
+            && node(keep.seen) == node(&vote.seen)
+        {
+            return context.alarms.leave_open(Invariant::OneVote, TWO_NAMES);
         }
         let how = |seen: &Seen, candidate: Member| {
             let at = context.names.time(seen.at);
@@ -335,7 +362,12 @@ impl GroupState {
             trim(&mut self.leaders, &mut self.forgotten);
             return true;
         };
-        if led.member != member {
+        if led.member == member {
+            return false;
+        }
+        if context.quirks.is_described && context.lives.is_same_process(&led.seen, keep.seen) {
+            context.alarms.leave_open(Invariant::ElectionSafety, TWO_NAMES);
+        } else {
             let (before, now) = (&led.seen, keep.seen);
             context.alarms.raise(Invariant::ElectionSafety, (term, 0), &[before, now], || {
                 format!(

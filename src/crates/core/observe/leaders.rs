@@ -79,6 +79,8 @@ impl Turn {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Turns {
     turns: [Option<Turn>; 3],
+    /// Whether terms have begun again with this message.
+    pub is_new_start: bool,
 }
 
 impl Turns {
@@ -149,6 +151,8 @@ struct State {
     vote_term: u64,
     candidates: Bits,
     active: Bits,
+    /// Whether all nodes have lost their data since the last leader was elected.
+    is_wiped: bool,
 }
 
 /// Follows the leaders of a few groups.
@@ -184,6 +188,7 @@ impl Leaders {
             vote_term: 0,
             candidates: 0,
             active: 0,
+            is_wiped: false,
         };
         Self { groups: [empty; GROUPS_MAX], used: 0, wanted }
     }
@@ -200,6 +205,14 @@ impl Leaders {
         let Some(place) = place else { return Turns::default() };
         let turns = self.groups[place].receive(from, message, entries);
         if self.counts() == Some(place) { turns } else { Turns::default() }
+    }
+
+    /// Notes that all nodes have lost their data. Terms begin again if a message shows that: the
+    /// nodes may also have got their data back from each other.
+    pub fn all_wiped(&mut self) {
+        for state in &mut self.groups[..self.used] {
+            state.is_wiped = true;
+        }
     }
 
     /// The leader's node in the selected group, and its term. `None` if no leader was seen, or if
@@ -290,6 +303,15 @@ impl State {
         self.active |= bit(from);
         let Some(term) = adopted_term(message) else { return turns };
         let asks = message.kind == Kind::VoteRequest;
+        let is_known = term == self.leader_term && (from.is_none() || from == self.leader);
+        if self.is_wiped
+            && term <= self.leader_term
+            && (asks || (message.kind.is_leaders() && !is_known))
+        {
+            let (group, active) = (self.group, self.active);
+            *self = Self { group, active, base: Some(0), ..Leaders::default().groups[0] };
+            turns.is_new_start = true;
+        }
         // The first vote request begins a term, so such a term is seen from its beginning.
         self.base.get_or_insert(term - u64::from(asks));
         self.term = self.term.max(term);
@@ -316,6 +338,7 @@ impl State {
         }
         if term > self.leader_term {
             (self.leader_term, self.leader, self.has_written) = (term, None, false);
+            self.is_wiped = false;
         }
         if self.leader.is_none() {
             self.leader = from;

@@ -39,6 +39,7 @@ use super::incarnations::Place;
 use super::store::{Fact, Store};
 use super::{Seen, SharedMessage, alarm_text};
 use crate::time::Nanos;
+use crate::wire::described::may_be_reordered;
 use crate::wire::{Kind, Member, Position, Way};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +81,8 @@ pub(super) struct Logs {
     claims: BTreeMap<u64, Claim>,
     contested: BTreeSet<u64>,
     rising: FxHashMap<(u64, Way), LastCommit>,
+    /// Whether the commit index 0 stands for an entry: entry 0 was sent with none at all.
+    commits_entry_0: bool,
     pub(super) deposed: Deposed,
 }
 
@@ -120,7 +123,9 @@ impl Logs {
         let mut end = 0;
         for (at, hash) in stated {
             end = end.max(at.index);
-            if at.index > 0 && at.term > 0 {
+            // As the previous index, 0 may also stand for none.
+            if (at.index > 0 || hash.is_some()) && at.term > 0 {
+                self.commits_entry_0 |= at.index == 0 && message.commit.is_none();
                 self.state(store, term, at, hash, keep, context);
             }
         }
@@ -221,7 +226,14 @@ impl Logs {
             }
             if let (Some(known), Some(hash)) = (fact.hash, hash) {
                 context.alarms.made(Invariant::LogMatching);
-                if known != hash {
+                if known != hash
+                    && context.quirks.hashes_show_order
+                    && may_be_reordered(known, hash)
+                {
+                    let why = "two entries differ only in an order that may be that of a map: \
+                               add `proto`";
+                    context.alarms.leave_open(Invariant::LogMatching, why);
+                } else if known != hash {
                     mismatch(fact, at, keep, context);
                 }
             }
@@ -283,8 +295,8 @@ impl Logs {
         context: &mut Context<'_>,
     ) {
         let Declared { member, term, commit } = declared;
-        let before = self.claims.get(&term).map_or(0, |claim| claim.commit);
-        if commit > before {
+        let before = self.claims.get(&term).map(|claim| claim.commit);
+        if Some(commit) > before && (commit > 0 || self.commits_entry_0) {
             let claim = self.claims.entry(term).or_insert_with(|| Claim {
                 member,
                 commit,
@@ -299,7 +311,7 @@ impl Logs {
             if self.claims.len() > CLAIMS_MAX {
                 self.claims.pop_first();
             }
-            for &index in self.contested.range(before + 1..=commit) {
+            for &index in self.contested.range(before.map_or(0, |it| it + 1)..=commit) {
                 let facts = store.at(self.id, index);
                 let Some(low) = facts.iter().find(|fact| fact.leader_term == term) else {
                     continue;

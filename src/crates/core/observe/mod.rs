@@ -6,7 +6,8 @@
 //! incarnations.rs    which process sent a message, and whether it kept its data
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
 //! members.rs  the members that a message does not name
-//! group.rs    one group: leaders, votes, terms
+//! doubts.rs   what the description of a protocol leaves in doubt
+//! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
 //! alarm.rs    the invariants, and violations with their evidence; alarm_text.rs has their text
@@ -21,7 +22,9 @@
 
 mod alarm;
 mod alarm_text;
+mod ballots;
 mod deposed;
+mod doubts;
 mod events;
 pub mod file;
 mod group;
@@ -38,23 +41,25 @@ mod tests;
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
 pub use alarm_text::member_text;
+pub use doubts::Doubts;
 pub use events::{Event, Seen};
 pub use leaders::{GROUPS_MAX, Leaders, Role, Turn, Turns, adopted_term};
 pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,
 };
 
+use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Group, Kind, Quirks};
+use crate::wire::{Balance, Group, Kind, Quirks};
 use alarm::{Alarms, Context};
 use alarm_text::Names;
-use group::{GroupState, Voter};
+use group::GroupState;
 use incarnations::Incarnations;
 use logs::{Logs, Sender};
 use members::Members;
 use raftq_common::number::to_u32;
 use replaced::Replaced;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::sync::Arc;
 use store::Store;
 
@@ -78,8 +83,13 @@ pub struct Observer {
     /// Messages that were not judged because of a limit.
     unjudged: u64,
     coverage: Option<Coverage>,
+    balance: Option<Balance>,
+    senders: FxHashSet<Option<NodeId>>,
     quirks: Quirks,
     members: Members,
+    doubts: Doubts,
+    /// How often all nodes have lost their data.
+    wipes: u64,
 }
 
 /// A message, and its one shared copy, which is made when it is first needed.
@@ -127,11 +137,25 @@ impl Observer {
     pub fn see(&mut self, event: &Event) {
         let alarms = self.alarms.list.len();
         self.replaced.see(event, &mut self.lives);
+        if let Event::Started { node, .. }
+        | Event::Ended { node, .. }
+        | Event::Replaced { node, .. }
+        | Event::Wiped { node, .. } = *event
+        {
+            self.members.end(node, !matches!(event, Event::Wiped { .. }));
+        }
         match *event {
+            Event::Fit(ref fit) => {
+                self.doubts.see(fit);
+                self.doubts.sort(&mut self.alarms.list, 0);
+            }
             Event::Seen(ref seen) => {
                 let named = self.members.complete(seen, self.quirks);
                 self.message(named.as_ref().unwrap_or(seen));
                 self.replaced.excuse(&mut self.alarms, alarms, &self.lives);
+                if self.alarms.list.len() > alarms {
+                    self.doubts.sort(&mut self.alarms.list, alarms);
+                }
             }
             Event::Replaced { at, node } => self.moment(at, What::Ended(node)),
             Event::Started { at, node } => {
@@ -158,6 +182,7 @@ impl Observer {
             }
             // It never shrinks, because new events are compared with old ones.
             Event::ClockError(error) => self.lives.error = self.lives.error.max(error),
+            Event::Balance(ref balance) => self.balance = Some(balance.clone()),
             Event::Coverage(coverage) => self.coverage = Some(coverage),
         }
         for alarm in alarms..self.alarms.list.len() {
@@ -165,7 +190,14 @@ impl Observer {
         }
     }
 
-    /// All alarms so far, in the order in which they were raised.
+    /// How often all nodes have lost their data.
+    #[must_use]
+    pub const fn wipes(&self) -> u64 {
+        self.wipes
+    }
+
+    /// All alarms so far, in the order in which they were raised. One is taken back if the
+    /// description of the protocol turns out to be wrong for it.
     #[must_use]
     pub fn alarms(&self) -> &[Alarm] {
         &self.alarms.list
@@ -194,24 +226,14 @@ impl Observer {
         let forgotten: u64 = self.groups.iter().map(|(state, _)| state.forgotten).sum();
         let warnings = self.groups.iter().flat_map(|(_, logs)| logs.deposed.warnings(&self.names));
         let mut warnings: Vec<Alarm> = warnings.collect();
-        warnings.extend(self.replaced.excused.iter().cloned());
+        warnings.extend(self.replaced.excused.iter().chain(&self.doubts.withheld).cloned());
         warnings.sort_by_key(|warning| warning.at);
-        let is_open = self.groups.iter().any(|(_, logs)| logs.deposed.is_open());
-        let invariants = Invariant::ALL.map(|invariant| {
-            let made = self.alarms.tests(invariant);
-            let stand = match self.alarms.count(invariant) {
-                _ if self.quirks.unchecked.has(invariant.word()) => {
-                    InvariantState::NotMade("the description leaves it out, or its fields")
-                }
-                0 if is_open && invariant == Invariant::LeaderCompleteness => InvariantState::Open(
-                    "a deposed leader sent an append, and no response to it was seen",
-                ),
-                0 if made == 0 => InvariantState::NotMade(invariant.unmet()),
-                0 => InvariantState::Holds(made),
-                alarms => InvariantState::Violated(alarms),
-            };
-            (invariant, self.replaced.state(invariant, stand))
-        });
+        let invariants = Invariant::ALL.map(|invariant| (invariant, self.state(invariant)));
+        let mut doubts = self.doubts.causes();
+        doubts.extend(self.members.namesakes().map(|both| {
+            let both = both.map(|node| self.names.node(node)).join(" and ");
+            format!("{both} have sent as the same member: correct `from`, or leave it out")
+        }));
         Watched {
             groups: self.groups.iter().map(|(state, _)| state.seen()).collect(),
             elections,
@@ -220,15 +242,51 @@ impl Observer {
             rules_start: self.names.rules_start,
             invariants: invariants.to_vec(),
             warnings,
+            doubts,
             members: self.names.members.clone(),
             messages: self.messages,
             missed: self.missed,
             coverage: self.coverage,
+            balance: self.balance.clone(),
+            senders: self.senders.clone(),
         }
     }
 
+    fn state(&self, invariant: Invariant) -> InvariantState {
+        if self.quirks.unchecked.has(invariant.word()) {
+            return InvariantState::NotMade("the description leaves it out, or its fields");
+        }
+        let open = self.alarms.open[invariant as usize].or_else(|| match invariant {
+            Invariant::LeaderCompleteness => {
+                self.groups.iter().find_map(|(_, logs)| logs.deposed.why_open())
+            }
+            Invariant::ElectionSafety | Invariant::OneVote => {
+                self.members.namesakes().map(|_| "two nodes have the same `from`")
+            }
+            _ => None,
+        });
+        let state = match (self.alarms.count(invariant), open, self.alarms.tests(invariant)) {
+            (0, Some(why), _) => InvariantState::Open(why),
+            (0, None, 0) => InvariantState::NotMade(invariant.unmet()),
+            (0, None, made) => InvariantState::Holds(made),
+            (alarms, ..) => InvariantState::Violated(alarms),
+        };
+        self.doubts.state(invariant, self.replaced.state(invariant, state))
+    }
+
     fn message(&mut self, seen: &Seen) {
+        // etcd names the sender of appends only at the start of a connection.
+        if seen.message.from.is_none()
+            && seen.message.kind == Kind::Append
+            && let Some(member) = seen.from.and_then(|node| self.names.only_member(node))
+        {
+            let mut named = seen.clone();
+            named.message.from = Some(member);
+            return self.message(&named);
+        }
+        self.doubts.read(&seen.message);
         self.messages += 1;
+        self.senders.insert(seen.from);
         let message = &seen.message;
         self.lives.receive(seen.from);
         let place = self.lives.place(seen);
@@ -240,12 +298,15 @@ impl Observer {
         self.names.learn(message.from, seen.from);
         let Some(id) = self.group(message.group) else { return };
         let (state, logs) = &mut self.groups[id as usize];
+        if self.quirks.is_described {
+            state.ballots.see(seen, term);
+        }
         if message.kind == Kind::VoteRequest {
             state.ask(message.from, term);
         }
-        let Some(voter) = Voter::of(seen, place) else { return };
+        let Some(voter) = state.voter(seen, place) else { return };
         let Self { names, lives, alarms, .. } = self;
-        let context = &mut Context { names, lives, alarms };
+        let context = &mut Context { names, lives, alarms, quirks: self.quirks };
         let mut keep = SharedMessage { seen, arc: None };
         let mut moments = [None; 2];
         if term > state.term {
@@ -271,6 +332,7 @@ impl Observer {
                 let group = state.group;
                 if state.lead(leader, term, &mut keep, context) {
                     moments[1] = Some(What::LeaderElected { group, term, leader });
+                    self.doubts.has_election |= state.saw_election(term);
                     logs.elected(state, term, context);
                 }
                 let replicates = matches!(kind, Kind::Append | Kind::Snapshot);
@@ -304,6 +366,7 @@ impl Observer {
 
     /// Forgets all terms, votes and logs, because no node has kept its data.
     fn forget(&mut self) {
+        self.wipes += 1;
         self.store.clear();
         for (id, (state, logs)) in self.groups.iter_mut().enumerate() {
             state.void();

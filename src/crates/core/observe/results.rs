@@ -4,7 +4,8 @@ use super::Coverage;
 use super::alarm::{Alarm, Invariant};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Group, Member};
+use crate::wire::{Balance, Group, Member};
+use rustc_hash::FxHashSet;
 
 /// Limit of moments on the timeline; more are counted.
 pub const MOMENTS_MAX: usize = 10_000;
@@ -124,6 +125,8 @@ pub struct Watched {
     pub invariants: Vec<(Invariant, InvariantState)>,
     /// Events that violate no invariant, but come close.
     pub warnings: Vec<Alarm>,
+    /// Why the description of the protocol may be wrong, each as a sentence.
+    pub doubts: Vec<String>,
     /// Members, and the nodes from which their messages came.
     pub members: Vec<(Member, NodeId)>,
     /// Messages that the observer received.
@@ -132,6 +135,10 @@ pub struct Watched {
     pub missed: u64,
     /// The final numbers of the wire reader, if it sent them.
     pub coverage: Option<Coverage>,
+    /// The bytes that are not accounted for. Records of earlier releases do not say.
+    pub balance: Option<Balance>,
+    /// The nodes of which a message was read, and `None` if a sender was unknown.
+    pub senders: FxHashSet<Option<NodeId>>,
 }
 
 impl Watched {

@@ -37,7 +37,8 @@ impl Source {
 }
 
 fn too_large(name: &str, size: Option<u64>) -> Diagnostic {
-    let size = size.map_or("it".to_owned(), |bytes| format!("its size of {} MiB", bytes >> 20));
+    let size = size
+        .map_or("it".to_owned(), |bytes| format!("its size of {} MiB", bytes.div_ceil(1 << 20)));
     Diagnostic::error(format!("cannot read {name}: {size} is larger than 4 MiB"))
         .help("4 MiB are enough for 20,000 rules; is this the right file?")
 }

@@ -32,6 +32,8 @@ pub use crate::yaml::source::Source;
 pub use actions::host_faults;
 pub use compile::clients::Clients;
 pub use compile::groups::SetArg;
+pub use file::earlier_hunts::is_from_earlier_hunt;
+pub use file::protocol::protocol as read_protocol;
 pub use file::schema::schema;
 pub use load::SIZE_MAX;
 pub use model::distribution::{DistError, DistTable, VALUES_MAX};

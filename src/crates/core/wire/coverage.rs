@@ -1,5 +1,6 @@
 //! How much of the traffic was read.
 
+use super::balance::may_hide_raft;
 use super::message::Kind;
 use raftq_common::number::is_zero;
 
@@ -38,26 +39,17 @@ pub struct Coverage {
     /// Messages that do not fit the description of the protocol.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub misread: u64,
-    /// Why the last of them does not; not in a record.
-    #[serde(skip)]
-    pub last_misread: Option<&'static str>,
 }
-
-/// Why a direction is unreadable if raftq has not seen or not kept all its bytes.
-pub(super) const MISSING: &str = "bytes are missing";
-pub(super) const TOO_MUCH: &str = "too much is waiting";
-pub(super) const STOPPED: &str = "raftq was stopped";
-
-/// How the reasons begin that say nothing about what a connection carries.
-const MAY_HIDE_RAFT: [&str; 5] = ["TLS", "compressed", MISSING, TOO_MUCH, STOPPED];
 
 impl Coverage {
     /// Adds what was read of one connection. It carries something other than Raft if it has no
     /// message although its first byte was seen, unless it became unreadable for a reason that may
     /// hide Raft.
     pub(super) fn add_connection(&mut self, one: &Self) {
-        let may_hide = |why: &str| MAY_HIDE_RAFT.iter().any(|start| why.starts_with(start));
-        if one.whole_flows == 0 || one.all_messages() > 0 || one.last_lost.is_some_and(may_hide) {
+        if one.whole_flows == 0
+            || one.all_messages() > 0
+            || one.last_lost.is_some_and(may_hide_raft)
+        {
             self.last_lost = one.last_lost.or(self.last_lost);
             return self.add(one);
         }
@@ -82,7 +74,6 @@ impl Coverage {
         self.there_ns = self.there_ns.saturating_add(other.there_ns);
         self.other_flows += other.other_flows;
         self.misread += other.misread;
-        self.last_misread = self.last_misread.or(other.last_misread);
     }
 
     /// Messages of every kind.

@@ -4,14 +4,16 @@
 //! and bounds all memory ([`super::reader`]). A decoder gets the bytes at its present position, and
 //! returns how far it has processed them.
 
+use super::fit::{Excerpt, Note, Tracker};
 use super::message::{Entry, Group, Kind, Member, Message};
 use crate::packet::Endpoint;
+use crate::time::Nanos;
 use rustc_hash::FxBuildHasher;
 use std::collections::HashMap;
 
 /// Limit of the bytes that are kept for an incomplete message. Of a larger one a decoder reads the
-/// first part, and skips the rest ([`Step::Skip`]).
-pub const KEPT_MAX: usize = 1 << 20;
+/// first part, and skips the rest ([`Step::Skip`]). By default etcd sends up to 1.5 MiB.
+pub const KEPT_MAX: usize = 2 << 20;
 
 /// A direction of a connection: the index of the end that sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +54,15 @@ pub struct Connection {
     pub whole: bool,
 }
 
+impl Connection {
+    /// Whether it stands for the datagrams between two endpoints: nothing is missing before one of
+    /// them, and neither end has dialled.
+    #[must_use]
+    pub const fn is_udp(&self) -> bool {
+        self.whole && self.dialler.is_none()
+    }
+}
+
 /// The result of one step of a decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -85,6 +96,27 @@ pub trait Decoder: Send + std::fmt::Debug {
     /// Returns how many to skip before [`Decoder::step`] continues; `None` if there is no such
     /// point. It never guesses: a false point would give false messages.
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize>;
+
+    /// What a segment is in which [`Decoder::regain`] has found no such point.
+    fn classify(&mut self, _way: Way, _bytes: &[u8]) -> Unframed {
+        Unframed::Unknown
+    }
+
+    /// The bytes that it has taken, and that should have been a message by now.
+    fn stuck(&self, _way: Way) -> u64 {
+        0
+    }
+}
+
+/// What a segment is while the framing of its direction is not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unframed {
+    /// It may have Raft messages, or parts of them.
+    Unknown,
+    /// It has none: keep-alives, for example.
+    NoRaft,
+    /// Its connection speaks another protocol.
+    OtherProtocol,
 }
 
 /// A request whose response is another message, maybe on another connection.
@@ -109,8 +141,18 @@ pub struct Shared {
     questions: HashMap<u64, PendingRequest, FxBuildHasher>,
     order: Vec<u64>,
     hand: usize,
-    /// How many messages did not fit the description, and why the last one did not.
-    pub(super) misread: (u64, Option<&'static str>),
+    /// How many messages did not fit the description.
+    pub(super) misread: u64,
+    /// Whether a process that is no node has opened the present connection.
+    pub(super) is_of_stranger: bool,
+    /// Which of its paths and values were found.
+    pub(super) fit: Tracker,
+    /// Why the bytes of the present step are not accounted for.
+    pub(super) unread: Option<&'static str>,
+    /// Whether the decoder returns each entry of an append, unless there is no room for it.
+    pub(super) lists_entries: bool,
+    /// When the first segment of any connection was seen.
+    pub(super) first_seen: Option<Nanos>,
     /// What was not understood, if a user wants to know each case.
     pub(super) explanations: Option<Vec<String>>,
 }
@@ -122,7 +164,12 @@ impl Default for Shared {
             questions: HashMap::with_capacity_and_hasher(QUESTIONS_MAX * 2, FxBuildHasher),
             order: Vec::with_capacity(QUESTIONS_MAX),
             hand: 0,
-            misread: (0, None),
+            misread: 0,
+            is_of_stranger: false,
+            fit: Tracker::reserved(),
+            unread: None,
+            lists_entries: false,
+            first_seen: None,
             explanations: None,
         }
     }
@@ -131,7 +178,14 @@ impl Default for Shared {
 impl Shared {
     /// Counts a message that does not fit the description of its protocol.
     pub(super) fn misread(&mut self, why: &'static str) {
-        self.misread = (self.misread.0 + 1, Some(why));
+        self.misread += 1;
+        self.fit.note(&Note::mismatch(why, Excerpt::Nothing));
+        self.explain(|| why.to_owned());
+    }
+
+    /// The present step keeps the framing, but passes over bytes that may matter to Raft.
+    pub(super) fn unread(&mut self, why: &'static str) {
+        self.unread = Some(why);
         self.explain(|| why.to_owned());
     }
 

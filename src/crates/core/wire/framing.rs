@@ -1,9 +1,10 @@
 //! The read state of one direction: bytes kept for an incomplete message, bytes to skip, and
 //! whether the framing is lost.
 
-use super::coverage::{self, Coverage};
-use super::decoder::{Decoder, KEPT_MAX, Shared, Step, Way};
-use super::message::{Entry, Message};
+use super::balance::{self, is_tls};
+use super::coverage::Coverage;
+use super::decoder::{Decoder, KEPT_MAX, Shared, Step, Unframed, Way};
+use super::message::{Entry, Kind, Message};
 use super::stream::Piece;
 use crate::time::Nanos;
 use raftq_common::number::to_usize;
@@ -14,6 +15,10 @@ const STRIDE: usize = 256;
 /// After this many bytes without a point where reading can continue, a direction counts as
 /// unreadable: it may be encrypted, or transfer a snapshot.
 const HOPELESS: u64 = 1 << 20;
+
+/// A connection that is older than raftq is observed from its first certain message on, if the
+/// bytes before that came within this time after reading began.
+const JOINING_MAX: Nanos = Nanos::from_secs(1);
 
 /// The context for reading a piece of the stream.
 pub(super) struct Reading<'a> {
@@ -51,19 +56,34 @@ pub(super) struct Framing {
     since: Nanos,
     /// Bytes that were passed over since the framing was lost.
     passed: u64,
+    /// The time of the last segment in which no point to continue was found.
+    searched: Nanos,
+    /// Bytes that were read, skipped or excused, and those of them that the decoder has called
+    /// unread.
+    done: u64,
+    disowned: u64,
+    /// Why the first bytes that are not accounted for were not read.
+    pub(super) cause: Option<&'static str>,
+    pub(super) has_other_protocol: bool,
 }
 
 impl Framing {
-    /// Begins the direction: with its first byte, or in the middle.
-    pub(super) fn begin(&mut self, first: bool, reading: &mut Reading<'_>) {
+    /// Begins the direction: with its first byte, or for this reason in the middle.
+    pub(super) fn begin(&mut self, joined: Option<&'static str>, reading: &mut Reading<'_>) {
         if self.state != State::Absent {
             return;
         }
         self.since = reading.at;
-        self.state = if first { State::Read } else { State::Lost };
-        if !first {
+        self.state = if joined.is_none() { State::Read } else { State::Lost };
+        self.cause = joined;
+        if joined.is_some() {
             reading.decoder.lose(reading.way);
         }
+    }
+
+    /// The bytes that hide no message. An incomplete one is of no use to its receiver either.
+    pub(super) fn accounted(&self) -> u64 {
+        (self.done + self.kept.len() as u64).saturating_sub(self.disowned)
     }
 
     /// Whether it has begun, and has not ended.
@@ -103,6 +123,7 @@ impl Framing {
     pub(super) fn end(&mut self, now: Nanos, coverage: &mut Coverage) {
         self.count_time(now, coverage);
         coverage.unread += self.kept.len() as u64;
+        self.done += self.kept.len() as u64;
         self.state = State::Ended;
         self.kept = Vec::new();
     }
@@ -126,11 +147,10 @@ impl Framing {
             (_, State::Absent | State::Ended) => {}
             (Piece::Gap(missing), State::Read) => {
                 if self.skip >= missing {
-                    self.skip -= missing;
-                    reading.coverage.skipped += missing;
+                    self.pass_over(missing, reading);
                 } else {
                     reading.coverage.unread += missing;
-                    self.lose(coverage::MISSING, reading);
+                    self.lose(balance::MISSING, reading);
                 }
             }
             (Piece::Gap(missing), State::Lost) => {
@@ -147,9 +167,22 @@ impl Framing {
         let found = if starts { reading.decoder.regain(reading.way, bytes) } else { None };
         let Some((before, rest)) = found.and_then(|at| bytes.split_at_checked(at)) else {
             reading.coverage.unread += bytes.len() as u64;
-            self.passed = self.passed.saturating_add(bytes.len() as u64);
+            match starts.then(|| reading.decoder.classify(reading.way, bytes)) {
+                Some(Unframed::NoRaft) => self.done += bytes.len() as u64,
+                other => {
+                    self.has_other_protocol |= other == Some(Unframed::OtherProtocol);
+                    self.passed = self.passed.saturating_add(bytes.len() as u64);
+                    self.searched = reading.at;
+                }
+            }
             return;
         };
+        let searched_for =
+            self.searched.saturating_sub(reading.known.first_seen.unwrap_or_default());
+        if self.cause == Some(balance::OLDER) && searched_for <= JOINING_MAX {
+            self.done += self.passed + before.len() as u64;
+            self.cause = None;
+        }
         self.count_time(reading.at, reading.coverage);
         (self.state, self.since) = (State::Read, reading.at);
         reading.coverage.unread += before.len() as u64;
@@ -157,7 +190,14 @@ impl Framing {
         self.read(rest, reading);
     }
 
+    fn pass_over(&mut self, len: u64, reading: &mut Reading<'_>) {
+        self.skip -= len;
+        self.done += len;
+        reading.coverage.skipped += len;
+    }
+
     fn lose(&mut self, why: &'static str, reading: &mut Reading<'_>) {
+        self.cause.get_or_insert(why);
         self.count_time(reading.at, reading.coverage);
         (self.state, self.since) = (State::Lost, reading.at);
         reading.coverage.lost += 1;
@@ -173,8 +213,7 @@ impl Framing {
         while !bytes.is_empty() && self.state == State::Read {
             let passed = self.skip.min(bytes.len() as u64);
             if passed > 0 {
-                self.skip -= passed;
-                reading.coverage.skipped += passed;
+                self.pass_over(passed, reading);
                 bytes = &bytes[to_usize(passed)..];
             } else if self.kept.is_empty() {
                 bytes = self.read_slice(bytes, reading);
@@ -199,8 +238,7 @@ impl Framing {
         let mut bytes = &kept[..];
         while !bytes.is_empty() && self.state == State::Read {
             let passed = self.skip.min(bytes.len() as u64);
-            self.skip -= passed;
-            reading.coverage.skipped += passed;
+            self.pass_over(passed, reading);
             bytes = &bytes[to_usize(passed)..];
             if !bytes.is_empty() {
                 bytes = self.step(bytes, reading);
@@ -233,9 +271,23 @@ impl Framing {
     fn step<'a>(&mut self, bytes: &'a [u8], reading: &mut Reading<'_>) -> &'a [u8] {
         let Reading { way, decoder, known, emit, .. } = reading;
         self.need = 0;
-        match decoder.step(*way, bytes, known, emit) {
+        let mut lacks_entries = false;
+        let step = decoder.step(*way, bytes, known, &mut |message, entries| {
+            lacks_entries |=
+                message.kind == Kind::Append && message.entries as usize > entries.len();
+            emit(message, entries);
+        });
+        if lacks_entries && known.lists_entries {
+            known.unread(balance::TOO_LARGE);
+        }
+        if let Some(why) = known.unread.take() {
+            self.cause.get_or_insert(why);
+            self.disowned += if let Step::Took(len) = step { len } else { bytes.len() } as u64;
+        }
+        match step {
             Step::Took(len) if (1..=bytes.len()).contains(&len) => {
                 reading.coverage.read += len as u64;
+                self.done += len as u64;
                 &bytes[len..]
             }
             Step::Need(len) if (bytes.len() + 1..=KEPT_MAX).contains(&len) => {
@@ -247,6 +299,7 @@ impl Framing {
                 bytes
             }
             Step::Lost(why) => {
+                self.cause = self.cause.or(is_tls(bytes).then_some(balance::TLS));
                 self.lose(why, reading);
                 bytes
             }

@@ -51,7 +51,7 @@ fn run(
         coverage: &mut coverage,
         emit: &mut |_, _| (),
     };
-    framing.begin(first, &mut reading);
+    framing.begin((!first).then_some(balance::OLDER), &mut reading);
     for piece in pieces {
         framing.take(*piece, &mut reading);
     }

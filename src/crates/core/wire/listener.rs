@@ -66,7 +66,10 @@ impl Listener {
         origins.clear();
         entries.clear();
         let is_of_client = |at| at == view.src.addr || at == view.dst.addr;
-        if view.proto != Proto::Tcp || clients.is_some_and(is_of_client) {
+        if (view.proto != Proto::Tcp && !reader.reads_datagrams())
+            || clients.is_some_and(is_of_client)
+        {
+            reader.last = None;
             return (&[], &[]);
         }
         reader.take(&Segment::of(now, view, bytes), &mut |of, message, more| {

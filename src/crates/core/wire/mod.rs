@@ -10,22 +10,28 @@
 //! ```
 //!
 //! ```text
-//! reader.rs     all connections of a cluster, each with these layers
+//! reader.rs     all connections of a cluster; flow.rs: one of them, with these layers
 //! listener.rs   the messages that each packet completes
 //! coverage.rs   how much of the traffic was read
-//! protocol.rs   a decoder with its name and its quirks
+//! balance.rs    the bytes that are not accounted for
+//! fit.rs        which paths and values of a description were found
+//! protocol.rs   a decoder with its name and its quirks; invariants.rs: sets of invariants
 //! message.rs    the common message type of all protocols
 //! ```
 //!
 //! Nothing here guesses. A decoder that loses the framing reports it, and continues only at a point
 //! where the framing is certain. Until then nothing is concluded from that direction.
 
+mod balance;
 mod coverage;
 pub mod decoder;
 pub mod described;
+pub mod fit;
+mod flow;
 mod framing;
 #[cfg(test)]
 mod framing_tests;
+mod invariants;
 pub mod listener;
 pub mod message;
 pub mod protocol;
@@ -40,9 +46,11 @@ mod stream_tests;
 mod test_driver;
 pub mod tls;
 
+pub use balance::{Balance, Unread};
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
+pub use invariants::Invariants;
 pub use listener::Listener;
 pub use message::{Entry, Group, Groups, Kind, Member, Message, Position};
-pub use protocol::{Invariants, Protocol, Quirks};
+pub use protocol::{Protocol, Quirks};
 pub use reader::{Origin, Reader, Segment};

@@ -1,6 +1,7 @@
 //! A protocol as a value: its name, its decoder, and how it differs from the Raft paper.
 
 use super::decoder::{Connection, Decoder};
+use super::invariants::Invariants;
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -28,55 +29,16 @@ impl Protocol {
         Self { name: "", decoder, quirks: Quirks::NONE, usual_ports: None, description: None }
     }
 
+    /// As the value of `protocol` in JSON.
+    #[must_use]
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(self.yaml()).unwrap_or_else(|_| self.name.into())
+    }
+
     /// As the value of `protocol:` in YAML.
     #[must_use]
     pub fn yaml(&self) -> &'static str {
         self.description.unwrap_or(self.name)
-    }
-}
-
-/// Some of Raft's invariants.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Vec<String>", into = "Vec<String>")]
-pub struct Invariants(u8);
-
-impl Invariants {
-    /// None of them.
-    pub const NONE: Self = Self(0);
-
-    /// The words of all of them.
-    pub const WORDS: [&'static str; 7] = [
-        "election_safety",
-        "one_vote",
-        "terms_hold",
-        "log_matching",
-        "leader_append_only",
-        "leader_completeness",
-        "commits_own_term",
-    ];
-
-    /// Those whose words are chosen.
-    pub fn of(is_chosen: impl Fn(&str) -> bool) -> Self {
-        Self(Self::WORDS.iter().rfold(0, |bits, word| bits << 1 | u8::from(is_chosen(word))))
-    }
-
-    /// Whether the one with this word is among them.
-    #[must_use]
-    pub fn has(self, word: &str) -> bool {
-        self.0 != 0
-            && Self::WORDS.iter().position(|own| *own == word).is_some_and(|i| self.0 >> i & 1 == 1)
-    }
-}
-
-impl From<Vec<String>> for Invariants {
-    fn from(words: Vec<String>) -> Self {
-        Self::of(|word| words.iter().any(|own| own == word))
-    }
-}
-
-impl From<Invariants> for Vec<String> {
-    fn from(set: Invariants) -> Self {
-        Invariants::WORDS.into_iter().filter(|word| set.has(word)).map(String::from).collect()
     }
 }
 
@@ -105,6 +67,21 @@ pub struct Quirks {
     /// A connection can be read only from its first byte.
     #[serde(skip_serializing_if = "is_zero")]
     pub needs_first_bytes: bool,
+    /// The description allows connections with other protocols at the port of Raft.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_other_connections: bool,
+    /// In a description, the index in the response to an append is the end of its sender's log.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_last_index: bool,
+    /// The hashes of entries show whether they may differ only in the order of a map.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub hashes_show_order: bool,
+    /// Its messages are datagrams of UDP.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_datagrams: bool,
+    /// A program decodes its messages, after their packets have passed.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_program: bool,
     /// The invariants that are not checked.
     #[serde(skip_serializing_if = "is_zero")]
     pub unchecked: Invariants,
@@ -129,8 +106,20 @@ impl Quirks {
         is_described: false,
         members_are_nodes: false,
         needs_first_bytes: false,
+        has_other_connections: false,
+        has_last_index: false,
+        hashes_show_order: false,
+        has_datagrams: false,
+        has_program: false,
         unchecked: Invariants::NONE,
     };
+
+    /// Whether a granted vote may have the term that the voter had before. That is so in NATS,
+    /// which records identify by the terms of its responses to appends.
+    #[must_use]
+    pub const fn vote_may_have_old_term(self) -> bool {
+        self.append_response_has_entry_term
+    }
 }
 
 impl PartialEq for Protocol {

@@ -10,15 +10,18 @@
 //! bytes that one direction may keep (`stream.rs`, [`super::decoder::KEPT_MAX`]), and for all of
 //! these bytes together ([`KEPT_ALL_MAX`]).
 
-use super::coverage::{self, Coverage};
-use super::decoder::{Connection, Decoder, Shared, Way};
-use super::framing::{Framing, Reading};
-use super::message::{Entry, Kind, Message};
+use super::balance::{self, Balance, Unread};
+use super::coverage::Coverage;
+use super::decoder::{Connection, Shared, Way};
+use super::fit::Tracker;
+use super::flow::{Direction, Flow};
+pub use super::flow::{LINGER, Origin};
+use super::message::{Entry, Message};
 use super::protocol::Protocol;
-use super::stream::{Arrival, Stream};
+use super::stream::Arrival;
 use super::tls::{Decryptor, Secrets};
 use crate::packet::tcp_flags::{ACK, RST, SYN};
-use crate::packet::{Endpoint, PacketView};
+use crate::packet::{Endpoint, NodeId, PacketView};
 use crate::time::Nanos;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::HashMap;
@@ -31,11 +34,10 @@ pub const FLOWS_MAX: usize = 1_024;
 /// needs more loses its framing.
 pub const KEPT_ALL_MAX: usize = 64 << 20;
 
-/// How long after its end a connection is distinguished from a new one: TCP keeps a closed end for
-/// as long (Linux, `TCP_TIMEWAIT_LEN`).
-pub const LINGER: Nanos = Nanos::from_secs(60);
+/// Receives a message that no packet completes, with its sender and receiver if they are known.
+pub type Late<'a> = &'a mut dyn FnMut(Option<[NodeId; 2]>, &Origin, &Message, &[Entry]);
 
-/// A TCP packet.
+/// A TCP packet, or a datagram.
 #[derive(Clone, Copy, Debug)]
 pub struct Segment<'a> {
     /// When it was seen.
@@ -46,7 +48,7 @@ pub struct Segment<'a> {
     pub dst: Endpoint,
     /// Its sequence number.
     pub seq: u32,
-    /// Its TCP flags.
+    /// Its TCP flags. Only a datagram has none.
     pub flags: u8,
     /// Its bytes, or the first of them.
     pub payload: &'a [u8],
@@ -65,42 +67,6 @@ impl<'a> Segment<'a> {
     }
 }
 
-/// Where a message was read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Origin {
-    /// The connection: a number that no other one has.
-    pub flow: u64,
-    /// The direction: `There` is from the smaller endpoint to the larger.
-    pub way: Way,
-    /// When its SYN was seen, if it was.
-    pub opened: Option<Nanos>,
-    /// The sender's endpoint.
-    pub src: Endpoint,
-    /// The receiver's endpoint.
-    pub dst: Endpoint,
-}
-
-#[derive(Debug, Default)]
-struct Direction {
-    stream: Stream,
-    framing: Framing,
-}
-
-#[derive(Debug)]
-struct Flow {
-    id: u64,
-    ends: [Endpoint; 2],
-    opened: Option<Nanos>,
-    /// The last time anything was seen of it.
-    seen: Nanos,
-    ended: bool,
-    decryptor: Option<Box<Decryptor>>,
-    decoder: Box<dyn Decoder>,
-    directions: [Direction; 2],
-    /// Without the present states of its directions.
-    coverage: Coverage,
-}
-
 /// Reads all connections of a cluster.
 #[derive(Debug)]
 pub struct Reader {
@@ -113,6 +79,17 @@ pub struct Reader {
     known: Shared,
     /// Of the connections that are not in `flows` any more.
     coverage: Coverage,
+    balance: Balance,
+    /// When reading began.
+    start: Nanos,
+    /// The same, if raftq has reset all connections then.
+    reset: Option<Nanos>,
+    /// Why the beginning of a connection may not have been seen.
+    joined: &'static str,
+    /// The ports of `peers` at which a message was read.
+    raft_ports: FxHashSet<u16>,
+    /// The connection and the direction of the last segment.
+    pub(super) last: Option<(usize, Way)>,
     /// Bytes of memory that all directions use.
     kept: usize,
 }
@@ -121,6 +98,8 @@ impl Reader {
     /// A reader for a cluster whose nodes listen at `peers`; any other endpoint has dialled.
     #[must_use]
     pub fn new(protocol: Protocol, peers: &[Endpoint]) -> Self {
+        let mut known = Shared::default();
+        known.lists_entries = !protocol.quirks.is_described;
         Self {
             protocol,
             secrets: None,
@@ -129,8 +108,14 @@ impl Reader {
             // Below half of its capacity the map cleans up after removals in place.
             by_ends: HashMap::with_capacity_and_hasher(FLOWS_MAX * 2, FxBuildHasher),
             next_id: 0,
-            known: Shared::default(),
+            known,
             coverage: Coverage::default(),
+            balance: Balance::default(),
+            start: Nanos::ZERO,
+            reset: None,
+            joined: balance::OLDER,
+            raft_ports: FxHashSet::with_capacity_and_hasher(peers.len(), FxBuildHasher),
+            last: None,
             kept: 0,
         }
     }
@@ -143,6 +128,11 @@ impl Reader {
     /// Decrypts the connections that begin from now on, if they use TLS.
     pub fn decrypt(&mut self, secrets: Arc<dyn Secrets>) {
         self.secrets = Some(secrets);
+    }
+
+    /// Which paths and values of the description were found.
+    pub fn fit(&mut self) -> &mut Tracker {
+        &mut self.known.fit
     }
 
     /// Keeps why something was not understood, for [`Reader::explanations`].
@@ -166,54 +156,68 @@ impl Reader {
             Way::There => [segment.src, segment.dst],
             Way::Back => [segment.dst, segment.src],
         };
-        let Some(index) = self.flow(segment, way, ends) else { return };
+        self.last = self.flow(segment, way, ends).map(|index| (index, way));
+        let Some((index, _)) = self.last else { return };
         let flow = &mut self.flows[index];
-        flow.seen = flow.seen.max(segment.at);
-        let before = flow.memory();
-        let origin =
-            Origin { flow: flow.id, way, opened: flow.opened, src: segment.src, dst: segment.dst };
-        let messages = &mut [0; Kind::ALL.len()];
-        let mut emit = |message: &Message, entries: &[Entry]| {
-            messages[message.kind as usize] += 1;
-            emit(&origin, message, entries);
-        };
-        let mut reading = Reading {
-            at: segment.at,
-            way,
-            decoder: &mut *flow.decoder,
-            known: &mut self.known,
-            coverage: &mut flow.coverage,
-            emit: &mut emit,
-        };
-        let Direction { stream, framing } = &mut flow.directions[way.index()];
-        let is_syn = segment.flags & SYN != 0;
-        if is_syn || !segment.payload.is_empty() {
-            framing.begin(is_syn, &mut reading);
+        let (before, had_none) = (flow.memory(), flow.coverage.all_messages() == 0);
+        if flow.is_udp {
+            // Datagrams have no order, so each counts as a connection of its own.
+            self.next_id += 1;
+            (flow.id, flow.opened) = (self.next_id, Some(segment.at));
         }
-        let ends_flow = segment.flags & RST != 0 && stream.could_end_at(segment.seq);
-        stream.take(&arrival(segment), &mut |piece| match &mut flow.decryptor {
-            None => framing.take(piece, &mut reading),
-            Some(it) => it.take(way, piece, &mut |plain| framing.take(plain, &mut reading)),
-        });
-        if let Some(why) = flow.decryptor.as_mut().and_then(|it| it.failure.take()) {
-            flow.coverage.last_lost = Some(why);
-            // The framing has only noticed that bytes are missing.
-            self.known.explanations.iter_mut().for_each(Vec::clear);
-            self.known.explain(|| why.to_owned());
-        }
-        for (count, new) in flow.coverage.messages.iter_mut().zip(messages) {
-            *count += *new;
+        self.known.is_of_stranger =
+            flow.directions.iter().any(|it| it.is_of_stranger && it.link.is_none());
+        flow.take(way, &arrival(segment), &mut self.known, emit);
+        if had_none && flow.coverage.all_messages() > 0 {
+            let listeners = ends.iter().filter(|end| self.peers.contains(end));
+            listeners.for_each(|end| _ = self.raft_ports.insert(end.port));
         }
         if self.kept + flow.memory() > KEPT_ALL_MAX + before {
-            give_way(flow, way, coverage::TOO_MUCH, segment.at, &mut self.known);
-        }
-        let Direction { stream, framing } = &mut flow.directions[way.index()];
-        if stream.is_done() && framing.is_there() {
-            framing.end(segment.at, &mut flow.coverage);
+            flow.give_way(way, balance::TOO_MUCH, segment.at, &mut self.known);
         }
         self.kept = self.kept + flow.memory() - before;
-        if ends_flow || flow.directions.iter().all(|direction| direction.stream.is_done()) {
-            self.end(index, segment.at);
+    }
+
+    /// Sets the sender and the receiver of the last segment.
+    #[inline]
+    pub fn attribute(&mut self, from: NodeId, to: NodeId) {
+        if let Some((index, way)) = self.last {
+            let direction = &mut self.flows[index].directions[way.index()];
+            (direction.link, direction.is_excluded) = (Some([from, to]), false);
+        }
+    }
+
+    /// A process that is no node has opened the connection of the last segment.
+    pub fn exclude_stranger(&mut self) {
+        self.exclude();
+        if let Some((index, way)) = self.last {
+            self.flows[index].directions[way.index()].is_of_stranger = true;
+        }
+    }
+
+    /// The direction of the last segment is not between peers, or another host accounts for it.
+    pub fn exclude(&mut self) {
+        if let Some((index, way)) = self.last {
+            let direction = &mut self.flows[index].directions[way.index()];
+            direction.is_excluded = direction.link.is_none();
+        }
+    }
+
+    /// Reads the records of TLS whose secrets have arrived after them, in the connections that were
+    /// active at `since` or later.
+    pub fn catch_up(&mut self, since: Nanos, now: Nanos, emit: Late<'_>) {
+        let Some(secrets) = &self.secrets else { return };
+        secrets.discard_others();
+        for flow in self.flows.iter_mut().filter(|it| it.seen >= since && it.is_waiting()) {
+            let before = flow.memory();
+            for way in flow.decryptor.as_ref().map(|it| it.waiting()).into_iter().flatten() {
+                let link = flow.directions[way.index()].link;
+                flow.read(way, now, None, &mut self.known, &mut |origin, message, entries| {
+                    emit(link, origin, message, entries);
+                });
+            }
+            flow.clean_up(now);
+            self.kept = self.kept + flow.memory() - before;
         }
     }
 
@@ -221,19 +225,17 @@ impl Reader {
     /// begun in that time: all are forgotten, and those that continue are joined in the middle,
     /// without waiting for the missing bytes.
     pub fn mark_gap(&mut self, now: Nanos) {
-        for index in 0..self.flows.len() {
-            let flow = &mut self.flows[index];
-            if flow.ended {
-                continue;
-            }
+        let first = self.flows.iter().map(|flow| flow.seen).max().unwrap_or(now);
+        let cause = balance::STOPPED.into();
+        self.balance.add(Unread { link: None, cause, bytes: 0, first, last: now });
+        while let Some(mut flow) = self.flows.pop() {
             // The last packet that was seen is the best estimate of when reading stopped.
             for way in [Way::There, Way::Back] {
-                let (why, at) = (coverage::STOPPED, flow.seen);
-                give_way(flow, way, why, at, &mut self.known);
+                flow.give_way(way, balance::STOPPED, flow.seen, &mut self.known);
             }
-            self.end(index, now);
+            self.retire(&flow, now);
         }
-        self.flows.drain(..).for_each(|flow| self.coverage.add_connection(&flow.coverage));
+        (self.joined, self.last) = (balance::STOPPED, None);
         self.by_ends.clear();
         self.kept = 0;
     }
@@ -241,17 +243,29 @@ impl Reader {
     /// How much was read so far.
     #[must_use]
     pub fn coverage(&self, now: Nanos) -> Coverage {
-        let (misread, last_misread) = self.known.misread;
-        let mut coverage = Coverage { misread, last_misread, ..self.coverage };
-        for flow in &self.flows {
-            let mut own = flow.coverage;
-            for direction in &flow.directions {
-                direction.framing.count_time(now, &mut own);
-                direction.framing.count_lost(&mut own);
-            }
-            coverage.add_connection(&own);
-        }
+        let mut coverage = Coverage { misread: self.known.misread, ..self.coverage };
+        self.flows.iter().for_each(|flow| coverage.add_connection(&flow.coverage(now)));
         coverage
+    }
+
+    /// Sets when reading began. The times of the balance count from then. `has_reset` says that
+    /// raftq has reset the older connections, which excuses their last bytes.
+    pub fn set_start(&mut self, start: Nanos, has_reset: bool) {
+        (self.start, self.reset) = (start, has_reset.then_some(start));
+    }
+
+    /// The bytes that are not accounted for so far, the earliest first.
+    #[must_use]
+    pub fn balance(&self) -> Balance {
+        let mut balance = self.balance.clone();
+        for flow in &self.flows {
+            flow.account(self.reset, self.has_only_raft(flow), &mut balance);
+        }
+        for Unread { first, last, .. } in &mut balance.unread {
+            (*first, *last) = (first.saturating_sub(self.start), last.saturating_sub(self.start));
+        }
+        balance.unread.sort_by_key(|it| it.first);
+        balance
     }
 
     /// The sender and the receiver of each direction that has been unreadable for long. Of its
@@ -262,6 +276,12 @@ impl Reader {
             let both = flow.directions.iter().zip([(low, high), (high, low)]);
             both.filter(|(direction, _)| direction.framing.is_unreadable()).map(|(_, ends)| ends)
         })
+    }
+
+    /// Whether it also has to get the datagrams of UDP.
+    #[must_use]
+    pub const fn reads_datagrams(&self) -> bool {
+        self.protocol.quirks.has_datagrams
     }
 
     /// Whether a direction is read at present.
@@ -276,23 +296,24 @@ impl Reader {
     /// The connection of a segment; `None` if the segment is not to be read.
     fn flow(&mut self, segment: &Segment<'_>, way: Way, ends: [Endpoint; 2]) -> Option<usize> {
         let known = self.by_ends.get(&ends).copied();
-        if let Some(index) = known {
-            let flow = &self.flows[index];
-            if !flow.is_reopened_by(segment, way) {
-                return (!flow.ended).then_some(index);
-            }
+        if let Some(index) = known
+            && !self.flows[index].is_reopened_by(&arrival(segment), way)
+        {
+            return Some(index);
         }
         if segment.flags & SYN == 0 && (segment.flags & RST != 0 || segment.payload.is_empty()) {
             return None;
         }
         let flow = self.open(segment, way, ends);
         if let Some(index) = known.or_else(|| self.longest_silent()) {
-            self.end(index, segment.at);
-            self.by_ends.remove(&self.flows[index].ends);
+            let former = std::mem::replace(&mut self.flows[index], flow);
+            if known.is_none() && former.ended.is_none() {
+                self.joined = balance::EVICTED;
+            }
+            self.by_ends.remove(&former.ends);
             self.by_ends.insert(ends, index);
-            self.kept -= self.flows[index].memory();
-            self.coverage.add_connection(&self.flows[index].coverage);
-            self.flows[index] = flow;
+            self.kept -= former.memory();
+            self.retire(&former, segment.at);
             return Some(index);
         }
         self.by_ends.insert(ends, self.flows.len());
@@ -305,78 +326,56 @@ impl Reader {
             return None;
         }
         (0..self.flows.len())
-            .min_by_key(|&index| (!self.flows[index].ended, self.flows[index].seen))
+            .min_by_key(|&index| (self.flows[index].ended.is_none(), self.flows[index].seen))
     }
 
     fn open(&mut self, segment: &Segment<'_>, way: Way, ends: [Endpoint; 2]) -> Flow {
         let is_syn = segment.flags & SYN != 0;
         let dials = is_syn && segment.flags & ACK == 0;
+        let is_udp = self.reads_datagrams() && segment.flags == 0;
         let dialler = match ends.map(|end| self.peers.contains(&end)) {
+            _ if is_udp => None,
             _ if is_syn => Some(if dials { way } else { way.other() }),
             [true, false] => Some(Way::Back),
             [false, true] => Some(Way::There),
             _ => None,
         };
         self.next_id += 1;
-        let connection = Connection { ends, dialler, whole: dials };
+        self.known.first_seen.get_or_insert(segment.at);
+        let connection = Connection { ends, dialler, whole: dials || is_udp };
         Flow {
             id: self.next_id,
+            is_udp,
             ends,
             opened: is_syn.then_some(segment.at),
             seen: segment.at,
-            ended: false,
+            ended: None,
+            joined: self.joined,
             decryptor: self.secrets.as_ref().map(|it| Box::new(Decryptor::new(&connection, it))),
             decoder: (self.protocol.decoder)(&connection),
             directions: <[Direction; 2]>::default(),
-            coverage: Coverage { flows: 1, whole_flows: u64::from(dials), ..Coverage::default() },
+            coverage: Coverage {
+                flows: 1,
+                whole_flows: u64::from(connection.whole),
+                ..Coverage::default()
+            },
         }
     }
 
-    fn end(&mut self, index: usize, now: Nanos) {
-        let flow = &mut self.flows[index];
-        flow.ended = true;
-        let before = flow.memory();
-        flow.decryptor = None;
-        for direction in &mut flow.directions {
-            if direction.framing.is_there() {
-                direction.framing.end(now, &mut flow.coverage);
-            }
-            direction.stream.release();
-        }
-        self.kept = self.kept + flow.memory() - before;
-    }
-}
-
-impl Flow {
-    fn memory(&self) -> usize {
-        let kept: usize =
-            self.directions.iter().map(|d| d.stream.memory() + d.framing.memory()).sum();
-        kept + self.decryptor.as_ref().map_or(0, |it| it.memory())
+    /// Keeps the numbers of a connection that is forgotten.
+    fn retire(&mut self, flow: &Flow, now: Nanos) {
+        flow.account(self.reset, self.has_only_raft(flow), &mut self.balance);
+        self.coverage.add_connection(&Coverage { lost_now: 0, ..flow.coverage(now) });
     }
 
-    /// Whether a segment on these endpoints belongs to a new connection.
-    fn is_reopened_by(&self, segment: &Segment<'_>, way: Way) -> bool {
-        if segment.flags & SYN == 0 {
-            return self.ended && segment.at.saturating_sub(self.seen) > LINGER;
-        }
-        let [own, other] = [way, way.other()].map(|way| &self.directions[way.index()].stream);
-        match own.syn() {
-            _ if self.ended => true,
-            Some(seq) => seq != segment.seq,
-            None if own.is_placed() => true,
-            // If only the other side's SYN was seen, it may have overtaken this one.
-            None => segment.flags & ACK == 0 && !other.is_untouched(),
-        }
+    /// Whether all connections between nodes at this one's port have to fit the protocol. A decoder
+    /// in Rust knows each way in which its Raft begins; a description may have left one out.
+    fn has_only_raft(&self, flow: &Flow) -> bool {
+        let quirks = self.protocol.quirks;
+        quirks.is_described
+            && !quirks.has_other_connections
+            && flow.ends.iter().any(|end| self.raft_ports.contains(&end.port))
     }
-}
-
-/// Forgets what a direction keeps; its framing is lost.
-fn give_way(flow: &mut Flow, way: Way, why: &'static str, at: Nanos, known: &mut Shared) {
-    let coverage = &mut flow.coverage;
-    let Direction { stream, framing } = &mut flow.directions[way.index()];
-    stream.release();
-    let (decoder, emit) = (&mut *flow.decoder, &mut |_: &Message, _: &[Entry]| ());
-    framing.release(why, &mut Reading { at, way, decoder, known, coverage, emit });
 }
 
 fn arrival<'a>(segment: &Segment<'a>) -> Arrival<'a> {

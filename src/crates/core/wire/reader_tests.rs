@@ -266,3 +266,27 @@ fn other_traffic_at_the_same_port_is_counted_apart() {
     bench.at = Nanos::from_secs(18);
     assert!(bench.coverage().share() < 0.8, "{:?}", bench.coverage());
 }
+
+#[test]
+fn only_the_first_second_excuses_bytes_of_an_older_connection() {
+    for (millis, gaps) in [(900, 0), (5_000, 1)] {
+        let mut bench = Bench::new();
+        bench.dial(40_001, 99);
+        bench.at = Nanos::from_millis(millis);
+        assert_eq!(bench.say(100, &[7; 20]), NONE);
+        assert_eq!(bench.say(120, &heartbeat(1)), [1]);
+        assert_eq!(bench.reader.balance().unread.len(), gaps, "{millis} ms");
+    }
+}
+
+#[test]
+fn entries_that_are_too_large_to_be_compared_are_a_gap() {
+    let mut bench = Bench::new();
+    bench.dial(PEER.port, 99);
+    let mut append = vec![0, 32, 0, 0, 8, 3, 16, 1, 24, 3, 32, 9, 40, 8, 48, 7];
+    append.extend([0x3a, 0x80, 0x80, 0x7f, 0x22, 0xfa, 0xff, 0x7e]);
+    append.resize(10_000, b'x');
+    bench.say(100, &append);
+    assert_eq!(bench.decoded.len(), 1);
+    assert_eq!(bench.reader.balance().unread[0].cause, balance::TOO_LARGE);
+}

@@ -142,6 +142,21 @@ impl Stream {
         !self.is_placed() || (self.next..=self.highest + 1).contains(&self.position(seq))
     }
 
+    /// The bytes after holes, and one for the rest of a truncated copy, whose length is unknown.
+    pub(super) fn waiting(&self) -> u64 {
+        let held: usize = self.held.iter().map(|held| held.len).sum();
+        held as u64 + u64::from(self.cut == Some(self.next))
+    }
+
+    /// How far the bytes of a segment reach beyond all that were taken.
+    pub(super) fn beyond(&self, arrival: &Arrival<'_>) -> u64 {
+        let len = arrival.payload.len() as u64;
+        if len == 0 || !self.is_placed() {
+            return len;
+        }
+        (self.position(arrival.seq) + len).saturating_sub(self.highest)
+    }
+
     /// Bytes of memory that it uses.
     #[must_use]
     pub fn memory(&self) -> usize {
@@ -167,6 +182,10 @@ impl Stream {
         }
         let mut start = self.position(seq);
         if start.abs_diff(self.next) > FAR {
+            // The RST that refuses a repeated SYN has the number 0.
+            if payload.is_empty() && flags & FIN == 0 {
+                return;
+            }
             // Too many bytes were missed to know whether this is earlier or later: continues here.
             self.release();
             sink(Piece::Gap(u64::from(seq.wrapping_sub(sequence(self.next)))));

@@ -62,6 +62,26 @@ impl Sockets {
         Ok(ports)
     }
 
+    /// Whether a socket of TCP or UDP waits at one of these endpoints.
+    pub fn is_bound(&mut self, ends: &[Endpoint]) -> io::Result<bool> {
+        let mut is_bound = !self.listening_at(ends)?.is_empty();
+        if !is_bound {
+            self.0.all(Proto::Udp, &StateFlags::all(), |sock| {
+                is_bound |= ends.iter().any(|end| sock.covers(*end).is_some());
+            })?;
+        }
+        Ok(is_bound)
+    }
+
+    /// The own and the other end of each established connection that was accepted here.
+    pub fn accepted(&mut self) -> io::Result<Vec<(SocketAddr, SocketAddr)>> {
+        let mut ports = BTreeSet::new();
+        self.0.all(Proto::Tcp, &StateFlags::LISTEN, |sock| ports.extend([sock.local.port]))?;
+        let mut all = self.connected(&ports)?;
+        all.retain(|(own, _)| ports.contains(&own.port()));
+        Ok(all)
+    }
+
     /// The own and the other end of each established connection that uses one of these ports.
     pub fn connected(
         &mut self,

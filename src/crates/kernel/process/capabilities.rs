@@ -16,6 +16,8 @@ use std::path::Path;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Capability {
+    /// Giving results to the user who has called sudo.
+    Chown = 0,
     /// Files of any user; used if [`Capability::DacReadSearch`] is not held.
     DacOverride = 1,
     /// Reading files of any user, such as `/proc/PID/fd`.
@@ -62,6 +64,7 @@ impl Capability {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Chown => "CHOWN",
             Self::DacOverride => "DAC_OVERRIDE",
             Self::DacReadSearch => "DAC_READ_SEARCH",
             Self::Kill => "KILL",

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! capabilities  the privileges of a thread; rootless: experiments of ordinary users
+//! unprivileged  programs that run without root
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor
@@ -17,4 +18,5 @@ pub mod ptrace;
 pub mod rootless;
 pub mod sched;
 pub mod signals;
+pub mod unprivileged;
 pub mod vdso;

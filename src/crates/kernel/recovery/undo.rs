@@ -29,6 +29,22 @@ const ENDING: &str = "undo";
 /// How long undoing one change may take, besides the timeout of a command.
 const UNDO_MAX: Duration = Duration::from_secs(20);
 
+/// The environment variables that say where binaries, runtimes and clusters are. Others may be
+/// secrets, so they are not recorded for raftq's own commands.
+const RECORDED: [&str; 11] = [
+    "PATH",
+    "HOME",
+    "KUBECONFIG",
+    "DOCKER_HOST",
+    "DOCKER_CONTEXT",
+    "DOCKER_CONFIG",
+    "CONTAINER_HOST",
+    "CONTAINERS_CONF",
+    "CONTAINERS_STORAGE_CONF",
+    "CONTAINERD_ADDRESS",
+    "CONTAINERD_NAMESPACE",
+];
+
 /// A change of the host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Change {
@@ -77,6 +93,9 @@ pub struct Undo {
     pub directory: PathBuf,
     /// The whole environment: without a variable, a command may do something else.
     pub environment: Vec<(OsString, OsString)>,
+    /// Whether `environment` is only a part, and the rest is that of the raftq that undoes it.
+    #[serde(default)]
+    pub inherits: bool,
 }
 
 /// What identifies a process: its number, and when it started.
@@ -151,8 +170,8 @@ impl Recorded {
         Self::write(change).map_err(|e| unwritable(&directory(), &e))
     }
 
-    /// Records a change that this command undoes, with the environment and in the network namespace
-    /// of this process. `rule` names the change in messages.
+    /// Records a change that this command undoes, in the directory and the network namespace of
+    /// this process. `rule` names the change in messages.
     pub fn until_run(rule: &str, words: Vec<String>, timeout: Duration) -> Result<Self, Error> {
         let net = NetNs::current().map_err(|e| unwritable(&directory(), &e))?;
         Self::new(&Change::Command(Box::new(Undo {
@@ -163,7 +182,11 @@ impl Recorded {
             node: None,
             net: Network::of(&net),
             directory: std::env::current_dir().unwrap_or_else(|_| "/".into()),
-            environment: std::env::vars_os().collect(),
+            environment: RECORDED
+                .iter()
+                .filter_map(|name| Some((name.into(), std::env::var_os(name)?)))
+                .collect(),
+            inherits: true,
         })))
     }
 

@@ -10,7 +10,7 @@ use crate::experiment::partitions::Partition;
 use crate::experiment::starved_host::weigh;
 use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
-use raftq_harness::clients::{Availability, Limit, LimitFrom, Window};
+use raftq_harness::clients::{Availability, Limit, LimitFrom, Sample, Window};
 use raftq_harness::starvation::LoadHistory;
 
 /// How many of raftq's own delays an election and a write may take, one after the other.
@@ -18,6 +18,12 @@ const DELAYS: u64 = 20;
 
 /// With longer delays a correct system may never elect a leader, or answer in time.
 const DELAY_MAX: Nanos = Nanos::from_millis(50);
+
+/// A step ends at its limit, so it is unknown how late a commit would have come. A host that was
+/// starved for one part in so many of the step may be the cause.
+const STARVED_SHARE: u64 = 6;
+
+const PAUSED: &str = "no write is sent while the load is paused; end `load: pause` earlier";
 
 /// Whether a write succeeded soon after everything was healed, and writes went on succeeding.
 pub(super) fn recovers(found: &Findings) -> (CheckVerdict, String) {
@@ -35,19 +41,26 @@ pub(super) fn recovers(found: &Findings) -> (CheckVerdict, String) {
             CheckVerdict::Violated,
             "writes did not go on succeeding after healing: all nodes have exited".into(),
         ),
-        Some(recovery) => recovered(recovery, &found.host),
+        Some(recovery) => recovered(recovery, &found.availability.samples, &found.host),
     }
 }
 
-fn recovered(recovery: Recovery, host: &LoadHistory) -> (CheckVerdict, String) {
-    let Recovery { healed_ns, after_ns, limit_ns, waited_ns, unsteady_ns } = recovery;
+fn recovered(recovery: Recovery, samples: &[Sample], host: &LoadHistory) -> (CheckVerdict, String) {
+    let Recovery { healed_ns, paused_ns, after_ns, limit_ns, waited_ns, unsteady_ns } = recovery;
     let took = after_ns.or(waited_ns).unwrap_or(limit_ns);
     let sentence = match after_ns {
         Some(_) => format!("a write succeeded {:.2} s after healing", seconds(took)),
         None => format!("no write succeeded within {:.1} s of healing", seconds(took)),
     };
-    let allowed = format!("{sentence}; {:.1} s are allowed", seconds(limit_ns));
-    let starved = host.within(healed_ns, healed_ns.saturating_add(took));
+    let sentence = match paused_ns {
+        0 => sentence,
+        _ => format!("{sentence}, not counting a pause of the load"),
+    };
+    let allowed = format!("{sentence}; {:?} s are allowed", seconds(limit_ns));
+    let from = healed_ns + paused_ns;
+    let starved = host.within(from, from.saturating_add(took));
+    let first = samples.iter().find(|sample| sample.sent >= healed_ns);
+    let untried = first.map_or(0, |sample| sample.sent.saturating_sub(from));
     match (after_ns, unsteady_ns) {
         (_, Some((from, to))) => {
             let waited = to - from;
@@ -55,9 +68,14 @@ fn recovered(recovery: Recovery, host: &LoadHistory) -> (CheckVerdict, String) {
                 "{sentence}, but writes did not go on succeeding; raftq waited {:.1} s for that",
                 seconds(waited)
             );
-            weigh(sentence, waited, limit_ns, &host.within(from, to))
+            // The wait may have been longer than the limit, which is for the first write.
+            weigh(sentence, waited, limit_ns.max(waited / 2), &host.within(from, to))
         }
         (Some(after), None) if after <= limit_ns => (CheckVerdict::Holds, sentence),
+        _ if untried > 0 && took <= limit_ns + untried => {
+            let why = format!("but no write was sent in the first {:.3} s", seconds(untried));
+            (CheckVerdict::Undecided, format!("{allowed}, {why}; write a longer `recovers_within`"))
+        }
         _ => weigh(allowed, took, limit_ns, &starved),
     }
 }
@@ -90,6 +108,7 @@ pub(super) fn available(
                 .to_owned(),
         ),
         Some((verdict, _, detail)) => (verdict, detail),
+None if seen.pauses.within(from, to) > 0 => (CheckVerdict::Undecided, PAUSED.to_owned()),
         None if !asked => {
             (CheckVerdict::Undecided, "no write was tried in the fault phase".to_owned())
         }
@@ -118,8 +137,15 @@ pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, 
     if found.availability.succeeded == 0 {
         return Some((CheckVerdict::Undecided, format!("{sentence}, nor at any other time")));
     }
-    // A correct cluster needs far less than the limit, unless its host delays it.
-    Some(weigh(sentence, took, took / 2, &found.host.within(to.saturating_sub(took), to)))
+    let from = to.saturating_sub(took);
+    if found.availability.pauses.within(from, to) > 0 {
+        return Some((CheckVerdict::Undecided, format!("{sentence}, but {PAUSED}")));
+    }
+    if found.availability.samples.iter().any(|it| it.ok && it.sent >= from && it.known <= to) {
+        let detail = format!("only writes of clients succeeded in `{}`", slowest.step);
+        return Some((CheckVerdict::Holds, detail));
+    }
+    Some(weigh(sentence, took, took - took / STARVED_SHARE, &found.host.within(from, to)))
 }
 
 /// Whether, in each partition, one of the nodes that reach a majority took a write at least every

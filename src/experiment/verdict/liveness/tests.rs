@@ -1,7 +1,7 @@
 //! Tests the verdicts on recorded writes and thread sleeps.
 
 use super::*;
-use raftq_harness::clients::{Baseline, Sample};
+use raftq_harness::clients::{Baseline, Pauses};
 use std::time::Duration;
 
 const S: u64 = 1_000_000_000;
@@ -30,7 +30,14 @@ fn found(recovery: Option<Recovery>, host: LoadHistory) -> Findings {
 
 #[expect(clippy::unnecessary_wraps, reason = "as it stands among the findings")]
 fn recovery(after_ns: Option<u64>, waited_ns: Option<u64>) -> Option<Recovery> {
-    Some(Recovery { healed_ns: 0, after_ns, limit_ns: 5 * S, waited_ns, unsteady_ns: None })
+    Some(Recovery {
+        healed_ns: 0,
+        paused_ns: 0,
+        after_ns,
+        limit_ns: 5 * S,
+        waited_ns,
+        unsteady_ns: None,
+    })
 }
 
 #[test]
@@ -53,6 +60,9 @@ fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
         expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
     };
     assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
+    let mut paused = found(None, idle());
+    paused.availability.pauses = Pauses(vec![(0, 9 * S)]);
+    assert_eq!(verdict(paused), Some(CheckVerdict::Undecided));
     assert_eq!(verdict(Findings::default()), Some(CheckVerdict::Undecided));
 }
 
@@ -69,7 +79,7 @@ fn a_late_recovery_on_a_starved_host_is_undecided_and_one_on_a_busy_host_is_not(
     let starved = recovers(&found(late(), busy(100, 0, 8)));
     assert_eq!(starved.0, CheckVerdict::Undecided, "{}", starved.1);
     assert!(starved.1.contains("threads woke up to 100 ms late"), "{}", starved.1);
-    assert_eq!(recovers(&found(late(), busy(100, 0, 1))).0, CheckVerdict::Undecided);
+    assert_eq!(recovers(&found(late(), busy(100, 0, 2))).0, CheckVerdict::Violated, "3 s late");
     let never = recovers(&found(recovery(None, Some(10 * S)), busy(1, 0, 10)));
     assert_eq!(never.0, CheckVerdict::Violated, "{}", never.1);
 }
@@ -104,9 +114,10 @@ fn a_time_without_writes_that_reaches_over_healing_counts_and_one_behind_it_does
 
 #[test]
 fn a_gap_on_a_starved_host_is_undecided_with_figures() {
-    let gap = available(&seen(vec![window(10, 13)]), &busy(40, 9, 14), (0, 20 * S));
+    let gap = available(&seen(vec![window(10, 13)]), &busy(120, 9, 14), (0, 20 * S));
     assert_eq!(gap.0, CheckVerdict::Undecided, "{}", gap.1);
-    for part in ["3.00 s", "0.25 s are allowed", "starved for 2.7 s of these 3.0 s", "40 ms late"] {
+    for part in ["3.00 s", "0.25 s are allowed", "starved for 2.9 s of these 3.0 s", "120 ms late"]
+    {
         assert!(gap.1.contains(part), "{part}: {}", gap.1);
     }
 }
@@ -114,13 +125,13 @@ fn a_gap_on_a_starved_host_is_undecided_with_figures() {
 #[test]
 fn a_gap_that_starvation_cannot_explain_is_a_violation() {
     let busy_before = busy(40, 0, 10);
-    for host in [busy(1, 9, 14), busy_before] {
+    for host in [busy(1, 9, 14), busy(10, 9, 14), busy_before] {
         let gap = available(&seen(vec![window(10, 13)]), &host, (0, 20 * S));
         assert_eq!(gap.0, CheckVerdict::Violated, "{}", gap.1);
     }
     // The longer gap can be explained, the shorter one cannot.
     let gaps = vec![window(2, 4), window(10, 13)];
-    let worst = available(&seen(gaps), &busy(40, 9, 14), (0, 20 * S));
+    let worst = available(&seen(gaps), &busy(120, 9, 14), (0, 20 * S));
     assert_eq!(worst.0, CheckVerdict::Violated);
     assert!(worst.1.contains("2.00 s"), "{}", worst.1);
 }

@@ -19,12 +19,20 @@ impl Turns {
     pub(super) fn new(table: &Table) -> Self {
         Self { leaders: Leaders::of(table.group.as_deref()), passed: Default::default() }
     }
+
+    pub(super) fn all_wiped(&mut self) {
+        self.leaders.all_wiped();
+    }
 }
 
 impl Agents {
     pub(super) fn turned(&mut self, i: usize, turned: &Turned) {
         let (node, message) = turned.turn.as_message(turned.group);
-        let is_new = !self.turns.leaders.receive(Some(node), &message, &[]).is_empty();
+        let turns = self.turns.leaders.receive(Some(node), &message, &[]);
+        let is_new = !turns.is_empty();
+        if turns.is_new_start {
+            self.turns.passed = Default::default();
+        }
         let event = match turned.turn {
             Turn::LeaderElected { .. } => Event::LeaderElected,
             Turn::TermChange { .. } => Event::TermChange,

@@ -196,6 +196,10 @@ impl Agents {
                 self.is_detaching = true;
                 self.order_all(ControllerCommand::End);
             }
+            Order::AllWiped => {
+                self.turns.all_wiped();
+                self.order_all(ControllerCommand::AllWiped);
+            }
             // These are about the packets of one host, or come from this thread.
             Order::Start(..)
             | Order::CorrectStart(_)

@@ -18,6 +18,24 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 
 #[test]
+fn terms_may_begin_again_after_all_data_is_lost() {
+    let after = |script| {
+        let mut leaders = Leaders::default();
+        receive(&mut leaders, "n1>n2 beat 5");
+        leaders.all_wiped();
+        let turns = receive(&mut leaders, script).concat();
+        let elected =
+            |it: &&Turn| matches!(it, Turn::LeaderElected { .. }) && leaders.is_watched(it.term());
+        (leaders.leader(), turns.iter().filter(elected).count())
+    };
+    assert_eq!(after("n1>n2 beat 5\nn2>n1 vote 1 last 0/0\nn2>n1 beat 1"), (Some((N2, 1)), 1));
+    assert_eq!(after("n2>n1 beat 5"), (Some((N2, 5)), 1));
+    // The nodes got their data back from each other.
+    assert_eq!(after("n1>n2 beat 5"), (Some((N1, 5)), 0));
+    assert_eq!(after("n2>n1 beat 6\nn1>n2 beat 5"), (Some((N2, 6)), 1));
+}
+
+#[test]
 fn an_election_turns_step_by_step() {
     let mut leaders = Leaders::default();
     let turns = receive(

@@ -33,7 +33,7 @@ mod simulated;
 use super::{Event, Invariant, Observer, Seen, file};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Entry, Group, Kind, Member, Message, Position, Way};
+use crate::wire::{Entry, Group, Kind, Member, Message, Position, Quirks, Way};
 use std::collections::HashMap;
 
 /// The events of a script.
@@ -45,13 +45,17 @@ fn events(script: &str) -> Vec<Event> {
 
 /// The observer after a script. Checks that the events and their text give the same results.
 fn watch(script: &str) -> Observer {
+    watch_with(script, Quirks::NONE)
+}
+
+fn watch_with(script: &str, quirks: Quirks) -> Observer {
     let events = events(script);
-    let mut observer = Observer::new().named(names());
+    let mut observer = Observer::new().named(names()).with_quirks(quirks);
     for event in &events {
         observer.see(event);
     }
     let (_, again) = file::read(&recorded(&events)).expect("what was written can be read");
-    let mut offline = Observer::new().named(names());
+    let mut offline = Observer::new().named(names()).with_quirks(quirks);
     for event in &again {
         offline.see(event);
     }

@@ -184,8 +184,21 @@ fn messages_from_before_a_wipe_prove_nothing() {
 }
 
 #[test]
+fn a_second_vote_counts_after_its_candidate_has_gone_on() {
+    violates(
+        "n3>n1 granted 5\nn2>n3 vote 5 last 0/0\nn2>n1 vote 6 last 0/0\nn3>n2 granted 5",
+        Invariant::OneVote,
+        &[1, 4],
+        "n3 voted twice in term 5: for member 101 at 1.000 s, and for n2 at 4.000 s",
+    );
+}
+
+#[test]
 fn an_answer_with_an_earlier_term_does_not_count_as_a_vote() {
     // NATS 2.9 answers with the term that the voter had before it received the candidate's.
+    let watch =
+        |script: &str| super::watch_with(script, crate::wire::protocols::nats::PROTOCOL.quirks);
+    let healthy = |script: &str| assert_eq!(watch(script).alarms(), &[], "{script}");
     healthy(
         "
         n1>n2 vote 1 last 0/0

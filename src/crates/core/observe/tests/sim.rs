@@ -22,7 +22,7 @@ pub(super) struct World {
     flows: Vec<Flow>,
     flow_count: u64,
     bug: Option<Bug>,
-    looks: Vec<Look>,
+    pub(super) looks: Vec<Look>,
     prevote: bool,
     /// The percentage of messages that the observer does not receive.
     omitted: u64,

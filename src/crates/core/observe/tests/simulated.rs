@@ -2,10 +2,10 @@
 //! is true by what the simulator knows.
 
 use super::super::{Alarm, Event, Invariant, InvariantState, Observer, file};
-use super::parts::{Bug, Truth};
+use super::parts::{Bug, Look, Truth};
 use super::recorded;
 use super::sim::World;
-use crate::wire::Kind;
+use crate::wire::{Kind, Quirks, protocols};
 use std::collections::HashMap;
 
 const STEPS: u32 = 1_200;
@@ -16,8 +16,10 @@ fn runs(usual: u64) -> u64 {
     asked.ok().and_then(|runs| runs.parse().ok()).unwrap_or(usual)
 }
 
-fn watch(events: &[Event]) -> Observer {
-    let mut observer = Observer::new();
+fn watch(world: &World, events: &[Event]) -> Observer {
+    let is_nats = world.looks.contains(&Look::OldVoteTerm);
+    let quirks = if is_nats { protocols::nats::PROTOCOL.quirks } else { Quirks::NONE };
+    let mut observer = Observer::new().with_quirks(quirks);
     for event in events {
         observer.see(event);
     }
@@ -64,8 +66,8 @@ fn is_true(alarm: &Alarm, truth: &Truth) -> bool {
 fn a_healthy_cluster_never_alarms() {
     let mut invariants: HashMap<Invariant, u64> = HashMap::new();
     for seed in 0..runs(1_500) {
-        let (_, events) = World::run(seed, None, STEPS);
-        let observer = watch(&events);
+        let (world, events) = World::run(seed, None, STEPS);
+        let observer = watch(&world, &events);
         assert_eq!(observer.alarms(), &[], "seed {seed}");
         for (invariant, state) in observer.finish().invariants {
             if let InvariantState::Holds(_) = state {
@@ -87,7 +89,7 @@ fn buggy(bug: Bug) -> (u64, HashMap<Invariant, u64>) {
     let mut of_each = HashMap::new();
     for seed in 0..runs(300) {
         let (world, events) = World::run(seed, Some(bug), STEPS);
-        let observer = watch(&events);
+        let observer = watch(&world, &events);
         for alarm in observer.alarms() {
             assert!(is_true(alarm, &world.truth), "{bug:?}, seed {seed}: {alarm:?}");
             *of_each.entry(alarm.invariant).or_default() += 1;
@@ -154,10 +156,10 @@ fn what_nodes_without_data_do_is_never_taken_for_a_broken_word() {
 #[test]
 fn recorded_events_say_the_same() {
     for seed in 0..runs(30) {
-        let (_, events) = World::run(seed, Some(Bug::VoteForBehind), STEPS);
+        let (world, events) = World::run(seed, Some(Bug::VoteForBehind), STEPS);
         let (_, again) = file::read(&recorded(&events)).expect("what was written can be read");
         assert_eq!(events, again);
-        let (live, offline) = (watch(&events), watch(&again));
+        let (live, offline) = (watch(&world, &events), watch(&world, &again));
         assert_eq!(live.alarms(), offline.alarms());
         assert_eq!(live.timeline(), offline.timeline());
         assert_eq!(live.finish(), offline.finish());

@@ -4,11 +4,12 @@ use crate::packet::{Endpoint, NODES_MAX};
 use crate::rules::file::{At, Cluster, NodeFields};
 use crate::rules::locator::{Deployment, Located, Locator, Wanted};
 use crate::rules::model::names::unfit_name;
-use crate::rules::table::{Node, Place};
+use crate::rules::table::{Node, NodeBits, Place};
 use crate::rules::values::address;
+use crate::rules::values::fields::is_word;
 use crate::wire::Protocol;
 use crate::wire::protocol::UsualPorts;
-use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
+use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
 use std::collections::HashMap;
 
 /// Reads the nodes of a cluster. A node with a mistake keeps its name, so that rules that name it
@@ -68,6 +69,30 @@ pub(crate) fn nodes(
         nodes.push(node);
     }
     Some(nodes)
+}
+
+/// Whether a section leaves its nodes to the command line.
+pub(crate) fn has_no_nodes(cluster: &Cluster) -> bool {
+    cluster.nodes.is_empty() && deployment(cluster).is_none() && cluster.optional.is_some()
+}
+
+/// The nodes of `cluster.optional`.
+pub(crate) fn optional(cluster: &Cluster, nodes: &[Node], sink: &mut Sink) -> NodeBits {
+    let mut bits = 0;
+    let known = || nodes.iter().map(|node| node.name.as_str());
+    for At { value: name, span } in cluster.optional.iter().flat_map(|set| &set.names) {
+        match known().position(|known| known == name) {
+            Some(node) => bits |= 1 << node,
+            None if is_word(name, "any") => bits = NodeBits::MAX,
+            None => sink.push(
+                Diagnostic::error(format!("there is no node {}", quote(name)))
+                    .at(*span)
+                    .field("cluster.optional")
+                    .nearest(nearest(name, known())),
+            ),
+        }
+    }
+    bits
 }
 
 fn too_many(count: usize) -> Diagnostic {

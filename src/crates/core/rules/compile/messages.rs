@@ -35,7 +35,14 @@ pub(crate) fn filter(
     if let Some(wrong) = spoken.needs(&format!("`{key}`"), span) {
         push(wrong.field(format!("where.{key}")));
     }
-    if let Some(proto) = written.proto.filter(|proto| proto.value == Proto::Udp) {
+    let quirks = spoken.protocol.map(|it| it.quirks).unwrap_or_default();
+    if quirks.has_program {
+        let wrong = Diagnostic::error("a decoder program reads a message after it has passed");
+        let help = "use roles and events, or conditions on packets such as `payload`";
+        push(wrong.at(span).field(format!("where.{key}")).help(help));
+    }
+    if let Some(proto) = written.proto.filter(|it| it.value == Proto::Udp && !quirks.has_datagrams)
+    {
         let wrong =
             Diagnostic::error("Raft messages are sent over TCP: over UDP this never matches");
         push(wrong.at(proto.span).first(span).field("where.proto").help("leave `proto` out"));

@@ -115,6 +115,8 @@ pub(super) fn table(
         let name = |id: NodeId| &nodes[usize::from(id.0)].name;
         format!("{} -> {}", name(from), name(to))
     };
+    let own = file.cluster.as_ref().filter(|own| cluster::has_no_nodes(own));
+    let optional_nodes = cluster::optional(own.unwrap_or(cluster), nodes, sink);
     limits(file, &compiled, nodes.len(), sink);
     clients::check(&compiled, nodes, sink);
     queue::check(&compiled, max_rate, nodes.len(), &link_name, sink);
@@ -130,6 +132,7 @@ pub(super) fn table(
     Some(Table {
         steps,
         nodes: nodes.clone(),
+        optional_nodes,
         seed,
         max_rate,
         unattributed: cluster.unattributed.as_ref().map_or_else(Default::default, |u| u.value),

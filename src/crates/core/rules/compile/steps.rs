@@ -68,6 +68,7 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             let help = format!("`rounds` repeats `steps`, up to {STEPS_MAX} steps in all");
             return sink.push(wrong.at(rounds.span).field("rounds").help(help));
         }
+        self.steps.are_optional = file.optional_steps;
         let (errors, mut again) = (sink.errors(), Sink::default());
         for (i, entry) in file.steps.iter().cycle().take(total).enumerate() {
             let (number, round) = (i % file.steps.len() + 1, i / file.steps.len() + 1);
@@ -82,6 +83,8 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             self.suffix = if round > 1 { format!(", round {round}") } else { String::new() };
             let written = entry.rule.name.as_ref();
             let name = written.map_or(format!("step {number}"), |name| name.value.clone());
+            let is_optional = entry.rule.optional.map_or(file.optional_steps, |it| it.value);
+            let required_as = (!is_optional && !entry.rule.r#do.is_empty()).then(|| name.clone());
             let name = name + &self.suffix;
             if !taken.insert(name.clone()) || !taken.insert(breakpoint_of(&name)) {
                 let wrong = Diagnostic::error(format!("two rules have the name {}", quote(&name)));
@@ -93,7 +96,24 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             if step.act.is_some() && step.wait.is_none() {
                 self.open.push(self.steps.all.len());
             }
-            self.steps.all.push(step);
+            self.steps.all.push(Step { required_as, ..step });
+        }
+        if sink.errors() == errors {
+            self.warn_of_rules_without_time(file, sink);
+        }
+    }
+
+    /// Warns of each rule that ends before any step has waited.
+    fn warn_of_rules_without_time(&self, file: &RuleFile, sink: &mut Sink) {
+        let all = &self.steps.all;
+        for (i, (step, entry)) in all.iter().zip(&file.steps).enumerate() {
+            let mut during = all[i..].iter().take_while(|later| !later.ends.contains(&i));
+            let is_rule = matches!(step.act, Some(Act::Rule(..))) && step.required_as.is_some();
+            if is_rule && during.all(|step| step.wait.is_none()) {
+                let wrong = Diagnostic::warning("this step ends before it can meet a packet");
+                let help = "give it a `for` or an `until`";
+                sink.push(wrong.at(entry.rule.span).rule(step.name.as_str()).help(help));
+            }
         }
     }
 
@@ -102,7 +122,8 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
         let wait = Some(Wait::Healed);
         if self.steps.all.last().is_some_and(|last| last.wait != wait) {
             let (ends, names) = (std::mem::take(&mut self.open), Vec::new());
-            self.steps.all.push(Step { name, ends, names, act: None, wait, within: None });
+            let (act, within, required_as) = (None, None, None);
+            self.steps.all.push(Step { name, ends, names, act, wait, within, required_as });
         }
     }
 
@@ -137,7 +158,8 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
         }
         let within = entry.within.map(|at| at.value).or(lasts.map(|at| at.value.low));
-        Step { name, ends, names, act, wait: wait.or(lasts.map(|_| Wait::Time)), within }
+        let wait = wait.or(lasts.map(|_| Wait::Time));
+        Step { name, ends, names, act, wait, within, required_as: None }
     }
 
     fn ends(&mut self, entry: &StepEntry, step: &str, sink: &mut Sink) -> Vec<usize> {

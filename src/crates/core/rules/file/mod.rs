@@ -4,6 +4,7 @@
 //! `parse.rs` creates these values, `compile/` interprets them. Editors show the docs of the
 //! fields as descriptions, so they are written for users.
 
+pub(super) mod earlier_hunts;
 pub(crate) mod parse;
 pub(super) mod protocol;
 pub(crate) mod schema;
@@ -57,6 +58,9 @@ pub(super) struct RuleFile {
     /// How often the steps are taken. Default: 1.
     #[schemars(with = "Option<u32>", range(min = 1))]
     pub(super) rounds: Option<At<u32>>,
+    /// Whether it is enough that one of the steps acts. Default: each has to.
+    #[schemars(with = "Option<bool>")]
+    pub(super) optional_steps: bool,
 }
 
 /// A period of time.
@@ -117,6 +121,8 @@ pub(super) struct Cluster {
     /// The peer port of nodes that have no `at`. Default: the usual one of the `protocol`.
     #[schemars(with = "Option<u16>", range(min = 1))]
     pub(super) port: Option<At<u64>>,
+    /// The nodes that may be down or idle. Packets of all others have to be seen.
+    pub(super) optional: Option<NodeSet>,
     /// The highest number of packets per second on the cluster's links. Default: 20000. Delays are
     /// checked against it, because at most 61440 packets are held at a time.
     #[schemars(with = "Option<u32>", range(min = 1))]

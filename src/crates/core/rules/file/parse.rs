@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 pub(crate) const FILE_KEYS: &[&str] =
-    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds"];
+    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds", "optional_steps"];
 pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
 pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "nodes",
@@ -26,6 +26,7 @@ pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "selector",
     "namespace",
     "port",
+    "optional",
     "max_rate",
     "unattributed",
     "protocol",
@@ -53,6 +54,8 @@ pub(super) fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
     let object = reader.object(node, "`cluster`", CLUSTER_KEYS)?;
     let ways = ["nodes", "compose", "statefulset", "selector"].map(|key| object.key(key));
     match ways.into_iter().flatten().collect::<Vec<_>>()[..] {
+        // The nodes come from the command line.
+        [] if CLUSTER_KEYS.iter().all(|key| object.key(key).is_some() == (*key == "optional")) => {}
         [] => {
             reader.require(&object, "nodes", "`cluster`", "write `nodes: { n1: 10.77.0.1:2380 }`");
         }
@@ -75,6 +78,7 @@ pub(super) fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
         namespace: reader.field(&object, "namespace", Reader::text),
         port: reader.field(&object, "port", |r, node| r.whole(node, 1, u16::MAX.into())),
         nodes: reader.field(&object, "nodes", nodes).unwrap_or_default(),
+        optional: reader.field(&object, "optional", Reader::node_set),
         max_rate: reader.field(&object, "max_rate", Reader::whole_u32),
         unattributed: reader.field(&object, "unattributed", Reader::word),
         protocol: reader.field(&object, "protocol", super::protocol::protocol),

@@ -8,11 +8,16 @@ use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, Span};
 use crate::yaml::document::{Node, Value};
 
-pub(super) fn protocol(reader: &mut Reader<'_>, node: &Node) -> Option<At<Protocol>> {
+/// Reads the name or the description of a protocol.
+pub fn protocol(reader: &mut Reader<'_>, node: &Node) -> Option<At<Protocol>> {
     if !matches!(node.value, Value::Map(_)) {
         return reader.one_of(node, protocols::ALL.iter().map(|it| (it.name, *it)));
     }
     let (mut description, source) = (described::plain_values(node), reader.source);
+    if let Some(file) = source.filter(|it| it.names_files()) {
+        let directory = std::path::Path::new(file.name()).with_file_name("");
+        described::locate_decoder(&mut description, &directory);
+    }
     let load = |path: &str| {
         Ok(load::named(source.ok_or("it cannot name files")?, path)?.text().to_owned())
     };

@@ -1,5 +1,6 @@
 //! Reads a [`RuleFile`] as a whole: its rules, its steps, and what both refer to.
 
+use super::earlier_hunts::is_from_earlier_hunt;
 use super::parse::{FILE_KEYS, cluster, named_sets, phases, rules};
 use super::{RuleFile, steps};
 use crate::rules::values::fields::{Object, Reader};
@@ -32,6 +33,10 @@ fn rules_and_steps(reader: &mut Reader<'_>, object: &Object<'_>) -> RuleFile {
         rules: reader.field(object, "rules", rules).unwrap_or_default(),
         steps: reader.field(object, "steps", steps::read).unwrap_or_default(),
         rounds: reader.field(object, "rounds", Reader::whole_u32),
+        optional_steps: match reader.field(object, "optional_steps", Reader::boolean) {
+            Some(written) => written.value,
+            None => reader.source.is_some_and(is_from_earlier_hunt),
+        },
         ..RuleFile::default()
     }
 }

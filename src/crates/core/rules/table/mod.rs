@@ -56,6 +56,9 @@ pub struct Table {
     /// The cluster's nodes; a [`NodeId`] indexes this. If rules apply to the clients of an
     /// experiment, these come last, with the ports that they call as endpoints.
     pub nodes: Vec<Node>,
+    /// The nodes whose packets need not be seen.
+    #[serde(default)]
+    pub optional_nodes: NodeBits,
     /// Seed of every random decision.
     pub seed: u64,
     /// Packets per second for which the delays were checked.
@@ -163,7 +166,7 @@ pub struct Rule {
     pub keeps_held: bool,
     /// Whether connections of which it dropped packets are reset when it ends.
     pub heals_by_reset: bool,
-    /// Whether it may end without ever having matched.
+    /// Whether it may end without ever having acted.
     pub optional: bool,
     /// Its sides, if words such as `leader` determine its nodes each time that it becomes active.
     /// Then `links` are only an example, and [`Rule::bind`] finds the real ones.
@@ -310,6 +313,12 @@ impl Table {
             || self
                 .steps
                 .wait_for(|it| matches!(it, steps::Wait::Event(_, on) if !on.is_of_client()))
+    }
+
+    /// Whether a program decodes the messages, so that the verdict loop cannot.
+    #[must_use]
+    pub fn has_decoder_program(&self) -> bool {
+        self.protocol.is_some_and(|it| it.quirks.has_program)
     }
 
     /// The rules that belong to no step.

@@ -25,6 +25,9 @@ pub struct Steps {
     pub rules: usize,
     /// How many of its faults do.
     pub faults: usize,
+    /// Whether it is enough that one of them acts.
+    #[serde(default)]
+    pub are_optional: bool,
 }
 
 /// One step. Its parts take effect in this order.
@@ -42,6 +45,9 @@ pub struct Step {
     pub wait: Option<Wait>,
     /// How long it waits at most.
     pub within: Option<Nanos>,
+    /// If it has to act in some round: its name in the file.
+    #[serde(default)]
+    pub required_as: Option<String>,
 }
 
 /// What a step does.

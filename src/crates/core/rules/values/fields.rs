@@ -23,7 +23,7 @@ pub struct Reader<'a> {
     pub(crate) rule: Option<String>,
     pub(crate) path: Vec<Cow<'static, str>>,
     /// The file that is read, if it may name others.
-    pub(crate) source: Option<&'a Source>,
+    pub source: Option<&'a Source>,
 }
 
 /// A map whose keys were checked.
@@ -271,6 +271,11 @@ impl<'a> Reader<'a> {
                 },
             })
         })
+    }
+
+    /// The name of a node, or a list of them.
+    pub fn node_names(&mut self, node: &Node) -> Option<Vec<String>> {
+        Some(self.node_set(node)?.names.into_iter().map(|name| name.value).collect())
     }
 
     pub(crate) fn node_set(&mut self, node: &Node) -> Option<NodeSet> {

@@ -4,8 +4,11 @@ use super::Description;
 use super::frames::{Frame, Interpreter};
 use super::mapping::{Case, Mapping, PartSize, Reading, Scope, Target};
 use super::path::{Context, Root};
+use super::step::Step;
 use super::value::{Format, Value};
+use crate::wire::balance::TOO_LARGE;
 use crate::wire::decoder::{Emit, Shared};
+use crate::wire::fit::{Excerpt, Note, Tracker};
 use crate::wire::message::{Entry, Group, Kind, Message};
 use crate::wire::protocols::protobuf;
 use std::collections::VecDeque;
@@ -15,6 +18,9 @@ const REQUESTS_MAX: usize = 128;
 
 /// The fields of a message are listed once, if there are fewer than this.
 const LISTED_MAX: usize = 16;
+
+const UNNAMED: &str =
+    "the description has no kind for `{}`: add it to `kind`, or `otherwise: other`";
 
 /// What a request and its response have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +36,8 @@ enum Key {
 /// What was found in a frame.
 enum Found<'f> {
     Message(&'f Message, &'f [Entry]),
-    /// The description has no kind for a message with this value.
-    Unnamed(Value<'f>),
-    /// The description does not fit a message, for this reason.
-    Misread(&'static str),
+    /// The description does not fit a message.
+    Misread(&'f Note),
 }
 
 #[derive(Debug)]
@@ -43,11 +47,19 @@ pub(super) struct Mapper {
     requests: [VecDeque<(Key, Message)>; 2],
     entries: Vec<Entry>,
     trailer: u64,
+    /// The number of frames in each direction, unless some were missed.
+    frames: Option<[u64; 2]>,
 }
 
 impl Mapper {
     pub(super) fn new(description: &'static Description) -> Self {
-        Self { description, requests: Default::default(), entries: Vec::new(), trailer: 0 }
+        Self {
+            description,
+            requests: Default::default(),
+            entries: Vec::new(),
+            trailer: 0,
+            frames: Some([0; 2]),
+        }
     }
 
     /// The header, the parts and the body of a frame. `None` if the body is not of its format.
@@ -89,12 +101,21 @@ impl Mapper {
     }
 
     /// Reads a frame. Returns the number of bytes that follow it; `None` if its body is invalid.
-    fn frame(&mut self, frame: &Frame<'_>, found: &mut dyn FnMut(Found<'_>)) -> Option<u64> {
+    fn frame(
+        &mut self,
+        frame: &Frame<'_>,
+        tracker: Option<&Tracker>,
+        found: &mut dyn FnMut(Found<'_>),
+    ) -> Option<u64> {
         let call = &self.description.calls[frame.call];
         let scopes = if frame.is_response { &call.responses } else { &call.requests };
         self.trailer = 0;
+        if call.is_other && !frame.is_response {
+            found(Found::Message(&Message::new(Kind::Other), &[]));
+        }
         if !scopes.is_empty() {
             let mut context = self.context(frame)?;
+            context.tracker = tracker;
             for scope in scopes {
                 context.set(Root::Item, context.get(Root::Body));
                 self.batch(scope, 0, frame, &context, found);
@@ -138,22 +159,34 @@ impl Mapper {
         let count = fields.iter_mut().zip(&mut children).map(|(place, it)| *place = it).count();
         context.fields = (count < LISTED_MAX).then_some(&fields[..count]);
         let id = scope.id.as_ref().and_then(|id| id.get(&context).identity());
-        let key = id.map(Key::Id).or(frame.exchange.map(Key::Exchange));
-        let selected = scope.selector.as_ref().map_or(Value::Absent, |it| it.get(&context));
-        let is_case = |(case, _): &&(Case, Target)| match case {
+        let place = self.frames.filter(|_| scope.is_in_order).map(|all| all[frame.way.index()]);
+        let key = id.map(Key::Id).or(frame.exchange.or(place).map(Key::Exchange));
+        let selected = match &scope.selector {
+            Some(selector) => selector.get(&context),
+            None => fields[0].0,
+        };
+        let is_case = |case: &Case| match case {
             Case::Value(literal) => selected.is(&literal.text, literal.number),
             Case::Present(path) => {
                 !matches!(path.get(&context), Value::Absent | Value::Default | Value::Null)
             }
             Case::Otherwise { .. } => true,
         };
-        let Some((case, target)) = scope.cases.iter().find(is_case) else { return };
+        let Some((case, target, probe)) = scope.cases.iter().find(|it| is_case(&it.0)) else {
+            return;
+        };
+        if let (Some(probe), Some(tracker)) = (probe, context.tracker) {
+            probe.matched(tracker);
+        }
         match case {
             Case::Present(path) => {
                 context.set(Root::Message, path.get(&context));
                 context.fields = None;
             }
-            Case::Otherwise { is_named: false } => found(Found::Unnamed(selected)),
+            // It may be a message of Raft, so nothing holds without it.
+            Case::Otherwise { is_named: false } => {
+                found(Found::Misread(&Note::mismatch(UNNAMED, selected.excerpt())));
+            }
             Case::Value(_) | Case::Otherwise { .. } => {}
         }
         let request = |key: Key| {
@@ -175,14 +208,24 @@ impl Mapper {
                 (all.iter().find(fits).or_else(|| all.iter().find(votes)), request)
             }
         };
+        if matches!(case, Case::Otherwise { .. }) && mapping.is_none_or(|it| it.kind == Kind::Other)
+        {
+            context.tracker.inspect(|tracker| note_unmatched(scope, selected, tracker));
+        }
         let Some(mapping) = mapping else {
             return found(Found::Message(&Message::new(Kind::Other), &[]));
         };
         context.request = request.as_ref();
         self.entries.clear();
         let (entries, trailer) = (&mut self.entries, &mut self.trailer);
-        let read = Reading { context: &mut context, is_cut: frame.is_cut, entries, trailer }
-            .message(mapping);
+        let read = Reading {
+            context: &mut context,
+            is_cut: frame.is_cut,
+            entries,
+            trailer,
+            schema: &self.description.schema,
+        }
+        .message(mapping);
         match read {
             Ok(mut message) => {
                 // Without its request, the response to a vote may be that to a pre-vote.
@@ -195,10 +238,17 @@ impl Mapper {
                 }
                 found(Found::Message(&message, &self.entries));
                 if let Some(response) = mapping.kind.response() {
+                    // `request.index` counts the entries after index 0.
+                    message.entries -=
+                        u32::from(self.entries.first().is_some_and(|it| it.at.index == 0));
                     self.remember(frame, key.unwrap_or(Key::Kind(response)), &message);
                 }
             }
-            Err(why) => found(Found::Misread(why)),
+            Err((why, affects)) => {
+                let note = Note::mismatch(why, Excerpt::Nothing).affecting(mapping.kind, affects);
+                found(Found::Misread(&note));
+                found(Found::Message(&Message::new(Kind::Other), &[]));
+            }
         }
     }
 
@@ -224,36 +274,76 @@ impl Mapper {
     }
 }
 
+/// Notes a message that no case has selected, though a misspelt one may be meant for it.
+fn note_unmatched(scope: &Scope, selected: Value<'_>, tracker: &Tracker) {
+    for (case, _, probe) in &scope.cases {
+        let written: &[u8] = match case {
+            Case::Value(literal) => &literal.text,
+            Case::Present(path) => match path.steps.first() {
+                Some(Step::Key(key)) => &key.text,
+                _ => &[],
+            },
+            Case::Otherwise { .. } => continue,
+        };
+        if let Some(probe) = probe {
+            probe.unmatched(written, selected, tracker);
+        }
+    }
+}
+
 impl Interpreter for Mapper {
-    fn call(&mut self, path: &[u8]) -> Option<usize> {
-        let mut calls = self.description.calls.iter();
-        calls.position(
-            |it| if it.is_prefix { path.starts_with(&it.path) } else { *it.path == *path },
-        )
+    fn call(&mut self, path: &[u8], shared: &mut Shared) -> Option<usize> {
+        let calls = &self.description.calls;
+        let found = calls.iter().position(|it| {
+            if it.is_prefix { path.starts_with(&it.path) } else { *it.path == *path }
+        });
+        match found.map(|i| &calls[i]) {
+            _ if shared.is_of_stranger => {}
+            None => {
+                let note = Note::unlisted(path);
+                shared.fit.note(&note);
+                shared.explain(|| note.to_fit().subject);
+            }
+            Some(call) if call.is_other && call.is_prefix => {
+                for (probe, call) in calls.iter().filter_map(|it| Some((it.probe.as_ref()?, it))) {
+                    probe.unmatched(&call.path, Value::Text(path), &shared.fit);
+                }
+            }
+            Some(call) => call.probe.iter().for_each(|probe| probe.matched(&shared.fit)),
+        }
+        found
     }
 
     fn read(&mut self, frame: &Frame<'_>, shared: &mut Shared, emit: Emit<'_>) -> Option<u64> {
-        let trailer = self.frame(frame, &mut |found| match found {
-            Found::Message(message, entries) => emit(message, entries),
-            Found::Unnamed(value) => {
-                // It may be a message of Raft, so nothing holds without it.
-                shared.misread(
-                    "a message has no kind: add its value to `kind`, or `otherwise: other`",
-                );
-                shared.explain(|| match (value.bytes(), value.number()) {
-                    (Some(text), _) => format!(
-                        "the description has no kind for `{}`",
-                        text[..text.len().min(60)].escape_ascii()
-                    ),
-                    (_, Some(number)) => format!("the description has no kind for {number}"),
-                    _ => "the description finds no kind in it".to_owned(),
-                });
+        self.frames.iter_mut().for_each(|all| all[frame.way.index()] += 1);
+        if shared.is_of_stranger {
+            // A client need not follow the description. Messages of Raft show a forgotten member.
+            return self.frame(frame, None, &mut |found| match found {
+                Found::Message(it, entries) if it.kind != Kind::Other => emit(it, entries),
+                Found::Message(..) | Found::Misread(_) => {}
+            });
+        }
+        if self.frames.is_none() && self.description.has_order && frame.is_response {
+            shared.unread("`id: $order` needs a connection from its first byte");
+        }
+        let Shared { fit, misread, explanations, .. } = &mut *shared;
+        let (fit, mut has_entries) = (&*fit, false);
+        let trailer = self.frame(frame, Some(fit), &mut |found| match found {
+            Found::Message(message, entries) => {
+                has_entries |= !matches!(message.kind, Kind::Snapshot | Kind::Other);
+                emit(message, entries);
             }
-            Found::Misread(why) => {
-                shared.misread(why);
-                emit(&Message::new(Kind::Other), &[]);
+            Found::Misread(note) => {
+                *misread += 1;
+                fit.note(note);
+                if let Some(all) = explanations {
+                    all.push(note.to_fit().subject);
+                }
             }
         });
+        if frame.is_cut && has_entries {
+            shared.unread(TOO_LARGE);
+        }
         // HTTP finds its frames whatever they contain. Other framings are lost.
         if trailer.is_none() && frame.exchange.is_some() {
             shared.misread("a body is not of the format in `body`");
@@ -261,13 +351,23 @@ impl Interpreter for Mapper {
         trailer
     }
 
+    fn is_other(&mut self, frame: &Frame<'_>) -> bool {
+        let mut is_other = true;
+        let trailer = self.frame(frame, None, &mut |found| {
+            is_other &= matches!(found, Found::Message(it, _) if it.kind == Kind::Other);
+        });
+        self.requests[frame.way.index()].clear();
+        is_other && trailer == Some(0)
+    }
+
     fn recognize(&mut self, frame: &Frame<'_>) -> Option<u64> {
+        self.frames = None;
         let (mut is_raft, mut is_wrong) = (false, false);
-        let trailer = self.frame(frame, &mut |found| match found {
+        let trailer = self.frame(frame, None, &mut |found| match found {
             Found::Message(it, _) => {
                 is_raft |= it.kind != Kind::Other && it.term.is_some_and(|term| term >> 40 == 0);
             }
-            Found::Unnamed(_) | Found::Misread(_) => is_wrong = true,
+            Found::Misread(_) => is_wrong = true,
         });
         self.requests[frame.way.index()].clear();
         trailer.filter(|_| is_raft && !is_wrong)

@@ -1,10 +1,15 @@
 //! What a description says about the messages in a frame, and how one message is filled in.
 
-use super::path::{Condition, Context, Expression, Literal, OfRequest, Path, Root, Source};
+use super::content::{Schema, Shape};
+use super::path::{Condition, Context, Expression, OfRequest, Path, Root, Source};
+use super::step::{Literal, Step};
+use super::unread::Probe;
 use super::value::{Format, Value};
+use crate::wire::Invariants;
+use crate::wire::fit::{Excerpt, Note};
 use crate::wire::message::{Entry, Group, Kind, Member, Message, Position};
 use crate::wire::protocols::raftpb::ENTRIES_MAX;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use std::sync::Arc;
 
 /// A part of a frame after its header.
 #[derive(Debug)]
@@ -28,6 +33,9 @@ pub(super) struct Call {
     pub(super) path: Box<[u8]>,
     /// Whether the path is only the beginning.
     pub(super) is_prefix: bool,
+    /// Whether it is not Raft, so that its bodies are not read.
+    pub(super) is_other: bool,
+    pub(super) probe: Option<Arc<Probe>>,
     pub(super) requests: Vec<Scope>,
     pub(super) responses: Vec<Scope>,
 }
@@ -40,9 +48,11 @@ pub(super) struct Scope {
     pub(super) message: Option<Path>,
     /// What a request and its response have in common.
     pub(super) id: Option<Expression>,
+    /// Whether the n-th response of a connection belongs to its n-th request.
+    pub(super) is_in_order: bool,
     /// The field that has the kind.
     pub(super) selector: Option<Expression>,
-    pub(super) cases: Vec<(Case, Target)>,
+    pub(super) cases: Vec<(Case, Target, Option<Arc<Probe>>)>,
 }
 
 #[derive(Debug)]
@@ -62,11 +72,38 @@ pub(super) enum Target {
     Response(Vec<Mapping>),
 }
 
+impl Target {
+    /// Its kind, unless that depends on the request.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        match self {
+            Self::Message(mapping) => Some(mapping.kind),
+            Self::Response(_) => None,
+        }
+    }
+}
+
 /// An expression or a condition, with what to report if it has no value in a message.
 #[derive(Debug)]
 pub(super) struct Field<T = Expression> {
     pub(super) how: T,
     pub(super) missing: String,
+    /// The invariants that depend on it.
+    pub(super) affects: Invariants,
+}
+
+/// Why a message does not fit, and the invariants for which others of its kind prove nothing then.
+pub(super) type Misread = (&'static str, Invariants);
+
+impl<T> Field<T> {
+    /// A message does not have it. That says nothing against those that do.
+    fn absent(&'static self) -> Misread {
+        (&self.missing, Invariants::NONE)
+    }
+
+    /// It has another type, so it may be another field than the description says.
+    fn mistyped(&'static self) -> Misread {
+        (&self.missing, self.affects)
+    }
 }
 
 /// The fields of one kind of message.
@@ -98,8 +135,19 @@ pub(super) struct Entries {
     pub(super) count: Option<Expression>,
     pub(super) term: Option<Field>,
     pub(super) index: Option<Field>,
-    pub(super) hash: Vec<Path>,
+    pub(super) hash: Vec<(Path, Shape)>,
     pub(super) trailer: Option<Expression>,
+}
+
+impl Entries {
+    /// Whether the term of an entry is one of its fields.
+    fn has_fields(&self) -> bool {
+        let is_field = |path: &Path| {
+            path.root == Root::Entry && matches!(path.steps.first(), Some(Step::Key(_)))
+        };
+        let source = self.term.as_ref().map(|it| &it.how.source);
+        matches!(source, Some(Source::Paths(all)) if all.iter().any(is_field))
+    }
 }
 
 /// Reads the fields of one message. An error is the reason why the description does not fit.
@@ -109,9 +157,10 @@ pub(super) struct Reading<'r, 'a> {
     pub(super) is_cut: bool,
     pub(super) entries: &'r mut Vec<Entry>,
     pub(super) trailer: &'r mut u64,
+    pub(super) schema: &'r Schema,
 }
 
-type Read<T> = Result<T, &'static str>;
+type Read<T> = Result<T, Misread>;
 
 impl<'a> Reading<'_, 'a> {
     pub(super) fn message(&mut self, mapping: &'static Mapping) -> Read<Message> {
@@ -141,23 +190,44 @@ impl<'a> Reading<'_, 'a> {
         message.term = self.number(mapping.term.as_ref())?.filter(|term| *term > 0);
         message.from = self.member(mapping.from.as_ref())?;
         message.to = self.member(mapping.to.as_ref())?;
+        // The index before the entries. It is -1 at the start of a log that begins at 0.
+        let mut before = None;
         if let Some([index, term]) = &mapping.previous {
-            let both = self.number(Some(index))?.zip(self.number(Some(term))?);
-            let both = both.filter(|(index, _)| kind != Kind::Snapshot || *index > 0);
+            before = self.integer(Some(index))?.filter(|index| *index >= -1);
+            let both = match (before, self.number(Some(term))?) {
+                (Some(..=0), _) if kind == Kind::Snapshot => None,
+                (Some(-1), _) => Some((0, 0)),
+                (Some(0), None) if !self.is_cut => Some((0, 0)),
+                (index, term) => index.map(i64::cast_unsigned).zip(term),
+            };
             message.previous = both.map(|(index, term)| Position { index, term });
+            self.note_later_term(message, term);
         }
         message.index = self.number(mapping.index.as_ref())?;
         // Only a leader's 0 is a commit index. In other messages it fills the field.
         message.commit =
             self.number(mapping.commit.as_ref())?.filter(|it| *it > 0 || kind.is_leaders());
         if let Some(granted) = mapping.granted.as_ref().filter(|_| !self.is_cut) {
-            message.granted =
-                Some(granted.how.holds(self.context).ok_or(granted.missing.as_str())?);
+            message.granted = Some(granted.how.holds(self.context).ok_or(granted.absent())?);
         }
         if let Some(entries) = &mapping.entries {
-            self.all_entries(entries, message)?;
+            self.all_entries(entries, message, before)?;
         }
         Ok(())
+    }
+
+    /// No log has an entry of a later term than its node. The message still counts for what does
+    /// not depend on logs, because a node that forgets its term sends the same.
+    fn note_later_term(&self, message: &Message, field: &Field) {
+        let is_later = message.previous.zip(message.term).is_some_and(|(it, own)| it.term > own);
+        let is_of_own_log =
+            matches!(message.kind, Kind::Append | Kind::VoteRequest | Kind::PreVoteRequest);
+        if let Some(tracker) = self.context.tracker.filter(|_| is_later && is_of_own_log) {
+            let why = "an entry has a later term than its `{}`: either `index` and `term` are \
+                       swapped, or a node has lost its term";
+            let note = Note::mismatch(why, Excerpt::Text(message.kind.word().as_bytes()));
+            tracker.note(&note.affecting(message.kind, field.affects));
+        }
     }
 
     /// The value of a field; `None` if it is null, or may be in the part that was not kept.
@@ -165,22 +235,26 @@ impl<'a> Reading<'_, 'a> {
         let Some(field) = field else { return Ok(None) };
         match field.how.get(self.context) {
             Value::Absent | Value::Cut(..) if self.is_cut => Ok(None),
-            Value::Absent => Err(&field.missing),
+            Value::Absent => Err(field.absent()),
             Value::Null => Ok(None),
             value => Ok(Some(value)),
         }
     }
 
-    fn number(&self, field: Option<&'static Field>) -> Read<Option<u64>> {
+    fn integer(&self, field: Option<&'static Field>) -> Read<Option<i64>> {
         let (Some(value), Some(field)) = (self.value(field)?, field) else { return Ok(None) };
-        let number = value.number().ok_or(field.missing.as_str())?;
-        // A negative number of protobuf, or of a fixed layout, stands for "none".
-        Ok((number >> 63 == 0).then_some(number))
+        value.integer().map(Some).ok_or(field.mistyped())
+    }
+
+    /// A term or an index. A negative one stands for "none".
+    fn number(&self, field: Option<&'static Field>) -> Read<Option<u64>> {
+        Ok(self.integer(field)?.and_then(|number| number.try_into().ok()))
     }
 
     fn member(&self, field: Option<&'static Field>) -> Read<Option<Member>> {
-        let (Some(value), Some(field)) = (self.value(field)?, field) else { return Ok(None) };
-        Ok(Some(Member(value.identity().ok_or(field.missing.as_str())?)))
+        let value = self.value(field)?.filter(|value| *value != Value::Negative(-1));
+        let (Some(value), Some(field)) = (value, field) else { return Ok(None) };
+        Ok(Some(Member(value.identity().ok_or(field.mistyped())?)))
     }
 
     fn group(&self, field: &'static Field) -> Read<Group> {
@@ -188,11 +262,11 @@ impl<'a> Reading<'_, 'a> {
             return Ok(self.context.request.map_or(Group::UNKNOWN, |request| request.group));
         }
         let Some(value) = self.value(Some(field))? else { return Ok(Group::UNKNOWN) };
-        match (value.bytes(), value.number()) {
+        match (value.bytes(), value.integer()) {
             (Some(name), _) if name.iter().all(u8::is_ascii_graphic) => Ok(Group::named(name)),
             (Some(id), _) => Ok(Group::of_id(id)),
-            (None, Some(number)) => Ok(Group::numbered(number)),
-            (None, None) => Err(&field.missing),
+            (None, Some(number)) => Ok(Group::numbered(number.cast_unsigned())),
+            (None, None) => Err(field.mistyped()),
         }
     }
 
@@ -201,15 +275,20 @@ impl<'a> Reading<'_, 'a> {
         *self.trailer = self.trailer.saturating_add(size.unwrap_or(0));
     }
 
-    fn all_entries(&mut self, entries: &'static Entries, message: &mut Message) -> Read<()> {
-        let missing = entries.each.missing.as_str();
+    fn all_entries(
+        &mut self,
+        entries: &'static Entries,
+        message: &mut Message,
+        mut before: Option<i64>,
+    ) -> Read<()> {
+        let missing = entries.each.mistyped();
         let Some(size) = &entries.size else {
             let Some(mut items) = entries.each.how.items(self.context) else {
                 // An empty list is often left out.
                 let is_absent = entries.each.how.get(self.context) == Value::Absent;
                 return if is_absent { Ok(()) } else { Err(missing) };
             };
-            return items.try_for_each(|item| self.entry(entries, item, message));
+            return items.try_for_each(|item| self.entry(entries, item, message, &mut before));
         };
         let (Value::Nested(_, mut rest) | Value::Cut(_, mut rest) | Value::Text(mut rest)) =
             entries.each.how.get(self.context)
@@ -225,7 +304,7 @@ impl<'a> Reading<'_, 'a> {
                 message.entries += 1;
                 return if self.is_cut { Ok(()) } else { Err(missing) };
             };
-            self.entry(entries, Value::Nested(Format::Fixed, entry), message)?;
+            self.entry(entries, Value::Nested(Format::Fixed, entry), message, &mut before)?;
             rest = behind;
         }
         Ok(())
@@ -236,6 +315,7 @@ impl<'a> Reading<'_, 'a> {
         entries: &'static Entries,
         entry: Value<'a>,
         message: &mut Message,
+        before: &mut Option<i64>,
     ) -> Read<()> {
         message.entries = message.entries.saturating_add(1);
         self.context.set(Root::Entry, entry);
@@ -244,24 +324,26 @@ impl<'a> Reading<'_, 'a> {
         if !is_listed || matches!(entry, Value::Cut(..)) {
             return Ok(());
         }
-        let following = message.previous.map(|it| it.index.saturating_add(message.entries.into()));
+        if entries.has_fields() && entry.is_message() == Some(false) {
+            return Err(entries.each.mistyped());
+        }
         let index = self.number(entries.index.as_ref())?;
+        let is_first =
+            message.entries == 1 && message.previous == Some(Position { index: 0, term: 0 });
+        if let Some(index @ (0 | 1)) = index.filter(|_| is_first) {
+            *before = Some(index.cast_signed() - 1);
+        }
+        let following = before.map(|it| it.saturating_add(message.entries.into()).cast_unsigned());
         if index.zip(following).is_some_and(|(index, following)| index != following) {
-            return Err("the index of an entry does not follow that of `previous`");
+            let why = "the index of an entry does not follow that of `previous`, by a mistake \
+                       of the description or of the system";
+            return Err((why, entries.each.affects));
         }
         let (Some(index), Some(term)) = (index.or(following), self.number(entries.term.as_ref())?)
         else {
             return Ok(());
         };
-        let (mut hash, mut has_bytes) = (0, false);
-        for value in entries.hash.iter().map(|path| path.get(self.context)) {
-            // An empty field is the same as one that is left out.
-            if value.bytes().is_none_or(|bytes| !bytes.is_empty()) {
-                hash = value.hash(hash, 0);
-                has_bytes |= value.bytes().is_some();
-            }
-        }
-        let hash = if has_bytes { hash } else { xxh3_64_with_seed(&[], hash) };
+        let hash = self.schema.hash(&entries.hash, self.context);
         self.entries.push(Entry { at: Position { index, term }, hash });
         Ok(())
     }

@@ -5,28 +5,38 @@
 //! frames/     framings: the bytes of a connection to frames
 //! mapping.rs  what a description says about the messages in a frame
 //! mapper.rs   frames to Raft messages
-//! path.rs     where a value is in a message, and expressions on it
+//! unread.rs   what a path or a value that is not found may be meant for
+//! content.rs  the hash of an entry
+//! path.rs     where a value is in a message, and expressions on it; step.rs: one step of a path
 //! value.rs    values of all body formats, read in place; json.rs: the end of a JSON value
 //! ```
 
+mod content;
 pub mod frames;
 mod json;
 mod mapper;
 mod mapping;
 mod parse;
 mod path;
+mod step;
+#[cfg(test)]
+mod tests;
+mod unread;
 pub mod value;
 
 use super::decoder::Connection;
 use super::protocol::{Protocol, Quirks};
 use crate::yaml::diagnostic::{FileId, Sink};
 use crate::yaml::document;
+use crate::yaml::source::Source;
+pub use content::may_be_reordered;
+use frames::program::{ByProgram, Program};
 use frames::{Framing, Interpreter};
 use mapper::Mapper;
 use mapping::{Call, Part};
-pub use parse::{Mistake, inline_proto_files, plain_values};
+pub use parse::{Mistake, inline_proto_files, locate_decoder, parsable_proto, plain_values};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use value::Format;
 
 /// Limit of different descriptions in one process, which keeps each of them until it ends.
@@ -34,6 +44,11 @@ const DESCRIPTIONS_MAX: usize = 256;
 
 /// Limit of a description with its `.proto` files, in bytes.
 const TEXT_MAX: usize = 1 << 20;
+
+/// The `name` of the descriptions that raftq proposes.
+pub const PROPOSAL: &str = "proposal";
+
+static COMPILED: Mutex<Vec<(Protocol, &Description)>> = Mutex::new(Vec::new());
 
 /// A compiled description.
 #[derive(Debug)]
@@ -46,16 +61,18 @@ struct Description {
     calls: Vec<Call>,
     /// Whether a flag in a vote request makes it a pre-vote.
     has_pre_vote_flag: bool,
+    /// Whether responses belong to requests by their order.
+    has_order: bool,
+    schema: content::Schema,
     quirks: Quirks,
 }
 
 /// Compiles a description, unless that was done before. Its scalars are all text
 /// ([`plain_values`]), and its `.proto` files are part of it ([`inline_proto_files`]).
 pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>> {
-    static COMPILED: Mutex<Vec<Protocol>> = Mutex::new(Vec::new());
     let text = description.to_string();
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = compiled.iter().find(|it| it.description == Some(&text)) {
+    if let Some((known, _)) = compiled.iter().find(|it| it.0.description == Some(&text)) {
         return Ok(*known);
     }
     if text.len() > TEXT_MAX || compiled.len() == DESCRIPTIONS_MAX {
@@ -71,13 +88,34 @@ pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>
             description.framing.decoder(connection, Mapper::new(description))
         })
     };
-    compiled.push(protocol);
+    compiled.push((protocol, description));
     Ok(protocol)
+}
+
+/// The protocol with its decoder program, which `start` gets as its words, if it has one.
+pub fn with_program<E>(
+    protocol: Protocol,
+    start: impl FnOnce(&[String]) -> Result<Arc<dyn Program>, E>,
+) -> Result<Protocol, E> {
+    let compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let found = compiled.iter().find(|it| it.0 == protocol).map(|it| it.1);
+    let Some(description @ Description { framing: Framing::Program(words), .. }) = found else {
+        return Ok(protocol);
+    };
+    // A protocol is never freed, and must not keep the program running.
+    let program = Arc::downgrade(&start(words)?);
+    let by_program = Protocol::of(move |connection| {
+        Box::new(ByProgram::new(program.upgrade(), connection, Mapper::new(description)))
+    });
+    Ok(Protocol { decoder: by_program.decoder, ..protocol })
 }
 
 /// Compiles a description that is a YAML text of its own. The error is for the user.
 pub fn from_yaml(text: &str) -> Result<Protocol, String> {
-    compile(&read(text)?).map_err(|mistakes| lines(&mistakes))
+    let mut description = read(text)?;
+    let load = |path: &str| Ok(Source::read(path.as_ref()).map_err(|it| it.message)?.text().into());
+    let inlined = inline_proto_files(&mut description, &load);
+    inlined.and_then(|()| compile(&description)).map_err(|mistakes| lines(&mistakes))
 }
 
 /// A protocol that finds the frames of this `framing`, and leaves them to interpreters.
@@ -85,10 +123,13 @@ pub fn frames_only<I: Interpreter + 'static>(
     framing: &str,
     interpreter: impl Fn(&Connection) -> I + Sync + 'static,
 ) -> Result<Protocol, String> {
-    let body = if framing.starts_with("msgpack") { "msgpack" } else { "json" };
-    let framing = parse::framing(&read(&format!("framing: {framing}\nbody: {body}"))?);
+    let is_open = framing == "http" || framing.starts_with('{');
+    let body = if is_open { "body: json" } else { "" };
+    let quirks = Quirks { has_datagrams: framing == "udp", ..Quirks::NONE };
+    let framing = parse::framing(&read(&format!("framing: {framing}\n{body}"))?);
     let framing: &'static Framing = Box::leak(Box::new(framing.map_err(|it| lines(&it))?));
-    Ok(Protocol::of(move |connection| framing.decoder(connection, interpreter(connection))))
+    let plain = Protocol::of(move |it| framing.decoder(it, interpreter(it)));
+    Ok(Protocol { quirks, ..plain })
 }
 
 fn read(text: &str) -> Result<serde_json::Value, String> {

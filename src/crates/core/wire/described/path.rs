@@ -1,8 +1,11 @@
 //! Paths to the values in a message, and the expressions and conditions on them.
 
+use super::step::{Literal, Step};
+use super::unread::Probe;
 use super::value::{Format, Value};
+use crate::wire::fit::Tracker;
 use crate::wire::message::Message;
-use crate::wire::protocols::protobuf;
+use std::sync::Arc;
 
 /// Limit of the named parts of a frame.
 pub(super) const PARTS_MAX: usize = 4;
@@ -42,13 +45,15 @@ pub(super) struct Context<'a> {
     pub(super) request: Option<&'a Message>,
     /// All fields of the message, if they were listed. Otherwise each path searches it.
     pub(super) fields: Option<&'a [(Value<'a>, Value<'a>)]>,
+    /// Where paths and values note that they were found.
+    pub(super) tracker: Option<&'a Tracker>,
 }
 
 impl<'a> Context<'a> {
     pub(super) const fn new(header: &'a [u8]) -> Self {
         let mut roots = [Value::Absent; Root::COUNT];
         roots[Root::Header.index()] = Value::Nested(Format::Fixed, header);
-        Self { roots, request: None, fields: None }
+        Self { roots, request: None, fields: None, tracker: None }
     }
 
     pub(super) const fn get(&self, root: Root) -> Value<'a> {
@@ -60,76 +65,25 @@ impl<'a> Context<'a> {
     }
 }
 
-/// A text of a description that a value is compared with, and the number that it stands for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Literal {
-    pub(super) text: Box<[u8]>,
-    pub(super) number: Option<u64>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// A key, an index, or the number of a field.
-    Key(Literal),
-    /// An unsigned number of `len` bytes at an offset.
-    Number {
-        at: usize,
-        len: usize,
-        is_little: bool,
-    },
-    Varint {
-        at: usize,
-    },
-    /// Bytes from an offset on; without `len`, to the end.
-    Bytes {
-        at: usize,
-        len: Option<usize>,
-    },
-    /// Reads bytes as a value of a format.
-    As(Format),
-}
-
-impl Step {
-    fn take<'a>(&self, from: Value<'a>) -> Value<'a> {
-        let slice = |at: usize, len: Option<usize>| {
-            let (Value::Text(all) | Value::Nested(_, all) | Value::Cut(_, all)) = from else {
-                return None;
-            };
-            len.map_or(all.get(at..), |len| all.get(at..)?.get(..len))
-        };
-        let value = match *self {
-            Self::Key(ref key) => Some(from.child(&key.text, key.number)),
-            Self::Number { at, len, is_little } => slice(at, Some(len)).map(|bytes| {
-                let add = |sum: u64, byte: &u8| sum << 8 | u64::from(*byte);
-                let all = bytes.iter();
-                Value::Number(if is_little { all.rfold(0, add) } else { all.fold(0, add) })
-            }),
-            Self::Varint { at } => slice(at, None)
-                .and_then(|it| protobuf::varint(it).ok())
-                .map(|it| Value::Number(it.0)),
-            Self::Bytes { at, len } => slice(at, len).map(|bytes| match from {
-                Value::Cut(..) if len.is_none() => Value::Cut(Format::Fixed, bytes),
-                _ => Value::Nested(Format::Fixed, bytes),
-            }),
-            Self::As(format) => match from {
-                Value::Cut(_, bytes) => Some(Value::Cut(format, bytes)),
-                Value::Default | Value::Null => Some(from),
-                _ => from.bytes().and_then(|bytes| format.body(bytes)),
-            },
-        };
-        value.unwrap_or(Value::Absent)
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Path {
     pub(super) root: Root,
     pub(super) steps: Vec<Step>,
+    pub(super) probe: Option<Arc<Probe>>,
 }
 
 impl Path {
+    /// The value at which it begins. Every use of a path passes here, and notes if it is found.
+    pub(super) fn start<'a>(&self, context: &Context<'a>) -> Value<'a> {
+        let root = context.get(self.root);
+        if let (Some(probe), Some(tracker)) = (&self.probe, context.tracker) {
+            probe.follow(root, &self.steps, tracker);
+        }
+        root
+    }
+
     pub(super) fn get<'a>(&self, context: &Context<'a>) -> Value<'a> {
-        let (mut value, mut steps) = (context.get(self.root), &self.steps[..]);
+        let (mut value, mut steps) = (self.start(context), &self.steps[..]);
         if let (Root::Message, Some(fields), [Step::Key(key), rest @ ..]) =
             (self.root, context.fields, steps)
         {
@@ -145,7 +99,7 @@ impl Path {
     ) -> Option<impl Iterator<Item = Value<'a>> + use<'a>> {
         let (last, first) =
             self.steps.split_last().map_or((None, &[][..]), |it| (Some(it.0), it.1));
-        let parent = first.iter().fold(context.get(self.root), |value, step| step.take(value));
+        let parent = first.iter().fold(self.start(context), |value, step| step.take(value));
         let (items, repeated) = match (parent, last) {
             (
                 Value::Nested(Format::Protobuf, _) | Value::Cut(Format::Protobuf, _),
@@ -186,7 +140,7 @@ pub(super) enum Source {
 pub(super) struct Expression {
     pub(super) source: Source,
     /// The number of an absent field.
-    pub(super) default: Option<u64>,
+    pub(super) default: Option<i64>,
     pub(super) times: u64,
     pub(super) add: i64,
     pub(super) align: u64,
@@ -225,17 +179,18 @@ impl Expression {
                 terms.iter().try_fold(0, add).map_or(Value::Absent, Value::Number)
             }
         };
-        let value = self.default.filter(|_| value == Value::Absent).map_or(value, Value::Number);
-        match value.number() {
+        let value = self.default.filter(|_| value == Value::Absent).map_or(value, Value::signed);
+        match value.integer() {
             Some(number) if (self.times, self.add, self.align) != (1, 0, 1) => {
-                let number =
-                    number.checked_mul(self.times).and_then(|it| it.checked_add_signed(self.add));
-                number
-                    .and_then(|it| it.checked_next_multiple_of(self.align))
-                    .map_or(Value::Null, Value::Number)
+                self.calculate(number).map_or(Value::Absent, Value::signed)
             }
             _ => value,
         }
+    }
+
+    fn calculate(&self, number: i64) -> Option<i64> {
+        let number = number.checked_mul(self.times.cast_signed())?.checked_add(self.add)?;
+        number.checked_add(number.checked_neg()?.rem_euclid(self.align.cast_signed()))
     }
 
     /// As a number of bytes.
@@ -250,7 +205,7 @@ pub(super) enum Condition {
     /// The value is true, not 0, or not empty.
     Set(Expression),
     Not(Box<Self>),
-    OneOf(Expression, Vec<Literal>),
+    OneOf(Expression, Vec<(Literal, Option<Arc<Probe>>)>),
     SameAs(Expression, Expression),
     /// One of these bits is set.
     Bits(Expression, u64),
@@ -265,13 +220,25 @@ impl Condition {
             Self::Not(condition) => Some(condition.holds(context) != Some(true)),
             Self::OneOf(field, all) => {
                 let value = field.get(context);
-                Some(all.iter().any(|one| value.is(&one.text, one.number)))
+                let matched = all.iter().position(|(one, _)| value.is(&one.text, one.number));
+                for (i, (one, probe)) in all.iter().enumerate() {
+                    match (probe.as_ref().zip(context.tracker), matched) {
+                        (Some((probe, tracker)), None) => {
+                            probe.unmatched(&one.text, value, tracker);
+                        }
+                        (Some((probe, tracker)), Some(own)) if own == i => probe.matched(tracker),
+                        _ => {}
+                    }
+                }
+                Some(matched.is_some())
             }
             Self::SameAs(one, other) => {
                 let one = one.get(context).identity();
                 Some(one.is_some() && one == other.get(context).identity())
             }
-            Self::Bits(field, mask) => Some(field.get(context).number()? & mask != 0),
+            Self::Bits(field, mask) => {
+                Some(field.get(context).integer()?.cast_unsigned() & mask != 0)
+            }
         }
     }
 }

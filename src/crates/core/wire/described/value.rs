@@ -1,6 +1,7 @@
 //! Values of JSON, msgpack, protobuf and fixed layouts. They are read in place, without allocating.
 
 use super::json;
+use crate::wire::fit::Excerpt;
 use crate::wire::protocols::msgpack::Values;
 use crate::wire::protocols::protobuf::{self, Fields};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -55,12 +56,14 @@ pub enum Value<'a> {
     Absent,
     /// A field of protobuf that was left out: 0, false or empty.
     Default,
-    /// Null, or a negative number, which stands for "none".
+    /// Null: there is such a field, without a value.
     Null,
     /// True or false.
     Bool(bool),
     /// A whole number.
     Number(u64),
+    /// A whole number below 0.
+    Negative(i64),
     /// Text as it is on the wire, or binary data.
     Text(&'a [u8]),
     /// A map or a list. In protobuf also text and binary data, which look the same.
@@ -92,6 +95,12 @@ impl<'a> Value<'a> {
     #[must_use]
     pub fn is_list(self) -> bool {
         matches!(self, Self::Nested(..) | Self::Cut(..)) && !self.children().is_map
+    }
+
+    /// Whether bytes within protobuf can be a message. `None` for any other value.
+    pub(super) fn is_message(self) -> Option<bool> {
+        let Self::Nested(format @ Format::Protobuf, bytes) = self else { return None };
+        Some(format.body(bytes).is_some())
     }
 
     /// The field with this name, or the field or item with this number.
@@ -139,14 +148,41 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Whether it is true, not 0, or not empty. `None` if it is absent.
-    pub(super) const fn is_true(self) -> Option<bool> {
+    /// As a number that may be negative. Binary formats have the sign in the highest of 64 bits.
+    #[must_use]
+    pub fn integer(self) -> Option<i64> {
+        match self {
+            Self::Negative(number) => Some(number),
+            Self::Text([b'-', digits @ ..]) => 0_i64.checked_sub_unsigned(decimal(digits)?),
+            _ => self.number().map(u64::cast_signed),
+        }
+    }
+
+    pub(super) fn excerpt(self) -> Excerpt<'a> {
+        match self {
+            Self::Bool(true) => Excerpt::Text(b"true"),
+            Self::Bool(false) => Excerpt::Text(b"false"),
+            Self::Text(bytes) | Self::Nested(_, bytes) => Excerpt::Text(bytes),
+            _ => self.integer().map_or(Excerpt::Nothing, Excerpt::Number),
+        }
+    }
+
+    pub(super) fn signed(number: i64) -> Self {
+        u64::try_from(number).map_or(Self::Negative(number), Self::Number)
+    }
+
+    /// Whether it is true, not 0, or not empty. Text counts as what it says. `None` if absent.
+    pub(super) fn is_true(self) -> Option<bool> {
+        let denials = [&b""[..], b"false", b"0", b"no"];
         Some(match self {
             Self::Absent => return None,
-            Self::Default | Self::Null => false,
+            Self::Default | Self::Null | Self::Number(0) => false,
             Self::Bool(is) => is,
-            Self::Number(number) => number != 0,
-            Self::Text(bytes) | Self::Nested(_, bytes) | Self::Cut(_, bytes) => !bytes.is_empty(),
+            Self::Number(_) | Self::Negative(_) => true,
+            Self::Nested(Format::Json | Format::Msgpack, _) => self.children().next().is_some(),
+            Self::Text(bytes) | Self::Nested(_, bytes) | Self::Cut(_, bytes) => {
+                !denials.iter().any(|word| bytes.eq_ignore_ascii_case(word))
+            }
         })
     }
 
@@ -158,6 +194,7 @@ impl<'a> Value<'a> {
             Self::Null => text == b"null",
             Self::Bool(is) => text == if is { &b"true"[..] } else { b"false" },
             Self::Number(own) => Some(own) == number,
+            Self::Negative(own) => Some(own.cast_unsigned()) == number,
             Self::Text(bytes) | Self::Nested(_, bytes) => bytes == text,
         }
     }
@@ -167,11 +204,15 @@ impl<'a> Value<'a> {
     pub fn identity(self) -> Option<u64> {
         match self {
             Self::Absent | Self::Null | Self::Bool(_) | Self::Cut(..) => None,
-            Self::Nested(Format::Protobuf | Format::Fixed, bytes) | Self::Text(bytes) => {
-                Some(decimal(bytes).unwrap_or_else(|| xxh3_64(bytes) | 1 << 63))
-            }
+            Self::Nested(Format::Protobuf | Format::Fixed, bytes) | Self::Text(bytes) => Some(
+                decimal(bytes)
+                    .or_else(|| packed(bytes))
+                    .unwrap_or_else(|| xxh3_64(bytes) | 1 << 63),
+            ),
             Self::Nested(..) => Some(self.hash(0, 0) | 1 << 63),
-            Self::Default | Self::Number(_) => self.number(),
+            Self::Default | Self::Number(_) | Self::Negative(_) => {
+                self.integer().map(i64::cast_unsigned)
+            }
         }
     }
 
@@ -180,7 +221,8 @@ impl<'a> Value<'a> {
         match self {
             Self::Absent | Self::Default | Self::Null => seed,
             Self::Bool(is) => xxh3_64_with_seed(&[u8::from(is)], seed),
-            Self::Number(number) => seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(number),
+            Self::Number(number) => xxh3_64_with_seed(&number.to_le_bytes(), seed),
+            Self::Negative(number) => xxh3_64_with_seed(&number.to_le_bytes(), !seed),
             Self::Nested(Format::Json | Format::Msgpack, _) if depth < HASHED_DEPTH => {
                 let pair = |(key, value): (Self, Self)| {
                     xxh3_64(&value.hash(key.hash(1, depth + 1), depth + 1).to_le_bytes())
@@ -277,13 +319,29 @@ pub(super) fn decimal(digits: &[u8]) -> Option<u64> {
     digits.iter().try_fold(0, add).filter(|_| !digits.is_empty())
 }
 
+/// A name of up to eight characters as its bytes, the first one highest, so that it can be shown.
+fn packed(name: &[u8]) -> Option<u64> {
+    let mut bytes = [0; 8];
+    bytes.get_mut(..name.len())?.copy_from_slice(name);
+    name.iter().all(u8::is_ascii_graphic).then(|| u64::from_be_bytes(bytes))
+}
+
+/// A signed number that had this many bytes, from 1 to 8.
+pub(super) const fn sign_extended(number: u64, len: usize) -> i64 {
+    let unused = 64 - 8 * len;
+    (number << unused).cast_signed() >> unused
+}
+
 fn of_json(text: &[u8]) -> Value<'_> {
     match text {
         [b'{' | b'[', ..] => Value::Nested(Format::Json, text),
         [b'"', inner @ .., b'"'] => Value::Text(inner),
         b"true" => Value::Bool(true),
         b"false" => Value::Bool(false),
-        b"null" | [b'-', ..] => Value::Null,
+        b"null" => Value::Null,
+        [b'-', ..] => Value::Text(text.strip_suffix(b".0").unwrap_or(text))
+            .integer()
+            .map_or(Value::Text(text), Value::signed),
         _ => decimal(text.strip_suffix(b".0").unwrap_or(text))
             .map_or(Value::Text(text), Value::Number),
     }
@@ -303,8 +361,13 @@ fn of_msgpack(bytes: &[u8]) -> Value<'_> {
     match bytes[0] {
         marker if is_msgpack_container(marker) => Value::Nested(Format::Msgpack, bytes),
         marker @ (0xc2 | 0xc3) => Value::Bool(marker == 0xc3),
-        0xc0 | 0xe0..=0xff => Value::Null,
-        0x00..=0x7f | 0xcc..=0xd3 => values.uint().map_or(Value::Null, Value::Number),
+        0xc0 => Value::Null,
+        marker @ 0xe0..=0xff => Value::Negative(marker.cast_signed().into()),
+        0xd0..=0xd3 => {
+            let number = bytes[1..].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+            Value::signed(sign_extended(number, bytes.len() - 1))
+        }
+        0x00..=0x7f | 0xcc..=0xcf => values.uint().map_or(Value::Null, Value::Number),
         _ => Value::Text(values.bytes().unwrap_or(bytes)),
     }
 }

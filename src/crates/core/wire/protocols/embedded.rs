@@ -10,7 +10,7 @@
 //! direction has sent a frame, only frames follow.
 
 use super::raftpb;
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks};
 
@@ -141,6 +141,13 @@ impl Decoder for Embedded {
 
     fn lose(&mut self, way: Way) {
         self.next[way.index()] = Next::Frame;
+    }
+
+    fn classify(&mut self, _: Way, bytes: &[u8]) -> Unframed {
+        let is_line =
+            bytes.iter().position(|&b| b == b'\n').is_some_and(|at| at + 1 == bytes.len());
+        let is_known = [NODE, JOIN].iter().chain(&ANSWERS).any(|start| bytes.starts_with(start));
+        if is_line && is_known { Unframed::NoRaft } else { Unframed::Unknown }
     }
 
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {

@@ -9,7 +9,7 @@
 //!
 //! tikv omits zeros, etcd writes them: zero and absent mean the same.
 
-use super::protobuf::{Broken, Fields, Value};
+use super::protobuf::{Broken, Fields, Value, varint};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -110,6 +110,22 @@ pub(crate) fn read_front(bytes: &[u8], entries: &mut Vec<Entry>) -> Option<Read>
         message: Message { commit: None, granted: None, ..read.message },
         ..read
     })
+}
+
+/// Whether these bytes can hardly be anything but the first part of an entry of this length: its
+/// type, term and index, and the size of the data that fills the rest.
+pub(crate) fn begins_entry(bytes: &[u8], length: u64) -> bool {
+    let mut rest = bytes;
+    let mut field = |tag: u8| {
+        let (value, behind) = varint(rest.strip_prefix(&[tag])?).ok()?;
+        rest = behind;
+        Some(value)
+    };
+    let [Some(0..=2), Some(1..), Some(1..), Some(size)] = [0x08, 0x10, 0x18, 0x22].map(&mut field)
+    else {
+        return false;
+    };
+    size.checked_add((bytes.len() - rest.len()) as u64) == Some(length)
 }
 
 /// Reads an entry; also returns whether it has unknown fields.

@@ -8,6 +8,7 @@
 pub mod key_log;
 mod keys;
 
+use super::balance::NO_SECRET;
 use super::decoder::{Connection, Way};
 use super::stream::Piece;
 use keys::{Keys, Suite};
@@ -21,6 +22,9 @@ const RECORD_MAX: usize = (1 << 14) + 2_048;
 
 /// Limit of the records of a direction that wait for their secret, or belong to the handshake.
 const WAITING_MAX: usize = 24;
+
+/// The length of an encrypted alert of TLS 1.3.
+const ALERT_LEN: usize = 19;
 
 const CHANGE_CIPHER_SPEC: u8 = 20;
 const HANDSHAKE: u8 = 22;
@@ -96,6 +100,8 @@ pub trait Secrets: Send + Sync + std::fmt::Debug {
     fn find(&self, session: &Random, label: Label) -> Option<Secret>;
     /// The secrets of a session are not needed any more.
     fn forget(&self, session: &Random);
+    /// Erases the secrets of sessions that were not announced. It is called regularly.
+    fn discard_others(&self) {}
 }
 
 #[derive(Debug, Default)]
@@ -109,6 +115,10 @@ struct Direction {
     /// The encrypted records of the handshake that were passed over.
     skipped: usize,
     is_lost: bool,
+    /// Whether `pending` has a whole record.
+    is_waiting: bool,
+    /// Bytes of the handshake, and those around the plaintext in records.
+    overhead: u64,
 }
 
 /// Decrypts one connection.
@@ -118,6 +128,8 @@ pub(super) struct Decryptor {
     /// How many bytes may still come before the `ClientHello`.
     greeting: usize,
     is_whole: bool,
+    /// Whether the client has gone on after the handshake. Before that it accepts no data.
+    is_established: bool,
     client: Option<Way>,
     session: Option<Random>,
     /// The suite and the random bytes of the `ServerHello`.
@@ -140,6 +152,7 @@ impl Decryptor {
             secrets: Arc::clone(secrets),
             greeting: GREETING_MAX,
             is_whole: connection.whole,
+            is_established: false,
             client: None,
             session: None,
             server: None,
@@ -151,6 +164,19 @@ impl Decryptor {
     /// Bytes of memory that it uses.
     pub(super) fn memory(&self) -> usize {
         self.directions.iter().map(|direction| direction.pending.capacity()).sum()
+    }
+
+    /// The bytes of a direction that were not passed on, and hide no message.
+    pub(super) fn accounted(&self, way: Way) -> u64 {
+        let Direction { pending, is_waiting, overhead, .. } = &self.directions[way.index()];
+        overhead + if *is_waiting && self.is_established { 0 } else { pending.len() as u64 }
+    }
+
+    /// The directions in which records wait for their secret; the client's is first.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = Way> + use<> {
+        let client = self.client.unwrap_or(Way::There);
+        let waits = self.directions.each_ref().map(|it| it.is_waiting && !it.is_lost);
+        [client, client.other()].into_iter().filter(move |way| waits[way.index()])
     }
 
     /// Takes the next piece of a direction, and passes on the plaintext that it completes. What
@@ -178,10 +204,16 @@ impl Decryptor {
                 return plain(piece);
             };
             (self.client, bytes) = (Some(way), &bytes[start..]);
+            self.directions[way.index()].overhead += start as u64;
         }
         if self.directions[way.index()].is_lost {
             return plain(Piece::Gap(bytes.len() as u64));
         }
+        self.decrypt(way, bytes, plain);
+    }
+
+    /// Passes on the plaintext of the records that wait, and of those that these bytes complete.
+    pub(super) fn decrypt(&mut self, way: Way, bytes: &[u8], plain: &mut dyn FnMut(Piece<'_>)) {
         let mut pending = std::mem::take(&mut self.directions[way.index()].pending);
         pending.extend_from_slice(bytes);
         match self.records(way, &mut pending, plain) {
@@ -211,17 +243,23 @@ impl Decryptor {
             }
             let Some(body) = bytes[at + RECORD_HEADER..].get_mut(..len) else { break };
             at += RECORD_HEADER + len;
+            let is_1_3 = self.server.is_some_and(|(suite, _)| suite.is_1_3);
+            self.is_established |= header[0] == APPLICATION_DATA
+                && (!is_1_3 || (self.client == Some(way) && len > ALERT_LEN));
             match if waiting > 0 { Outcome::NoSecret } else { self.record(way, header, body) } {
-                Outcome::Plain([]) => done = at,
                 Outcome::Plain(bytes) => {
+                    self.directions[way.index()].overhead += (at - done - bytes.len()) as u64;
                     done = at;
-                    plain(Piece::Bytes { bytes, starts: true });
+                    if !bytes.is_empty() {
+                        plain(Piece::Bytes { bytes, starts: true });
+                    }
                 }
                 Outcome::NoSecret if waiting < WAITING_MAX => waiting += 1,
-                Outcome::NoSecret => return Err("TLS, and no node has given away its secrets"),
+                Outcome::NoSecret => return Err(NO_SECRET),
                 Outcome::Failed(why) => return Err(why),
             }
         }
+        self.directions[way.index()].is_waiting = waiting > 0;
         Ok(done)
     }
 
@@ -242,6 +280,10 @@ impl Decryptor {
         self.fetch_secrets(suite);
         let (is_client, randoms) =
             (self.client == Some(way), [server_random, self.session.unwrap_or_default()]);
+        // A response is understood only after its request.
+        if !is_client && self.waiting().next() == self.client {
+            return Outcome::NoSecret;
+        }
         let direction = &mut self.directions[way.index()];
         let Some(secret) = direction.secret else { return Outcome::NoSecret };
         let keys =

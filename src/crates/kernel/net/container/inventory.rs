@@ -63,6 +63,8 @@ pub struct Container {
     pub runtime: Runtime,
     /// Its service, if Compose has created it.
     pub service: Option<Service>,
+    /// Whether its runtime removes or replaces it when it ends, as after `--rm`.
+    pub is_removed_at_exit: bool,
 }
 
 impl Container {
@@ -176,11 +178,20 @@ fn describe(id: String, pid: u32) -> Option<Container> {
     // Docker mounts files from the container's directory, or from that of another container.
     let mounts = spec["mounts"].as_array().into_iter().flatten();
     let homes = mounts.filter_map(|mount| Path::new(mount["source"].as_str()?).parent()?.parent());
-    let mut homes = homes.filter(|home| home.ends_with("containers"));
-    let docker = homes.find_map(|home| json(&there(home).join(&id).join("config.v2.json")));
+    let homes = homes.filter(|home| home.ends_with("containers"));
+    let of_docker =
+        |file: &str| homes.clone().find_map(|home| json(&there(home).join(&id).join(file)));
+    let docker = of_docker("config.v2.json").unwrap_or_default();
+    let is_set = |key: &&str| {
+        spec["annotations"][*key].as_str().is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    };
+    let is_removed_at_exit = of_docker("hostconfig.json")
+        .is_some_and(|it| it["AutoRemove"] == true)
+        || docker["Config"]["Labels"]["com.docker.swarm.task.id"].is_string()
+        || ["io.podman.annotations.autoremove", "nerdctl/auto-remove"].iter().any(is_set);
     let podman = behind(&args, "-n").filter(|_| is_conmon);
-    let (name, runtime, service) = names(&spec, &docker.unwrap_or_default(), podman)?;
-    Some(Container { name, id, pid, owner, runtime, service })
+    let (name, runtime, service) = names(&spec, &docker, podman)?;
+    Some(Container { name, id, pid, owner, runtime, service, is_removed_at_exit })
 }
 
 fn names(

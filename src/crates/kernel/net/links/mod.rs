@@ -167,13 +167,14 @@ fn counter(snmp: &str, protocol: &str, name: &str) -> Option<u64> {
     columns.find(|(column, _)| *column == name)?.1.parse().ok()
 }
 
-/// Sets the loopback device of this thread's namespace up.
+/// Sets the loopback device of this thread's namespace up. Its MTU is a little lower than usual,
+/// because a queue copies at most 65,531 bytes of a packet.
 pub fn set_loopback_up() -> io::Result<()> {
     const RTM_NEWLINK: u16 = 16;
     // `struct ifinfomsg`: the index of that device is always 1, and so is the flag `IFF_UP`.
     let header = [0_u32, 1, 1, 1].map(u32::to_ne_bytes).concat();
-    netlink::exchange(NETLINK_ROUTE, vec![Message::new(RTM_NEWLINK, netlink::ACK, &header)])
-        .map(drop)
+    let up = Message::new(RTM_NEWLINK, netlink::ACK, &header);
+    netlink::exchange(NETLINK_ROUTE, vec![up.attr(IFLA_MTU, &65_520_u32.to_ne_bytes())]).map(drop)
 }
 
 fn all_links() -> io::Result<Vec<Reply>> {

@@ -18,6 +18,7 @@
 //! the node.
 
 mod answer;
+mod other_instances;
 mod procfs;
 
 pub use answer::{Connection, Found, NodeSet, Owner, State};
@@ -167,6 +168,11 @@ impl Owners {
         let mut connections: Vec<Connection> = connections.into_values().collect();
         connections.sort_by_key(|connection| (connection.a, connection.b));
         Ok(connections)
+    }
+
+    /// The node that held this end of a TCP connection at the last [`Owners::refresh`].
+    pub fn known_node(&mut self, local: Endpoint, remote: Endpoint) -> io::Result<Option<NodeId>> {
+        Ok(self.diag.connection(local, remote)?.and_then(|sock| self.remembered(&sock).node()))
     }
 
     /// The holder of the socket whose own end is `local` and whose other end is `remote`: for a

@@ -18,7 +18,7 @@ use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-pub use symbols::key_log_offset;
+pub use symbols::{Function, key_log_function};
 
 /// The number of sessions whose handshakes may be under way at once.
 const SLOTS: usize = 128;
@@ -38,7 +38,8 @@ const FD_CLOEXEC: u64 = 8;
 /// The program, and the memory that it shares with raftq.
 #[derive(Debug)]
 pub struct GoSecrets {
-    program: OwnedFd,
+    /// For arguments in registers, and on the stack.
+    programs: [OwnedFd; 2],
     memory: Shared,
     next: AtomicUsize,
 }
@@ -53,13 +54,15 @@ impl GoSecrets {
     /// Loads the program. Needs Linux 5.5, and `CAP_SYS_ADMIN` on the host.
     pub fn load() -> io::Result<Self> {
         let map = bpf::array(BYTES)?;
-        let program = bpf::load(PROG_TYPE_KPROBE, &program::assemble(&map))?;
-        Ok(Self { program, memory: Shared::map(&map, 0, BYTES, true)?, next: AtomicUsize::new(0) })
+        let load = |uses_stack| bpf::load(PROG_TYPE_KPROBE, &program::assemble(&map, uses_stack));
+        let programs = [load(false)?, load(true)?];
+        Ok(Self { programs, memory: Shared::map(&map, 0, BYTES, true)?, next: AtomicUsize::new(0) })
     }
 
-    /// Probes a process that runs this binary, or is about to. `offset` is from [`key_log_offset`].
+    /// Probes a process that runs this binary, or is about to.
     #[expect(unsafe_code, reason = "libc has no wrapper")]
-    pub fn probe(&self, pid: u32, binary: &Path, offset: u64) -> io::Result<Probe> {
+    pub fn probe(&self, pid: u32, binary: &Path, function: Function) -> io::Result<Probe> {
+        let (program, offset) = (&self.programs[usize::from(function.uses_stack)], function.offset);
         let kind = std::fs::read_to_string("/sys/bus/event_source/devices/uprobe/type")?;
         let kind = kind.trim().parse().map_err(io::Error::other)?;
         let path = CString::new(binary.as_os_str().as_bytes())?;
@@ -78,7 +81,7 @@ impl GoSecrets {
             )
         })?;
         // SAFETY: this request takes a descriptor, and no memory.
-        if unsafe { libc::ioctl(event.as_raw_fd(), SET_BPF, self.program.as_raw_fd()) } < 0 {
+        if unsafe { libc::ioctl(event.as_raw_fd(), SET_BPF, program.as_raw_fd()) } < 0 {
             return Err(io::Error::last_os_error());
         }
         Ok(Probe { _event: event })

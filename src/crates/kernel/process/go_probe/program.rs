@@ -23,6 +23,10 @@ const ARGUMENTS: [i16; 5] = [40, 88, 112, 64, 56];
 #[cfg(target_arch = "aarch64")]
 const ARGUMENTS: [i16; 5] = [8, 16, 24, 48, 56];
 
+/// The same for older releases: the offsets from the stack pointer, and its own in `pt_regs`.
+const ON_STACK: [i16; 5] = [16, 24, 32, 56, 64];
+const STACK_POINTER: i16 = if cfg!(target_arch = "aarch64") { 248 } else { 152 };
+
 const PROBE_READ_USER: i32 = 112;
 
 /// The registers that calls leave unchanged.
@@ -44,11 +48,19 @@ fn read(code: &mut Code, argument: i16, to: Address, end: &mut Label) {
     code.jump(UNLESS_EQUAL, 0, 0, end);
 }
 
-pub(super) fn assemble(map: &OwnedFd) -> Vec<u64> {
-    let [label, label_len, random, secret, secret_len] = ARGUMENTS;
+pub(super) fn assemble(map: &OwnedFd, uses_stack: bool) -> Vec<u64> {
+    let [label, label_len, random, secret, secret_len] =
+        if uses_stack { ON_STACK } else { ARGUMENTS };
     let (mut code, [mut end, mut has_slot, mut has_place]) =
         (Code::default(), <[Label; 3]>::default());
     code.copy(REGISTERS, 1);
+    if uses_stack {
+        // A copy of the arguments takes the place of the registers.
+        let copy = (STACK, -96);
+        code.apply(SET, 2, i32::from(secret_len) + 8);
+        read(&mut code, STACK_POINTER, copy, &mut end);
+        code.address(REGISTERS, copy);
+    }
     for (argument, offset) in [(random, -8), (label, -16)] {
         code.apply(SET, 2, 8);
         read(&mut code, argument, (STACK, offset), &mut end);

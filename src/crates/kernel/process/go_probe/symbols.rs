@@ -6,6 +6,8 @@
 //! table     for each function: its address after `text` u32 | its record after the table u32
 //! record    address u32 | its name after `names at` u32
 //! ```
+//!
+//! Go 1.16 and 1.17 have no `text`, and 64 bits for addresses and for the offsets of records.
 
 use object::read::elf::ElfFile64;
 use object::{Endianness, Object as _, ObjectSection as _, ObjectSegment as _, ReadCache};
@@ -15,56 +17,114 @@ use std::path::Path;
 
 const FUNCTION: &[u8] = b"crypto/tls.(*Config).writeKeyLog\0";
 
-/// The first bytes of the table: of Go 1.18 and 1.19, and of later releases.
-const MAGICS: [&[u8]; 2] = [b"\xf0\xff\xff\xff\0\0", b"\xf1\xff\xff\xff\0\0"];
+/// A table begins with a byte for its version, and these.
+const MAGIC: &[u8] = b"\xff\xff\xff\0\0";
 
 /// The sections that may have the table. In the last it is somewhere in the middle.
 const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
 
-/// The offset of `writeKeyLog` in a file. `None` if it is no binary of Go 1.18 or later that uses
-/// `crypto/tls`.
-pub fn key_log_offset(binary: &Path) -> io::Result<Option<u64>> {
+type Elf<'d> = ElfFile64<'d, Endianness, &'d ReadCache<File>>;
+
+/// `writeKeyLog` in a binary.
+#[derive(Clone, Copy, Debug)]
+pub struct Function {
+    /// Its offset in the file.
+    pub offset: u64,
+    /// Whether its arguments are on the stack, and not in registers.
+    pub(super) uses_stack: bool,
+}
+
+/// Finds `writeKeyLog` in a file. `None` if it is no binary of Go that uses `crypto/tls`. An error
+/// if the address is not certain, because a probe at a wrong one damages the process.
+pub fn key_log_function(binary: &Path) -> io::Result<Option<Function>> {
     let cache = ReadCache::new(File::open(binary)?);
-    let Ok(elf) = ElfFile64::<Endianness, _>::parse(&cache) else { return Ok(None) };
-    let is_go = elf.section_by_name(".go.buildinfo").is_some();
-    let Some(text) = elf.section_by_name(".text").filter(|_| is_go) else { return Ok(None) };
-    let mut sections = SECTIONS.iter().filter_map(|name| elf.section_by_name(name)?.data().ok());
-    let address = sections.find_map(|data| {
-        let starts =
-            memchr::memmem::find_iter(data, &MAGICS[0][1..]).filter_map(|at| at.checked_sub(1));
-        let mut tables = starts
-            .map(|at| &data[at..])
-            .filter(|it| MAGICS.iter().any(|magic| it.starts_with(magic)));
-        tables.find_map(|table| function(table, || start_of_text(&elf).unwrap_or(text.address())))
+    let Ok(elf) = Elf::parse(&cache) else { return Ok(None) };
+    let Some(info) = elf.section_by_name(".go.buildinfo") else { return Ok(None) };
+    let unknown = || io::Error::other("the tables of this Go binary are not understood");
+    let uses_stack = match release(&elf, info.address()).ok_or_else(unknown)? {
+        old @ ..16 => {
+            return Err(io::Error::other(format!(
+                "it is built with Go 1.{old}, and probes need 1.16"
+            )));
+        }
+        release => release == 16 || (release == 17 && cfg!(target_arch = "aarch64")),
+    };
+    let found = SECTIONS.iter().filter_map(|name| elf.section_by_name(name)).find_map(|section| {
+        let data = section.data().ok()?;
+        memchr::memmem::find_iter(data.get(1..)?, MAGIC)
+            .find_map(|at| Some((section.address().checked_add(at as u64)?, entry(&data[at..])?)))
     });
-    Ok(address.and_then(|address| {
-        elf.segments().find_map(|segment| {
-            let (start, len) = segment.file_range();
-            start.checked_add(address.checked_sub(segment.address()).filter(|at| *at < len)?)
-        })
-    }))
+    let Some((table, entry)) = found else { return Ok(None) };
+    let address = match entry {
+        Entry::AfterText(offset) => {
+            start_of_text(&elf, table).and_then(|it| it.checked_add(offset))
+        }
+        Entry::PointerAt(offset) => pointer(&elf, table.wrapping_add(offset)),
+    };
+    let offset = elf.segments().find_map(|segment| {
+        let (start, len) = segment.file_range();
+        start.checked_add(address?.checked_sub(segment.address()).filter(|at| *at < len)?)
+    });
+    Ok(Some(Function { offset: offset.ok_or_else(unknown)?, uses_stack }))
+}
+
+/// What a table says about the address of a function.
+enum Entry {
+    AfterText(u64),
+    /// The address is at this offset of the table.
+    PointerAt(u64),
+}
+
+fn entry(table: &[u8]) -> Option<Entry> {
+    let field = |i: usize| number(table, 8 + 8 * i, 8).filter(|_| table.get(7) == Some(&8));
+    let (width, names, start) = match table.first()? {
+        0xfa => (8, field(2)?, field(6)?),
+        0xf0 | 0xf1 => (4, field(3)?, field(7)?),
+        _ => return None,
+    };
+    let (names, functions) = (table.get(names..)?, table.get(start..)?);
+    let name =
+        |entry| names.get(number(functions.get(number(entry, width, width)?..)?, width, 4)?..);
+    let mut entries = functions.chunks_exact(2 * width).take(field(0)?);
+    let index = entries.position(|it| name(it).is_some_and(|name| name.starts_with(FUNCTION)))?;
+    let at = start + index * 2 * width;
+    Some(if width == 8 {
+        Entry::PointerAt(at as u64)
+    } else {
+        Entry::AfterText(number(table, at, 4)? as u64)
+    })
+}
+
+/// Where Go's code begins. With an external linker, code in C comes before it. Since Go 1.26 only
+/// the runtime's `moduledata` has the address, as its 23rd word.
+fn start_of_text(elf: &Elf<'_>, table: u64) -> Option<u64> {
+    pointer(elf, table.checked_add(3 * 8)?)
+        .or_else(|| pointer(elf, elf.section_by_name(".go.module")?.address().checked_add(22 * 8)?))
+}
+
+/// The second number of Go's version; 18 also for later ones, which have a flag in `info`.
+fn release(elf: &Elf<'_>, info: u64) -> Option<u8> {
+    if bytes(elf, info, 16)?[15] & 2 != 0 {
+        return Some(18);
+    }
+    let text = bytes(elf, pointer(elf, pointer(elf, info.checked_add(16)?)?)?, 6)?;
+    std::str::from_utf8(text.strip_prefix(b"go1.")?).ok()?.parse().ok()
+}
+
+/// The pointer at an address. In a PIE, lld writes 0 there, and has the value only in a relocation.
+fn pointer(elf: &Elf<'_>, address: u64) -> Option<u64> {
+    let value = match number(bytes(elf, address, 8)?, 0, 8)? {
+        0 => elf.dynamic_relocations()?.find(|(at, _)| *at == address)?.1.addend().cast_unsigned(),
+        value => value as u64,
+    };
+    (value != 0).then_some(value)
+}
+
+fn bytes<'d>(elf: &Elf<'d>, address: u64, len: u64) -> Option<&'d [u8]> {
+    let mut sections = elf.sections().filter(|it| address.wrapping_sub(it.address()) < it.size());
+    sections.find_map(|section| section.data_range(address, len).ok()?)
 }
 
 fn number(bytes: &[u8], at: usize, len: usize) -> Option<usize> {
     Some(bytes.get(at..)?.get(..len)?.iter().rfold(0, |sum, byte| sum << 8 | usize::from(*byte)))
-}
-
-/// The address of the function.
-fn function(table: &[u8], text: impl Fn() -> u64) -> Option<u64> {
-    let field = |i: usize| number(table, 8 + 8 * i, 8).filter(|_| table.get(7) == Some(&8));
-    let (names, functions) = (table.get(field(3)?..)?, table.get(field(7)?..)?);
-    let mut entries = functions.chunks_exact(8).take(field(0)?);
-    let is_it = |entry: &&[u8]| {
-        let name = number(entry, 4, 4).and_then(|record| number(functions, record + 4, 4));
-        name.and_then(|at| names.get(at..)).is_some_and(|name| name.starts_with(FUNCTION))
-    };
-    let offset = number(entries.find(is_it)?, 0, 4)? as u64;
-    Some(field(2)? as u64).filter(|own| *own != 0).unwrap_or_else(text).checked_add(offset)
-}
-
-/// Where Go's code begins, if the table does not say so. With an external linker, code in C comes
-/// before it. The runtime's `moduledata` has the address as its 23rd word.
-fn start_of_text<'d>(elf: &ElfFile64<'d, Endianness, &'d ReadCache<File>>) -> Option<u64> {
-    let module = elf.section_by_name(".go.module")?.data().ok()?;
-    Some(number(module, 22 * 8, 8)? as u64).filter(|address| *address != 0)
 }

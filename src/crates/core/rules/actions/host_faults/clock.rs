@@ -1,7 +1,7 @@
 //! `clock`: the node reads a wrong time.
 
 use super::{
-    Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
+    Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark, is_period, period,
     refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
@@ -135,11 +135,11 @@ impl Fault for Skew {
         Some(shown(self))
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.skew_clocks(context.rule, *self).map(|()| None)
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.skew_clocks(context.rule, *self).map(|()| None)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.heal_clocks(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.heal_clocks(context.rule)
     }
 }

@@ -1,7 +1,7 @@
 //! `command`: a program of the user as a fault.
 
 use super::{
-    Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark, is_period, period,
+    Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark, is_period, period,
 };
 use crate::rules::actions::{Grammar, WithoutValue, Written, is_short};
 use crate::rules::values::fields::Reader;
@@ -66,11 +66,11 @@ impl Fault for Script {
         Some(own.join(" ").trim().replace('\n', "; "))
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.run(context.rule, self)
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.run(context.rule, self)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.undo(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.undo(context.rule)
     }
 }

@@ -1,7 +1,7 @@
 //! `cpu`: the node gets a share of a CPU, or is frozen periodically.
 
 use super::{
-    Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, is_period,
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, is_period,
     period, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
@@ -90,15 +90,15 @@ impl Fault for Cpu {
         })
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
         let limit = match *self {
             Self::Share(share) => Limit::CpuShare(share),
             Self::Pauses(pause, every) => Limit::Freeze(pause, every),
         };
-        machine.limit(context.rule, limit).map(|()| None)
+        host.limit(context.rule, limit).map(|()| None)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.lift(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.lift(context.rule)
     }
 }

@@ -1,6 +1,8 @@
 //! `disk`: the node's disk is full, hangs, is slow or fails, or its files are damaged.
 
-use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
+use super::{
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, refuse,
+};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::values::Size;
 use crate::rules::values::fields::Reader;
@@ -278,19 +280,19 @@ impl Fault for DiskFault {
         })
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
         match self {
-            Self::Full => machine.limit(context.rule, Limit::DiskFull)?,
-            Self::Io(fault) => machine.disturb_io(context.rule, fault, context.seed)?,
+            Self::Full => host.limit(context.rule, Limit::DiskFull)?,
+            Self::Io(fault) => host.disturb_io(context.rule, fault, context.seed)?,
         }
         Ok(None)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
         if *self == Self::Full {
-            return machine.lift(context.rule);
+            return host.lift(context.rule);
         }
-        let hits = machine.heal_io(context.rule)?;
+        let hits = host.heal_io(context.rule)?;
         let done = (hits > 0).then(|| format!("operations affected: {hits}"));
         context.acted(done, "no operation of the disk matched")
     }
@@ -309,11 +311,11 @@ impl Fault for Damage {
         Some(damage_shown(self))
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        context.acted(machine.damage(self, context.seed)?, "no file with data matches")
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        context.acted(host.damage(self, context.seed)?, "no file with data matches")
     }
 
-    fn heal(&self, _: &mut dyn Machine, _: Context<'_>) -> Result<Remark> {
+    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Remark> {
         Ok(None)
     }
 }

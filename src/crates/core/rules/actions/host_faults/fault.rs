@@ -1,6 +1,6 @@
 //! What every fault of a host defines.
 
-use super::Machine;
+use super::NodeHost;
 use crate::time::Nanos;
 use raftq_common::{Error, Result};
 
@@ -30,10 +30,10 @@ pub trait Fault {
     }
 
     /// Begins it. An error makes the run undecided.
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark>;
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark>;
 
     /// Ends it, also after an injection that failed. Fails if it has not reached the node.
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark>;
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark>;
 }
 
 /// What raftq has to know about a fault. A new fault has to decide on each of these.

@@ -1,6 +1,6 @@
 //! `files`: the node may have only so many files open.
 
-use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark};
+use super::{Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use raftq_common::Result;
 use schemars::SchemaGenerator;
@@ -31,11 +31,11 @@ impl Fault for Files {
         Some(self.0.to_string())
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.limit(context.rule, Limit::Files(self.0)).map(|()| None)
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.limit(context.rule, Limit::Files(self.0)).map(|()| None)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.lift(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.lift(context.rule)
     }
 }

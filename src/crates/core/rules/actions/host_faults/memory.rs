@@ -1,6 +1,8 @@
 //! `memory`: the node may use only so many bytes.
 
-use super::{Context, Fault, HostFault, Impact, Limit, Machine, Needs, Properties, Remark, refuse};
+use super::{
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, refuse,
+};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::Size;
 use crate::rules::values::fields::Reader;
@@ -37,11 +39,11 @@ impl Fault for Memory {
         Some(format!("{:.1} MB", self.0 as f64 / 1e6))
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.limit(context.rule, Limit::Memory(self.0)).map(|()| None)
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.limit(context.rule, Limit::Memory(self.0)).map(|()| None)
     }
 
-    fn heal(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        machine.lift(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        host.lift(context.rule)
     }
 }

@@ -1,8 +1,8 @@
 //! Faults of a node's host: power, disk, clock and resources.
 //!
-//! Each is one file with its grammar, its description and what it does to a [`Machine`]. To add
+//! Each is one file with its grammar, its description and what it does to a [`NodeHost`]. To add
 //! one, implement [`Fault`] in a new file, and list it in `host_faults!` below. If it needs a new
-//! method of [`Machine`], implement that in `src/crates/host/helper.rs`.
+//! method of [`NodeHost`], implement that in `src/crates/host/helper.rs`.
 
 /// Defines the keys of a map, and a function for its schema. Each key has its type and its
 /// description for editors.
@@ -107,7 +107,7 @@ host_faults! {
 }
 
 /// What faults can do to the host of one node. The node's helper process implements it.
-pub trait Machine {
+pub trait NodeHost {
     /// Drops what was not synced to the disk, except for parts that `torn` chooses as a seed.
     fn lose_power(&mut self, torn: Option<u64>) -> Result<Remark>;
 

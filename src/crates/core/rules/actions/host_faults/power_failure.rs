@@ -1,6 +1,6 @@
 //! `power_failure`: a crash after which the node's disk has only what was synced.
 
-use super::{Context, Fault, HostFault, Impact, Machine, Needs, Properties, Remark};
+use super::{Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
@@ -42,15 +42,15 @@ impl Fault for PowerFailure {
         self.torn.then(|| "torn".into())
     }
 
-    fn inject(&self, machine: &mut dyn Machine, context: Context<'_>) -> Result<Remark> {
-        let remark = machine.lose_power(self.torn.then_some(context.seed))?;
-        let Some(why) = machine.why_no_layer()? else { return Ok(remark) };
+    fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+        let remark = host.lose_power(self.torn.then_some(context.seed))?;
+        let Some(why) = host.why_no_layer()? else { return Ok(remark) };
         let partly = "only the page cache was lost, no name or direct write";
         let torn = remark.map(|kept| kept + "; ").unwrap_or_default();
         context.acted(None, &format!("{torn}{partly}: {why}"))
     }
 
-    fn heal(&self, _: &mut dyn Machine, _: Context<'_>) -> Result<Remark> {
+    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Remark> {
         Ok(None)
     }
 }

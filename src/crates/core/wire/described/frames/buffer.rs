@@ -38,12 +38,30 @@ impl Buffer {
         }
     }
 
+    pub(super) fn remove_front(&mut self, len: usize) {
+        self.bytes.drain(..len);
+        if self.bytes.is_empty() {
+            self.clear();
+        }
+    }
+
     pub(super) fn clear(&mut self) {
         if self.bytes.capacity() > REUSED_MAX {
             *self = Self::default();
         }
         self.bytes.clear();
         self.is_cut = false;
+    }
+}
+
+impl std::io::Write for Buffer {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.push(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
     }
 }
 

@@ -139,7 +139,8 @@ impl<I: Interpreter> Grpc<I> {
 
     /// Reads the client's headers, and opens their stream if its path is read.
     fn open(&mut self, id: u32, shared: &mut Shared) -> Result<(), ()> {
-        let call = self.table.read(self.headers.bytes(), |path| self.interpreter.call(path));
+        let call =
+            self.table.read(self.headers.bytes(), |path| self.interpreter.call(path, shared));
         let call = call.and_then(|call| if self.headers.is_cut() { Err(()) } else { Ok(call) });
         self.headers.clear();
         let Some(call) = call?.filter(|_| id > self.last_stream) else { return Ok(()) };

@@ -112,7 +112,7 @@ impl<I: Interpreter> Http<I> {
         }
     }
 
-    fn head(&mut self, way: Way, head: &Head<'_>) -> Step {
+    fn head(&mut self, way: Way, head: &Head<'_>, shared: &mut Shared) -> Step {
         let (exchange, next) = match head.line {
             Ok((method, path)) => {
                 if self.next[way.other().index()] == Next::Lost || self.open.len() == OPEN_MAX {
@@ -121,7 +121,9 @@ impl<I: Interpreter> Http<I> {
                 }
                 self.is_pipelined |= !self.open.is_empty();
                 self.requests += 1;
-                let call = self.interpreter.call(path.split('?').next().unwrap_or(path).as_bytes());
+                let call = self
+                    .interpreter
+                    .call(path.split('?').next().unwrap_or(path).as_bytes(), shared);
                 let exchange = call.map(|call| (call, self.requests));
                 self.open.push_back((exchange, method == "HEAD"));
                 (exchange, head.next)
@@ -132,6 +134,9 @@ impl<I: Interpreter> Http<I> {
                 let (exchange, is_head) = self.open.pop_front().unwrap_or_default();
                 let is_empty = is_head || matches!(status, 204 | 304);
                 let is_certain = !(self.is_pipelined && self.had_gap);
+                if !is_certain && !is_empty {
+                    shared.unread("the request of a pipelined response is not known");
+                }
                 // Without a length, a body ends with the connection.
                 let next = head.next.unwrap_or(Next::Body(u64::MAX));
                 let is_wanted = is_certain && (200..300).contains(&status);
@@ -183,6 +188,9 @@ impl<I: Interpreter> Http<I> {
         let is_wanted = self.bodies[way.index()].exchange.is_some();
         let kept = match len {
             _ if !is_wanted => 0,
+            u64::MAX if !matches!(bytes.trim_ascii_start(), [] | [b'{' | b'[', ..]) => {
+                return Step::Lost("a body without a length that is not JSON");
+            }
             u64::MAX => Self::unbounded(bytes).unwrap_or((bytes.len() + 1).min(FRONT)),
             _ if to_usize(len) > KEPT_MAX => FRONT,
             _ => to_usize(len),
@@ -206,7 +214,8 @@ impl<I: Interpreter> Decoder for Http<I> {
         };
         let (next, taken) = match self.next[own] {
             Next::Head | Next::Lost => {
-                return Head::parse(bytes).map_or_else(|step| step, |head| self.head(way, &head));
+                return Head::parse(bytes)
+                    .map_or_else(|step| step, |head| self.head(way, &head, shared));
             }
             Next::Body(len) => return self.body(way, len, bytes, shared, emit),
             Next::ChunkSize => match httparse::parse_chunk_size(bytes) {

@@ -1,7 +1,7 @@
 //! Frames that begin with a header, which has the length of the rest.
 
 use super::{FRONT, Frame, Interpreter, TLS, is_tls};
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::described::path::{Context, Expression};
 use crate::wire::protocols::protobuf::{self, Broken};
 use raftq_common::number::to_usize;
@@ -135,6 +135,17 @@ impl<I: Interpreter> Decoder for Length<I> {
 
     fn lose(&mut self, way: Way) {
         self.is_open[way.index()] = true;
+    }
+
+    fn classify(&mut self, way: Way, mut bytes: &[u8]) -> Unframed {
+        let (layout, is_response) = self.layout(way);
+        while let Ok((header, whole)) = layout.measure(bytes)
+            && let Some((frame, rest)) = bytes.split_at_checked(whole)
+            && self.interpreter.is_other(&Frame { header, ..Frame::plain(way, is_response, frame) })
+        {
+            bytes = rest;
+        }
+        if bytes.is_empty() { Unframed::NoRaft } else { Unframed::Unknown }
     }
 
     fn regain(&mut self, way: Way, mut bytes: &[u8]) -> Option<usize> {

@@ -5,18 +5,28 @@
 //! length.rs       a header with a length
 //! http.rs         HTTP/1.1
 //! grpc.rs         gRPC over HTTP/2; hpack.rs: its compressed headers
+//! go_rpc.rs       Go's net/rpc; gob.rs: its values
+//! resp.rs         the protocol of Redis
+//! datagram.rs     UDP
+//! program.rs      what a decoder program finds
 //! compression.rs  compressed bodies; buffer.rs: bodies that arrive in pieces
 //! ```
 
 mod buffer;
 mod compression;
+mod datagram;
+mod go_rpc;
+mod gob;
 mod grpc;
 mod hpack;
 mod http;
 mod length;
+pub mod program;
+mod resp;
 mod stream;
 
 use super::value::Format;
+use crate::wire::balance::{TLS, is_tls};
 use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Way};
 pub(super) use length::Preamble;
 pub use length::{Layout, Layouts};
@@ -35,6 +45,16 @@ pub enum Framing {
     Http,
     /// The messages of gRPC.
     Grpc,
+    /// The arguments and results of Go's net/rpc.
+    GoRpc,
+    /// Values of gob, one after the other.
+    Gob,
+    /// Values in the protocol of Redis.
+    Resp,
+    /// The datagrams of UDP.
+    Udp,
+    /// What the program with these arguments finds.
+    Program(Vec<String>),
 }
 
 impl Framing {
@@ -49,6 +69,11 @@ impl Framing {
             Self::Length(layouts) => {
                 Box::new(length::Length::new(layouts, connection, interpreter))
             }
+            Self::GoRpc => Box::new(go_rpc::GoRpc::new(true, connection, interpreter)),
+            Self::Gob => Box::new(go_rpc::GoRpc::new(false, connection, interpreter)),
+            Self::Resp => Box::new(resp::Resp::new(connection, interpreter)),
+            Self::Udp => Box::new(datagram::Datagrams::new(connection, interpreter)),
+            Self::Program(_) => Box::new(program::ByProgram::new(None, connection, interpreter)),
             Self::Http => Box::new(http::Http::new(interpreter)),
             Self::Grpc => Box::new(grpc::Grpc::new(connection, interpreter)),
         }
@@ -78,7 +103,7 @@ pub struct Frame<'a> {
 
 impl<'a> Frame<'a> {
     /// A whole frame without a header or a path.
-    const fn plain(way: Way, is_response: bool, bytes: &'a [u8]) -> Self {
+    pub(super) const fn plain(way: Way, is_response: bool, bytes: &'a [u8]) -> Self {
         Self {
             way,
             is_response,
@@ -95,7 +120,7 @@ impl<'a> Frame<'a> {
 /// Gives the frames of one connection their meaning.
 pub trait Interpreter: Send + std::fmt::Debug {
     /// A number for a path of HTTP or gRPC; `None` if its frames are to be skipped.
-    fn call(&mut self, path: &[u8]) -> Option<usize>;
+    fn call(&mut self, path: &[u8], shared: &mut Shared) -> Option<usize>;
 
     /// Reads a frame. Returns how many bytes after it belong to it, although its length does not
     /// count them; `None` if its body is invalid.
@@ -104,12 +129,9 @@ pub trait Interpreter: Send + std::fmt::Debug {
     /// The same for bytes that may be no frame at all: nothing is reported, and the result is
     /// `None` unless they are certainly a message.
     fn recognize(&mut self, frame: &Frame<'_>) -> Option<u64>;
-}
 
-/// Whether bytes begin like a record of TLS.
-pub(crate) fn is_tls(bytes: &[u8]) -> bool {
-    matches!(bytes, [0x16 | 0x17, 3, 1..=3, ..])
+    /// Whether such bytes are a valid frame that is declared not to be Raft.
+    fn is_other(&mut self, _frame: &Frame<'_>) -> bool {
+        false
+    }
 }
-
-/// Why a direction cannot be read, if it is encrypted.
-const TLS: &str = "TLS";

@@ -2,7 +2,7 @@
 //! as JSON lines do.
 
 use super::{Frame, Interpreter, TLS, is_tls};
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::described::json::Scanner;
 use crate::wire::described::value::{Format, is_msgpack_container};
 use crate::wire::protocols::msgpack::{Stop, Values};
@@ -118,6 +118,17 @@ impl<I: Interpreter> Decoder for Stream<I> {
 
     fn lose(&mut self, way: Way) {
         self.progress[way.index()] = Progress::default();
+    }
+
+    fn classify(&mut self, way: Way, bytes: &[u8]) -> Unframed {
+        let mut rest = &bytes[self.space(bytes)..];
+        while rest.first().is_some_and(|first| self.begins_value(*first))
+            && let Ok(end) = Progress::default().end(self.format, rest)
+            && self.interpreter.is_other(&self.frame(way, &rest[..end]))
+        {
+            rest = &rest[end + self.space(&rest[end..])..];
+        }
+        if rest.is_empty() { Unframed::NoRaft } else { Unframed::Unknown }
     }
 
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {

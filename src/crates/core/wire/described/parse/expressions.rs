@@ -1,9 +1,9 @@
 //! Reads paths, expressions and conditions.
 
 use super::{At, Parser, Types};
-use crate::wire::described::path::{
-    Condition, Expression, Literal, OfRequest, Path, Root, Source, Step,
-};
+use crate::wire::described::path::{Condition, Expression, OfRequest, Path, Root, Source};
+use crate::wire::described::step::{Literal, Scalar, Step};
+use crate::wire::described::unread::Wanted;
 use crate::wire::described::value::Format;
 use raftq_common::text::shown;
 
@@ -91,9 +91,13 @@ impl<'v> Parser<'v> {
         let is_nested = of_value.take_if(|it| it == NOT_PROTOBUF).is_some();
         let mut is_protobuf = of_value.is_some()
             || (self.format == Format::Protobuf && root != Root::Header && !is_nested);
+        let (mut declared, mut scalar) = (Vec::new(), None);
         for word in words {
+            scalar = None;
             let inner = word.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
-            let step = if let Some(inner) = inner {
+            let step = if inner == Some("sint") {
+                Step::Scalar(Scalar::Zigzag, 0)
+            } else if let Some(inner) = inner {
                 let named = Format::WORDS.iter().find(|(own, _)| *own == inner).map(|it| it.1);
                 of_value = if named.is_some() { None } else { Some(self.find_type(inner, at)?) };
                 format = Some(named.unwrap_or(Format::Protobuf));
@@ -101,7 +105,11 @@ impl<'v> Parser<'v> {
                 Step::As(named.unwrap_or(Format::Protobuf))
             } else if word.contains('@') || format == Some(Format::Fixed) {
                 (format, of_value) = (Some(Format::Fixed), None);
-                offset(word).or_else(|| {
+                let signed = word.strip_prefix('i').and_then(|rest| offset(&format!("u{rest}")));
+                if let Some(Step::Number { len, .. }) = signed {
+                    scalar = Some(Step::Scalar(Scalar::Signed(len), 0));
+                }
+                signed.or_else(|| offset(word)).or_else(|| {
                     let hint =
                         "write a type and an offset, such as u8@0, u32be@4, u64le@8 or bytes16@0";
                     self.wrong(at, format!("`{}` is not a field; {hint}", shown(word)))
@@ -114,6 +122,12 @@ impl<'v> Parser<'v> {
                     .proto
                     .field(of_value.as_deref(), word)
                     .map_or_else(|why| self.wrong(at, why), Some)?;
+                let fields = self.proto.fields(of_value.as_deref());
+                scalar =
+                    fields.iter().find(|it| it.number == number).and_then(|it| it.scalar.clone());
+                if word.parse::<u64>().is_err() {
+                    declared.extend(fields.iter().map(|it| (steps.len(), it.number)));
+                }
                 of_value = inner;
                 Step::Key(Literal { text: Box::default(), number: Some(number) })
             } else {
@@ -122,7 +136,11 @@ impl<'v> Parser<'v> {
             steps.push(step);
         }
         let is_nested = self.format == Format::Protobuf && !is_protobuf;
-        Some((Path { root, steps }, of_value.or(is_nested.then(|| NOT_PROTOBUF.to_owned()))))
+        // A field that selects a kind is there or not, whatever its default.
+        steps
+            .extend(scalar.filter(|_| at.path.iter().nth_back(1).is_none_or(|it| it != "present")));
+        let probe = self.note_path(text, at, (root, &steps), &declared, of_value.as_deref());
+        Some((Path { root, steps, probe }, of_value.or(is_nested.then(|| NOT_PROTOBUF.to_owned()))))
     }
 
     /// A value to compare with. `of_value` may be an enum of protobuf.
@@ -137,7 +155,11 @@ impl<'v> Parser<'v> {
             self.proto.constant(of_value, text).map_or_else(|why| self.wrong(at, why), Some)?;
         // Protobuf and fixed layouts write true as 1.
         let flag = ["false", "true"].iter().position(|it| *it == text).map(|it| it as u64);
-        Some(Literal { text: text.as_bytes().into(), number: named.or(number(text)).or(flag) })
+        let negative = text.parse().ok().map(i64::cast_unsigned);
+        Some(Literal {
+            text: text.as_bytes().into(),
+            number: named.or(number(text)).or(negative).or(flag),
+        })
     }
 
     pub(super) fn expression(
@@ -163,17 +185,23 @@ impl<'v> Parser<'v> {
             paths.push(path);
             of_value = own;
         }
+        // One of several paths is enough.
+        let shared = paths.first().and_then(|first| first.probe.clone());
+        for path in &mut paths {
+            path.probe.clone_from(&shared);
+        }
         let mut expression =
             Expression::of(of_request.map_or(Source::Paths(paths), |it| Source::Request(it.1)));
         let mut number = |key| at.get(key).and_then(|it| self.number(&it, u32::MAX.into()));
-        expression.default = number("default");
         expression.times = number("times").unwrap_or(1);
         expression.align = number("align").unwrap_or(1).max(1);
-        if let Some(add) = at.get("add") {
-            let number = self.text(&add)?.parse().ok();
-            expression.add =
-                number.or_else(|| self.wrong(&add, "write a whole number, such as -1"))?;
-        }
+        let [default, add] = ["default", "add"].map(|key| {
+            let at = at.get(key)?;
+            let text = self.text(&at)?;
+            let signed = text.parse().ok().or_else(|| self::number(text)?.try_into().ok());
+            signed.or_else(|| self.wrong(&at, "write a whole number, such as -1"))
+        });
+        (expression.default, expression.add) = (default, add.unwrap_or(0));
         Some((expression, of_value))
     }
 
@@ -206,12 +234,25 @@ impl<'v> Parser<'v> {
         if at.value.is_object() {
             self.keys(at, &[&ARITHMETIC, &["is", "same_as", "bits", "not"]]);
         }
-        let (field, of_value) = self.operand(at, root, types)?;
+        let text = |at: At<'v>| at.value.as_str().map(str::to_owned);
+        let compared = at.get("is").map(|it| it.items()).unwrap_or_default();
+        self.claims.compared =
+            (compared.into_iter().filter_map(text).collect(), at.get("default").and_then(text));
+        let operand = self.operand(at, root, types);
+        self.claims.compared = Default::default();
+        let (field, of_value) = operand?;
         Some(match (at.get("is"), at.get("same_as"), at.get("bits")) {
             (None, None, None) => Condition::Set(field),
             (Some(values), None, None) => {
+                let is_only = values.items().len() == 1;
+                let wanted =
+                    if is_only { self.wanted(&values.path, false) } else { Wanted::RareFlag };
                 let literal = |one: &At<'v>| {
-                    self.text(one).and_then(|it| self.literal(it, one, of_value.as_deref()))
+                    let text = self.text(one)?;
+                    Some((
+                        self.literal(text, one, of_value.as_deref())?,
+                        self.probe(text, one, wanted),
+                    ))
                 };
                 Condition::OneOf(field, values.items().iter().map(literal).collect::<Option<_>>()?)
             }

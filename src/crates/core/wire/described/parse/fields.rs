@@ -1,15 +1,30 @@
 //! Reads the fields of one kind of message.
 
-use super::{At, Outer, Parser, Types};
+use super::{At, Outer, Parser, Types, claims};
 use crate::wire::described::mapping::{Entries, Field, Mapping};
 use crate::wire::described::path::{OfRequest, Root, Source};
 use crate::wire::message::Kind;
 use raftq_common::text::shown;
 
-/// The fields of a message. `last` is another word for `previous`.
-pub(super) const KEYS: [&str; 14] = [
-    "term", "from", "to", "group", "previous", "last", "entries", "commit", "index", "granted",
-    "pre_vote", "read", "when", "trailer",
+/// The fields of a message. `last` is another word for `previous`, and `index` for
+/// `match_index`.
+pub(super) const KEYS: [&str; 16] = [
+    "term",
+    "from",
+    "to",
+    "group",
+    "previous",
+    "last",
+    "entries",
+    "commit",
+    "index",
+    "granted",
+    "pre_vote",
+    "read",
+    "when",
+    "trailer",
+    "match_index",
+    "last_index",
 ];
 
 const ENTRY_KEYS: [&str; 7] = ["each", "size", "count", "term", "index", "hash", "trailer"];
@@ -28,10 +43,12 @@ impl<'v> Layers<'v> {
         self.maps.iter().find_map(|(map, root)| Some((map.get(key)?, *root)))
     }
 
-    /// What is reported if a message has no such field.
-    fn missing(&self, name: &str, at: &At<'_>) -> String {
+    /// A field, with what is reported if a message does not have it.
+    fn field<T>(&self, how: T, name: &str, at: &At<'_>) -> Field<T> {
         let written = at.value.as_str().map_or_else(|| at.value.to_string(), str::to_owned);
-        format!("{} has no usable `{name}` at `{}`", self.kind.word(), shown(&written))
+        let missing =
+            format!("{} has no usable `{name}` at `{}`", self.kind.word(), shown(&written));
+        Field { how, missing, affects: claims::affected(&at.path) }
     }
 }
 
@@ -75,7 +92,11 @@ impl<'v> Parser<'v> {
         if let Some(name) = named.find_map(|(map, _)| map.get("type")) {
             layers.types[Root::Message.index()] = self.message_type(&name);
         }
+        let first = self.claims.reads.len();
+        self.claims.kind = Some(kind);
         let mapping = self.fields(&layers);
+        self.close_paths(first);
+        self.claims.kind = None;
         let needs_term = kind.is_leaders() && kind != Kind::TimeoutNow || kind == Kind::VoteRequest;
         if needs_term && layers.get("term").is_none() {
             let word = kind.word();
@@ -101,12 +122,17 @@ impl<'v> Parser<'v> {
         let [when, pre_vote, read, granted] =
             ["when", "pre_vote", "read", "granted"].map(&mut condition);
         let granted = granted.zip(layers.get("granted")).filter(|_| kind.is_response());
-        let granted =
-            granted.map(|(how, (at, _))| Field { how, missing: layers.missing("granted", &at) });
+        let granted = granted.map(|(how, (at, _))| layers.field(how, "granted", &at));
         let mut field =
             |key| layers.get(key).and_then(|(at, root)| self.field(key, &at, root, layers));
         let [group, term, from, to, index, commit] =
             ["group", "term", "from", "to", "index", "commit"].map(&mut field);
+        let (matched, last) = (field("match_index").or(index), field("last_index"));
+        if *kind == Kind::AppendResponse {
+            self.found.has_last_index |= last.is_some();
+            self.found.has_match_index |= last.is_none() && matched.is_some();
+        }
+        let index = last.or(matched);
         let previous =
             layers.get("previous").or_else(|| layers.get("last")).and_then(|(at, root)| {
                 self.keys(&at, &[&["index", "term"]])?;
@@ -159,7 +185,7 @@ impl<'v> Parser<'v> {
                 return self.wrong(at, "only `group` can be `request.group`");
             }
         }
-        Some(Field { how, missing: layers.missing(name, at) })
+        Some(layers.field(how, name, at))
     }
 
     fn entries(&mut self, at: &At<'v>, root: Root, layers: &Layers<'v>) -> Option<Entries> {
@@ -181,9 +207,12 @@ impl<'v> Parser<'v> {
                 .and_then(|it| self.field(&format!("entries.{key}"), &it, Root::Entry, &inner))
         });
         let hashed = at.get("hash").map(|it| it.items()).unwrap_or_default();
-        let hash =
-            hashed.iter().filter_map(|it| Some(self.path(it, Root::Entry, types)?.0)).collect();
-        let each = Field { how, missing: layers.missing("entries", &each) };
+        let with_shape = |at: &At<'v>| {
+            let (path, of_value) = self.path(at, Root::Entry, types)?;
+            Some((path, self.proto.shape(of_value.as_deref())))
+        };
+        let hash = hashed.iter().filter_map(with_shape).collect();
+        let each = layers.field(how, "entries", &each);
         Some(Entries { each, size, count, term, index, hash, trailer })
     }
 }

@@ -1,9 +1,10 @@
-//! Reads `framing` and `body`.
+//! Reads `framing`, `decoder` and `body`.
 
 use super::{At, Parser, Types};
 use crate::wire::described::frames::{Framing, Layout, Layouts, Preamble};
 use crate::wire::described::mapping::{Part, PartSize};
-use crate::wire::described::path::{Expression, PARTS_MAX, Root, Source, Step};
+use crate::wire::described::path::{Expression, PARTS_MAX, Root, Source};
+use crate::wire::described::step::Step;
 use crate::wire::described::value::Format;
 use raftq_common::number::to_usize;
 
@@ -12,44 +13,77 @@ const LAYOUT_KEYS: [&str; 4] = ["header", "length", "magic", "preamble"];
 /// Limit of a header, in bytes.
 const HEADER_MAX: u64 = 4_096;
 
+/// The bodies that a framing has.
 #[derive(Clone, Copy)]
-enum Word {
-    Stream(Option<Format>),
-    Http,
-    Grpc,
+enum Bodies {
+    Only(Format),
+    Usually(Format),
+    Any,
 }
 
-const WORDS: [(&str, Word); 5] = [
-    ("json-lines", Word::Stream(Some(Format::Json))),
-    ("json-stream", Word::Stream(Some(Format::Json))),
-    ("msgpack-stream", Word::Stream(Some(Format::Msgpack))),
-    ("http", Word::Http),
-    ("grpc", Word::Grpc),
+type Word = (fn() -> Framing, Bodies);
+
+/// Values of gob and RESP are converted to msgpack.
+const WORDS: [(&str, Word); 9] = [
+    ("json-lines", (|| Framing::Stream(Format::Json), Bodies::Only(Format::Json))),
+    ("json-stream", (|| Framing::Stream(Format::Json), Bodies::Only(Format::Json))),
+    ("msgpack-stream", (|| Framing::Stream(Format::Msgpack), Bodies::Only(Format::Msgpack))),
+    ("http", (|| Framing::Http, Bodies::Any)),
+    ("grpc", (|| Framing::Grpc, Bodies::Usually(Format::Protobuf))),
+    ("go-rpc", (|| Framing::GoRpc, Bodies::Only(Format::Msgpack))),
+    ("gob-stream", (|| Framing::Gob, Bodies::Only(Format::Msgpack))),
+    ("resp", (|| Framing::Resp, Bodies::Only(Format::Msgpack))),
+    ("udp", (|| Framing::Udp, Bodies::Usually(Format::Json))),
 ];
 
+/// Lets the paths in `decoder` that begin with `./` or `{{ folder }}/` start at this directory.
+pub fn locate_decoder(description: &mut serde_json::Value, directory: &std::path::Path) {
+    let words = match description.get_mut("decoder") {
+        Some(serde_json::Value::Array(all)) => all.as_mut_slice(),
+        Some(one) => std::slice::from_mut(one),
+        None => return,
+    };
+    for word in words {
+        let starts = ["./", "{{ folder }}/", "{{folder}}/"];
+        if let Some(name) = starts.iter().find_map(|start| word.as_str()?.strip_prefix(start))
+            && let Ok(path) = std::path::absolute(directory.join(name))
+        {
+            *word = path.to_string_lossy().into();
+        }
+    }
+}
+
 impl<'v> Parser<'v> {
+    fn program(&mut self, at: &At<'v>) -> Option<Framing> {
+        let framing = self.top.get("framing").filter(|it| it.value != "udp");
+        if let Some(other) = framing.or_else(|| self.top.get("body")) {
+            return self.wrong(&other, "`decoder` finds the frames, and prints JSON; remove this");
+        }
+        let words: Option<Vec<_>> =
+            at.items().iter().map(|it| self.text(it).map(str::to_owned)).collect();
+        let words = words.filter(|all| !all.is_empty()).map(Framing::Program);
+        words
+            .or_else(|| self.wrong(at, "write a program and its arguments: [python3, ./decode.py]"))
+    }
+
     pub(super) fn framing(&mut self) -> Option<(Framing, Vec<Part>)> {
         let top = self.top.clone();
+        if let Some(decoder) = top.get("decoder") {
+            return Some((self.program(&decoder)?, Vec::new()));
+        }
         let at = self.required(&top, "framing", "json-lines")?;
         let word = if at.value.is_object() { None } else { Some(self.word(&at, &WORDS)?) };
-        let usual = match word {
-            Some(Word::Stream(format)) => format,
-            Some(Word::Grpc) => Some(Format::Protobuf),
-            Some(Word::Http) | None => None,
-        };
-        self.format = match (top.get("body"), usual) {
-            (None, Some(usual)) => usual,
+        self.format = match (top.get("body"), word) {
+            (None, Some((_, Bodies::Only(usual) | Bodies::Usually(usual)))) => usual,
             _ => {
                 self.required(&top, "body", "json").and_then(|it| self.word(&it, &Format::WORDS))?
             }
         };
         let framing = match word {
-            Some(Word::Stream(format)) if format != Some(self.format) => {
+            Some((_, Bodies::Only(format))) if format != self.format => {
                 return self.wrong(&at, "this framing has another format than `body`");
             }
-            Some(Word::Stream(_)) => Framing::Stream(self.format),
-            Some(Word::Http) => Framing::Http,
-            Some(Word::Grpc) => Framing::Grpc,
+            Some((framing, _)) => framing(),
             None => {
                 let requests = self.layout(&at, &["responses", "parts"]);
                 let responses = at.get("responses").and_then(|it| self.layout(&it, &[]));

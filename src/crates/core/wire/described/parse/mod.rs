@@ -5,9 +5,11 @@
 //! scopes.rs       `calls`, batches and kinds
 //! fields.rs       the fields of a kind of message
 //! expressions.rs  paths, expressions and conditions
-//! proto.rs        the names in `.proto` files
+//! claims.rs       what has to be found in messages
+//! proto.rs        the names and types in `.proto` files
 //! ```
 
+mod claims;
 mod expressions;
 mod fields;
 mod framing;
@@ -19,17 +21,30 @@ use super::frames::Framing;
 use super::path::Root;
 use super::value::Format;
 use crate::wire::message::Kind;
-use crate::wire::protocol::{Invariants, Quirks};
+use crate::wire::{Invariants, Quirks};
 use crate::yaml::diagnostic::nearest;
 use crate::yaml::document::{self, Node};
-pub use proto::inline_proto_files;
+pub use framing::locate_decoder;
+pub use proto::{inline_proto_files, parsable_proto};
 use raftq_common::text::shown;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 9] =
-    ["name", "framing", "body", "proto", "calls", "all", "invariants", "request", "response"];
+const KEYS: [&str; 12] = [
+    "decoder",
+    "name",
+    "framing",
+    "body",
+    "proto",
+    "calls",
+    "all",
+    "invariants",
+    "request",
+    "response",
+    "optional",
+    "other_connections",
+];
 
 /// Something that is wrong in a description.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +118,7 @@ struct Parser<'v> {
     /// Whether the framing pairs requests and responses.
     has_exchanges: bool,
     found: Found,
+    claims: claims::Claims,
     mistakes: BTreeSet<Mistake>,
 }
 
@@ -116,6 +132,9 @@ struct Found {
     has_anonymous_leader: bool,
     has_granted_vote: bool,
     has_hash: bool,
+    has_order: bool,
+    has_last_index: bool,
+    has_match_index: bool,
     has_timeout_now_term: bool,
 }
 
@@ -209,6 +228,7 @@ fn parse<T>(value: &Value, read: fn(&mut Parser<'_>) -> Option<T>) -> Result<T, 
         parts: Vec::new(),
         has_exchanges: false,
         found: Found::default(),
+        claims: claims::Claims::default(),
         mistakes: BTreeSet::new(),
     };
     let description = read(&mut parser).filter(|_| parser.mistakes.is_empty());
@@ -229,19 +249,30 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
         );
     }
     let (framing, parts) = parser.framing()?;
-    parser.has_exchanges = matches!(framing, Framing::Http | Framing::Grpc);
+    parser.has_exchanges = matches!(framing, Framing::Http | Framing::Grpc | Framing::GoRpc);
     parser.proto_files();
     let calls = parser.calls();
+    if parser.mistakes.is_empty() {
+        parser.check_optional();
+    }
     let leads = [Kind::Append, Kind::Heartbeat].iter().any(|it| parser.found.kinds.contains(it));
     if !leads && parser.mistakes.is_empty() {
         let why = "no message is `append_entries` or `heartbeat`, so that no leader can be seen; \
                    add `kind`, or `calls`";
         parser.wrong::<()>(&top, why);
     }
+    let flags = [("true", true), ("false", false)];
+    let others = top.get("other_connections").and_then(|it| parser.word(&it, &flags));
     let quirks = Quirks {
         unchecked: parser.unchecked(),
         is_described: true,
-        needs_first_bytes: matches!(framing, Framing::Grpc),
+        has_other_connections: others == Some(true),
+        hashes_show_order: true,
+        has_last_index: parser.found.has_last_index && !parser.found.has_match_index,
+        needs_first_bytes: matches!(framing, Framing::Grpc | Framing::GoRpc | Framing::Gob)
+            || parser.found.has_order,
+        has_datagrams: top.value["framing"] == "udp",
+        has_program: matches!(framing, Framing::Program(_)),
         named_groups: parser.found.has_group,
         members_are_nodes: parser.found.has_anonymous_leader,
         timeout_now_has_no_term: !parser.found.has_timeout_now_term,
@@ -254,7 +285,9 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
         format,
         parts,
         calls,
+        schema: parser.proto.schema(),
         has_pre_vote_flag,
+        has_order: parser.found.has_order,
         quirks,
     })
 }

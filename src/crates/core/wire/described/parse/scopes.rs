@@ -1,5 +1,6 @@
 //! Reads where the messages of a frame are, and how their kinds are found.
 
+use super::proto::NEEDS_TYPE;
 use super::{At, Outer, Parser, Types, fields};
 use crate::wire::described::mapping::{Call, Case, Scope, Target};
 use crate::wire::described::path::Root;
@@ -17,27 +18,49 @@ impl<'v> Parser<'v> {
         let top = self.top.clone();
         let Some(calls) = top.get("calls") else { return vec![self.call("*", &top)] };
         if !self.has_exchanges || calls.entries().is_empty() {
-            let why =
-                "`calls` is a map of the paths of `http` or `grpc`; other framings need `kind`";
+            let why = "`calls` is a map of the paths of `http`, `grpc` or `go-rpc`; other framings \
+                 need `kind`";
             return self.wrong(&calls, why).unwrap_or_default();
         }
         let mut all = Vec::new();
         for (name, call) in calls.entries() {
             // The method may be written before the path.
             let path = name.rsplit(' ').next().unwrap_or(name);
-            if !path.starts_with('/') {
+            if !path.starts_with('/') && top.value["framing"] != "go-rpc" {
                 self.wrong::<()>(&call, "a path begins with `/`");
             }
             if call.value.is_object() {
                 self.keys(&call, &[&KEYS, &fields::KEYS, &["request", "response", "answer"]]);
             }
+            let earlier = self.mistakes.clone();
             all.push(self.call(path, &call));
+            // Without its method a call has no types, so that each name would be a mistake.
+            let has_type = top.get("type").or_else(|| call.get("type")).is_some();
+            let has_names =
+                self.mistakes.difference(&earlier).any(|it| it.why.contains(NEEDS_TYPE));
+            if let Some(why) = self.proto.unknown_method(path).filter(|_| has_names && !has_type) {
+                self.mistakes = earlier;
+                self.wrong::<()>(&call, why);
+            }
         }
         all.sort_by_key(|call| (call.is_prefix, std::cmp::Reverse(call.path.len())));
         all
     }
 
     fn call(&mut self, path: &str, at: &At<'v>) -> Call {
+        let is_other = at.value == "other";
+        let (requests, responses) =
+            if is_other { Default::default() } else { self.directions(path, at) };
+        let kind =
+            requests.first().filter(|it| it.cases.len() == 1).and_then(|it| it.cases[0].1.kind());
+        let probe =
+            if is_other || at.path.is_empty() { None } else { self.selection(path, at, kind) };
+        let (path, is_prefix) = path.strip_suffix('*').map_or((path, false), |start| (start, true));
+        Call { path: path.as_bytes().into(), is_prefix, is_other, probe, requests, responses }
+    }
+
+    /// The scopes of a call's requests and responses.
+    fn directions(&mut self, path: &str, at: &At<'v>) -> (Vec<Scope>, Vec<Scope>) {
         let is_top = at.path.is_empty();
         let outer: Vec<At<'v>> =
             [Some(at.clone()), (!is_top).then(|| self.top.clone())].into_iter().flatten().collect();
@@ -60,25 +83,32 @@ impl<'v> Parser<'v> {
             own if own.is_some() || is_top => scopes(own, &outer[outer.len() - 1..], &response),
             _ => self.usual_response(&requests, response.as_deref()).into_iter().collect(),
         };
-        let (path, is_prefix) = path.strip_suffix('*').map_or((path, false), |start| (start, true));
-        Call { path: path.as_bytes().into(), is_prefix, requests, responses }
+        (requests, responses)
     }
 
     /// The response of a call that has one kind of request, if the description has a section for
     /// it.
     fn usual_response(&mut self, requests: &[Scope], body: Option<&str>) -> Option<Scope> {
         let [Scope { cases, each, .. }] = requests else { return None };
-        let [(_, Target::Message(request))] = &cases[..] else { return None };
+        let [(_, Target::Message(request), _)] = &cases[..] else { return None };
         let kind = request.kind.response().filter(|_| each.is_empty())?;
         let section = self.section(kind)?;
         let mut types = Types::default();
         for root in [Root::Body, Root::Item, Root::Message] {
             types[root.index()] = body.map(str::to_owned);
         }
+        (self.claims.has_items, self.claims.has_message) = (false, false);
         let outer = Outer { layers: Vec::new(), types, is_paired: true };
         let target = Target::Message(Box::new(self.mapping(kind, None, &section, &outer)));
-        let cases = vec![(Case::Otherwise { is_named: true }, target)];
-        Some(Scope { each: Vec::new(), message: None, id: None, selector: None, cases })
+        let cases = vec![(Case::Otherwise { is_named: true }, target, None)];
+        Some(Scope {
+            each: Vec::new(),
+            message: None,
+            id: None,
+            is_in_order: false,
+            selector: None,
+            cases,
+        })
     }
 
     fn scope(&mut self, layers: Vec<At<'v>>, body: Option<String>) -> Option<Scope> {
@@ -87,6 +117,8 @@ impl<'v> Parser<'v> {
         let mut of_item = outer.get("type").map_or(body, |name| self.message_type(&name));
         outer.types[Root::Body.index()].clone_from(&of_item);
         let mut each = Vec::new();
+        self.claims.has_items = false;
+        self.claims.has_message = outer.get("message").is_some();
         for level in outer.get("each").map(|it| it.items()).unwrap_or_default() {
             outer.types[Root::Item.index()] = of_item;
             let (path, inner) = self.path(&level, Root::Item, &outer.types)?;
@@ -94,6 +126,7 @@ impl<'v> Parser<'v> {
                 return self.wrong(&level, "batches are nested at most four deep");
             }
             each.push(path);
+            self.claims.has_items = true;
             of_item = inner;
         }
         outer.types[Root::Item.index()].clone_from(&of_item);
@@ -104,8 +137,11 @@ impl<'v> Parser<'v> {
             None => (None, of_item),
         };
         outer.types[Root::Message.index()] = of_message;
-        let id = outer.get("id").and_then(|id| self.expression(&id, Root::Message, &outer.types));
-        outer.is_paired |= id.is_some();
+        let is_in_order = outer.get("id").is_some_and(|id| id.value == "$order");
+        self.found.has_order |= is_in_order;
+        let id = outer.get("id").filter(|_| !is_in_order);
+        let id = id.and_then(|id| self.expression(&id, Root::Message, &outer.types));
+        outer.is_paired |= id.is_some() || is_in_order;
         // A scope that is one word is a kind.
         let kind = if first.value.is_string() { Some(first.clone()) } else { outer.get("kind") };
         let kind = kind.or_else(|| {
@@ -114,13 +150,24 @@ impl<'v> Parser<'v> {
                 "it needs `kind`, such as `kind: { field: type, values: { Vote: vote_request } }`",
             )
         })?;
-        let mut scope =
-            Scope { each, message, id: id.map(|it| it.0), selector: None, cases: Vec::new() };
+        let mut scope = Scope {
+            each,
+            message,
+            id: id.map(|it| it.0),
+            is_in_order,
+            selector: None,
+            cases: Vec::new(),
+        };
         if kind.value.is_string() {
-            scope.cases.push((Case::Otherwise { is_named: true }, self.target(&kind, &outer)?));
+            scope.cases.push((
+                Case::Otherwise { is_named: true },
+                self.target(&kind, &outer)?,
+                None,
+            ));
         } else {
             self.cases(&kind, &mut outer, &mut scope)?;
         }
+        self.close_paths(0);
         Some(scope)
     }
 
@@ -142,6 +189,7 @@ impl<'v> Parser<'v> {
                 "write a map of up to 256 values, such as `{ Vote: vote_request }`",
             );
         }
+        self.claims.has_message |= scope.selector.is_none();
         for (key, kind) in values.entries() {
             let case = if scope.selector.is_some() {
                 self.literal(key, &kind, of_field.as_deref()).map(Case::Value)
@@ -151,7 +199,10 @@ impl<'v> Parser<'v> {
                     Case::Present(path)
                 })
             };
-            scope.cases.extend(case.zip(self.target(&kind, outer)));
+            if let Some((case, target)) = case.zip(self.target(&kind, outer)) {
+                let probe = self.selection(key, &values, target.kind());
+                scope.cases.push((case, target, probe));
+            }
             outer.types[Root::Message.index()].clone_from(&whole);
         }
         let otherwise = at.get("otherwise");
@@ -161,7 +212,7 @@ impl<'v> Parser<'v> {
             None if scope.selector.is_none() => Target::Response(Vec::new()),
             None => Target::Message(Box::new(self.mapping(Kind::Other, None, at, outer))),
         };
-        scope.cases.push((Case::Otherwise { is_named: otherwise.is_some() }, target));
+        scope.cases.push((Case::Otherwise { is_named: otherwise.is_some() }, target, None));
         Some(())
     }
 

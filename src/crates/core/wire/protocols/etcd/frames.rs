@@ -284,6 +284,7 @@ pub(super) fn are_certain(body: Body, data: &[u8], to_end: bool, entries: &mut V
                 certain |= body == Body::Messages && to_end && len == data.len();
                 rest = &rest[len..];
             }
+            Frame::Begun => return true,
             Frame::Open => break,
             Frame::No => return false,
         }
@@ -291,9 +292,20 @@ pub(super) fn are_certain(body: Body, data: &[u8], to_end: bool, entries: &mut V
     certain
 }
 
+/// Whether the data of a chunk has only keep-alives, and appends without a term or an entry.
+pub(super) fn are_idle(mut data: &[u8], entries: &mut Vec<Entry>) -> bool {
+    while !data.is_empty() {
+        let Frame::Alive(len) = certain_append(data, entries) else { return false };
+        data = &data[len..];
+    }
+    true
+}
+
 enum Frame {
     Certain(usize),
     Alive(usize),
+    /// It is not complete, but its first part is certain.
+    Begun,
     /// It is not complete.
     Open,
     No,
@@ -305,7 +317,11 @@ fn certain_message(bytes: &[u8], only: Option<Kind>, entries: &mut Vec<Entry>) -
         return Frame::No;
     }
     let end = LENGTH + to_usize(length);
-    let Some(frame) = bytes.get(LENGTH..end) else { return Frame::Open };
+    let Some(frame) = bytes.get(LENGTH..end) else {
+        let front = raftpb::read_front(&bytes[LENGTH..], entries).map(|read| read.message);
+        let fits = |it: Message| it.entries > 0 && only.is_none_or(|kind| kind == it.kind);
+        return if front.is_some_and(fits) { Frame::Begun } else { Frame::Open };
+    };
     match raftpb::read(frame, entries) {
         Ok(read) if only.is_some_and(|kind| kind != read.message.kind) => Frame::No,
         Ok(read) if read.is_certain() => Frame::Certain(end),
@@ -321,13 +337,22 @@ fn certain_append(bytes: &[u8], entries: &mut Vec<Entry>) -> Frame {
             let Some(count) = number(&bytes[1..]) else { return Frame::Open };
             let mut at = 1 + LENGTH;
             let mut index = None;
+            let open = |is_certain: bool| {
+                if is_certain && u32::try_from(count).is_ok() { Frame::Begun } else { Frame::Open }
+            };
             for _ in 0..count {
-                let Some(length) = bytes.get(at..).and_then(number) else { return Frame::Open };
+                let Some(length) = bytes.get(at..).and_then(number) else {
+                    return open(index.is_some());
+                };
                 if length > FRAME_MAX {
                     return Frame::No;
                 }
                 let end = at + LENGTH + to_usize(length);
-                let Some(entry) = bytes.get(at + LENGTH..end) else { return Frame::Open };
+                let Some(entry) = bytes.get(at + LENGTH..end) else {
+                    return open(
+                        index.is_some() || raftpb::begins_entry(&bytes[at + LENGTH..], length),
+                    );
+                };
                 match raftpb::read_entry(entry) {
                     Ok((entry, false)) if entry.at.term > 0 && entry.at.index > 0 => {
                         if index.is_some_and(|index| entry.at.index != index + 1) {
@@ -340,15 +365,15 @@ fn certain_append(bytes: &[u8], entries: &mut Vec<Entry>) -> Frame {
                 at = end;
             }
             if bytes.len() < at + LENGTH {
-                return Frame::Open;
+                return open(index.is_some());
             }
             // A frame without entries has nothing to check.
             if count > 0 { Frame::Certain(at + LENGTH) } else { Frame::Alive(at + LENGTH) }
         }
         MESSAGE => match certain_message(&bytes[1..], Some(Kind::Append), entries) {
             Frame::Certain(len) => Frame::Certain(1 + len),
-            Frame::Open => Frame::Open,
-            _ => Frame::No,
+            Frame::Alive(_) => Frame::No,
+            other => other,
         },
         _ => Frame::No,
     }

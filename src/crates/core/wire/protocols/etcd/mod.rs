@@ -12,17 +12,18 @@
 //! chunk, and put together otherwise.
 //!
 //! A stream that is joined in the middle is read from the first chunk that begins a segment and has
-//! a frame which can be nothing else. That frame also shows which of the two streams it is. A
-//! keep-alive of a msgapp stream proves nothing, unless it is the first chunk of a response.
+//! a frame, or its first part, which can be nothing else. That also shows which of the two streams
+//! it is. A keep-alive of a msgapp stream proves nothing, unless it is the first chunk of a
+//! response.
 
 mod frames;
 mod http;
 #[cfg(test)]
 mod tests;
 
-use self::frames::{Body, Frames, Route, are_certain};
+use self::frames::{Body, Frames, Route, are_certain, are_idle};
 use self::http::{HEAD_MAX, Length, NoHead, SeenRequest};
-use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Step, Unframed, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use std::collections::VecDeque;
@@ -142,6 +143,18 @@ impl Etcd {
         Ok(Step::Took(answer.len))
     }
 
+    /// The rest after a chunk or a request that has nothing of Raft.
+    fn behind_idle<'a>(&mut self, bytes: &'a [u8]) -> Option<&'a [u8]> {
+        if let Ok(request) = http::request(bytes) {
+            let Length::Bytes(body) = request.length else { return None };
+            let rest = bytes[request.len..].get(usize::try_from(body).ok()?..);
+            return rest.filter(|_| request.body == Body::Other);
+        }
+        let (head, length) = http::chunk_head(bytes).ok()?;
+        let (data, rest) = bytes[head..].split_at_checked(usize::try_from(length).ok()?)?;
+        rest.strip_prefix(b"\r\n").filter(|_| are_idle(data, &mut self.entries))
+    }
+
     /// Continues a stream at a chunk that begins these bytes.
     fn regain_stream(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {
         // The end of the previous chunk may come first.
@@ -210,6 +223,13 @@ impl Decoder for Etcd {
         lane.frames.begin(Body::Other, Route::default());
     }
 
+    fn classify(&mut self, _: Way, mut bytes: &[u8]) -> Unframed {
+        while let Some(rest) = self.behind_idle(bytes) {
+            bytes = rest;
+        }
+        if bytes.is_empty() { Unframed::NoRaft } else { Unframed::Unknown }
+    }
+
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {
         if self.dialler != Some(way.other())
             && http::request(bytes).is_ok_and(|request| request.is_peers)
@@ -228,7 +248,14 @@ impl Decoder for Etcd {
             self.dialler = Some(way.other());
             return Some(0);
         }
-        self.regain_stream(way, bytes)
+        // After a cut, keep-alives and the first certain frame share a segment.
+        let mut rest = bytes;
+        loop {
+            if let Some(start) = self.regain_stream(way, rest) {
+                return Some(bytes.len() - rest.len() + start);
+            }
+            rest = self.behind_idle(rest)?;
+        }
     }
 }
 

@@ -193,6 +193,23 @@ fn joined_in_the_middle_app_entries_without_entries_say_no_term() {
 }
 
 #[test]
+fn a_stream_is_joined_at_a_frame_that_is_larger_than_its_chunk() {
+    let large = [entry(6, 2, &vec![b'x'; 10_000])];
+    let full = [&[2], &framed(&message(3, [2, 2, 5, 5], &large))[..]].concat();
+    for data in [app_entries(&large, 5), full] {
+        let bytes: Vec<u8> = data.chunks(2_048).flat_map(chunk).collect();
+        let mut talk = Talk::new(Some(Way::There));
+        talk.decoder.lose(Way::Back);
+        assert_eq!(talk.decoder.regain(Way::Back, &chunk(&data[2_048..])), None);
+        assert_eq!(talk.decoder.regain(Way::Back, &bytes[..1_448]), Some(0));
+        talk.say(Way::Back, &bytes, 1_448).expect("chunks");
+        assert_eq!(talk.brief(), [(Kind::Append, Some(2), Some((5, 2)), 1, Some(5))]);
+    }
+    let longer = app_entries(&[[&large[0][..], b"x"].concat()], 5);
+    assert_eq!(Talk::new(None).decoder.regain(Way::Back, &chunk(&longer[..2_048])), None);
+}
+
+#[test]
 fn each_stream_is_recognized_by_its_frames() {
     let heartbeat = framed(&message(8, [2, 0, 0, 5], &[]));
     let mut talk = Talk::new(None);

@@ -12,15 +12,17 @@
 //!
 //! ```text
 //! body.rs       the map of a message, pair by pair
+//! others.rs     the other protocols at the same port
 //! ```
 
 mod body;
+mod others;
 
 #[cfg(test)]
 mod tests;
 
 use super::msgpack::{Stop, Values};
-use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Way};
+use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
 use body::{Body, Fields, Read, member_at};
@@ -339,6 +341,10 @@ impl Decoder for Hashicorp {
         if self.dialler.is_none_or(|dialler| dialler == way) {
             self.asked = None;
         }
+    }
+
+    fn classify(&mut self, _: Way, bytes: &[u8]) -> Unframed {
+        if others::is_other_protocol(bytes) { Unframed::OtherProtocol } else { Unframed::Unknown }
     }
 
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {

@@ -32,7 +32,7 @@ mod payload;
 mod tests;
 
 use crate::wire::decoder::{
-    Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Way,
+    Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Unframed, Way,
 };
 use crate::wire::message::{Entry, Group, Kind, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
@@ -291,6 +291,14 @@ impl Decoder for Nats {
 
     fn lose(&mut self, way: Way) {
         self.halves[way.index()] = Direction::default();
+    }
+
+    fn classify(&mut self, _: Way, mut bytes: &[u8]) -> Unframed {
+        while !bytes.is_empty() {
+            let Ok((Line::Other, len)) = line::read(bytes) else { return Unframed::Unknown };
+            bytes = &bytes[len..];
+        }
+        Unframed::NoRaft
     }
 
     fn regain(&mut self, _: Way, bytes: &[u8]) -> Option<usize> {

@@ -1,0 +1,1 @@
+../../adapters/nomad/adapter.yaml

@@ -1,0 +1,83 @@
+//! Finds members that the user has not named, by the connections that nodes open to them.
+//!
+//! No rule applies to such a member, so a node that is cut off from `rest` may keep its majority.
+
+use super::attached::Attached;
+use crate::datapath::socket_lookup;
+use crate::kernel::net::listeners::Sockets;
+use crate::packet::{Endpoint, NodeId};
+use crate::results::gap::{Gap, Missing};
+use crate::rules::table::NodeBits;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+/// The most that are reported.
+const REPORTED_MAX: usize = 8;
+
+/// What all looks together have shown.
+#[derive(Debug, Default)]
+pub(crate) struct UnlistedMembers {
+    /// What nodes have dialled, and looks like a peer.
+    dialled: BTreeSet<Endpoint>,
+    /// The addresses of nodes, and those that are translated to them.
+    of_nodes: BTreeSet<Endpoint>,
+}
+
+impl UnlistedMembers {
+    /// Looks at the sockets of the nodes, if all are on this host and keep their addresses.
+    pub(crate) fn look(&mut self, attached: &Attached) -> io::Result<()> {
+        let (table, mut homes) = (&attached.table, attached.homes());
+        let members = &attached.nodes()[..table.members().len()];
+        let homes = (0..members.len()).map(|node| homes.remove(&NodeId::at(node)).flatten());
+        let homes: Option<BTreeMap<_, _>> = homes.map(|ns| ns.map(|ns| (ns.id(), ns))).collect();
+        let is_waived = table.optional_nodes == NodeBits::MAX;
+        let may_move = members.iter().any(|node| node.container().is_some());
+        let Some(homes) = homes.filter(|_| !is_waived && !may_move) else { return Ok(()) };
+        self.of_nodes.extend(members.iter().flat_map(|node| &node.endpoints));
+        let ports: BTreeSet<u16> = self.of_nodes.iter().map(|end| end.port).collect();
+        let (mut opened, mut accepted) = (Vec::new(), BTreeSet::new());
+        for (id, ns) in homes {
+            let site = attached.plan.sites.iter().find(|it| it.shared && it.ns.id() == id);
+            let mut owners = site.map(|it| socket_lookup::open_owners(table, it)).transpose()?;
+            if let Some(owners) = &mut owners {
+                owners.refresh()?;
+                // With a protocol, their messages show them for certain.
+                if table.protocol.is_none() {
+                    self.dialled.extend(owners.other_instances()?);
+                }
+            }
+            for ends in Sockets::open(&ns)?.connected(&ports)? {
+                let [local, remote] = <[_; 2]>::from(ends).map(Endpoint::new);
+                let owner = owners.as_mut().map(|it| it.known_node(local, remote)).transpose()?;
+                match owner {
+                    Some(None) => {}
+                    _ if ports.contains(&local.port) => accepted.extend([remote.port]),
+                    _ => opened.push((local.port, remote)),
+                }
+            }
+        }
+        // A translation keeps the source port. But a connection to a known node may have the same.
+        for (source, _) in opened.iter().filter(|it| self.of_nodes.contains(&it.1)) {
+            accepted.remove(source);
+        }
+        for (source, remote) in opened {
+            let all =
+                if accepted.contains(&source) { &mut self.of_nodes } else { &mut self.dialled };
+            all.insert(remote);
+        }
+        Ok(())
+    }
+
+    /// A gap for each one that was found in so many seconds.
+    pub(crate) fn gaps(&self, seconds: f64) -> Vec<Gap> {
+        let gap = |at: &Endpoint| {
+            let cause = format!(
+                "a node is connected to {}, which looks like a member, and no rule applies to it; \
+                 add each member to `cluster.nodes`, or set `cluster.optional` to `any`",
+                at.socket_addr()
+            );
+            Gap::new(Missing::Node, cause, (0.0, seconds))
+        };
+        self.dialled.difference(&self.of_nodes).take(REPORTED_MAX).map(gap).collect()
+    }
+}

@@ -1,0 +1,68 @@
+//! What the summary of a run knows, and its histories and messages do not show.
+
+use crate::control::session::SessionSummary;
+use crate::results::directory::{WIRE, WIRE_PLAIN};
+use crate::results::gap::Missing;
+use crate::results::verdict_stored::{SUMMARY, Summary};
+use crate::results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_common::check::CheckName;
+use raftq_common::input;
+use raftq_harness::check::Judgement;
+use std::path::Path;
+
+/// The checks that need the nodes, or the times of the faults.
+const NOT_REPEATED: [CheckName; 8] = {
+    use CheckName::{Available, Data, Elections, Processes, Progress, Recovers, Rejoins, Replicas};
+    [Available, Data, Elections, Processes, Progress, Recovers, Rejoins, Replicas]
+};
+
+/// Why the run in this directory does not hold, although all its files do. `judged` has the
+/// histories, and `messages` counts those of the record. `None` also without a summary.
+pub(super) fn objection(
+    directory: &Path,
+    judged: &[(&Path, Judgement)],
+    messages: Option<u64>,
+) -> Option<(CheckVerdict, String)> {
+    let undecided = |why| Some((CheckVerdict::Undecided, why));
+    let path = Some(directory.join(SUMMARY)).filter(|path| path.symlink_metadata().is_ok())?;
+    let text = match input::document(&path) {
+        Ok(text) => text,
+        Err(e) => return undecided(format!("cannot read {SUMMARY}: {e}")),
+    };
+    let (verdict, findings, gaps, histories, network) = match SessionSummary::read(&text) {
+        Ok(it) => (it.verdict, it.findings, Vec::new(), Vec::new(), it.network),
+        Err(_) => match Summary::read(directory) {
+            Ok(it) => (it.verdict, it.findings, it.gaps, it.histories, it.network),
+            Err(why) => return undecided(why),
+        },
+    };
+    for verdict in [CheckVerdict::Violated, CheckVerdict::Undecided] {
+        let mut all = findings.iter().filter(|it| it.verdict == verdict);
+        if let Some(it) = all.find(|it| NOT_REPEATED.iter().any(|check| check.word() == it.check)) {
+            return Some((verdict, format!("as the run found: {}: {}", it.check, it.detail)));
+        }
+    }
+    // The record of messages has its own gaps.
+    let gap = gaps.iter().chain(&network.gaps).find(|gap| gap.missing != Missing::Messages);
+    if let Some(gap) = gap.filter(|_| verdict != RunVerdict::Holds) {
+        return undecided(format!("as the run found: {}", gap.cause));
+    }
+    if network.wire.is_some() && [WIRE, WIRE_PLAIN].iter().all(|it| !directory.join(it).exists()) {
+        return undecided(format!("{WIRE} is missing; copy the whole directory"));
+    }
+    // Earlier releases have counted in other ways.
+    let counted = network.wire.map(|it| it.coverage).filter(|it| it.unaccounted.is_some());
+    if let Some((now, then)) = messages.zip(counted.map(|it| it.messages)).filter(|it| it.0 != it.1)
+    {
+        return undecided(format!(
+            "{WIRE} has {now} messages, but the run had {then}; copy the whole directory"
+        ));
+    }
+    let operations = |of: &Judgement| of.checks.iter().map(|check| check.operations).max();
+    let (name, _) = histories.iter().find(|(name, stored)| {
+        let is_it = |path: &Path| path.ends_with(name) || path.ends_with(format!("{name}.gz"));
+        let now = judged.iter().find(|(path, _)| is_it(path));
+        now.is_none_or(|(_, now)| operations(now) < operations(stored))
+    })?;
+    undecided(format!("{name} is missing or incomplete; copy the whole directory"))
+}

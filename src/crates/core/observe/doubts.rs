@@ -1,0 +1,122 @@
+//! What the description of a protocol leaves in doubt, and the alarms that prove nothing then.
+//!
+//! An alarm is withheld while a path that its invariant depends on is in doubt in its own kinds of
+//! messages. It counts as soon as that path is found. Doubts about anything else leave it alone.
+
+use super::InvariantState;
+use super::alarm::{Alarm, Invariant};
+use crate::wire::fit::{Fit, State};
+use crate::wire::{Invariants, Kind, Message};
+use std::collections::BTreeMap;
+
+/// Limit of the subjects that are kept. A description has fewer.
+const SUBJECTS_MAX: usize = 8_192;
+
+/// The states of a description's paths and values.
+#[derive(Debug, Default)]
+pub struct Doubts {
+    subjects: BTreeMap<String, Fit>,
+    /// The kinds of which a message was read that is no refusal.
+    seen: [bool; Kind::ALL.len()],
+    /// Whether a leader was seen that was elected while raftq read the messages.
+    pub(super) has_election: bool,
+    /// Alarms that a wrong description explains.
+    pub(super) withheld: Vec<Alarm>,
+}
+
+impl Doubts {
+    /// Takes the new state of a path or a value, from any host.
+    pub fn see(&mut self, fit: &Fit) {
+        if let Some(known) = self.subjects.get_mut(&fit.subject) {
+            let affects = Invariants::of(|word| known.affects.has(word) || fit.affects.has(word));
+            if fit.state > known.state {
+                known.clone_from(fit);
+            }
+            known.affects = affects;
+        } else if self.subjects.len() < SUBJECTS_MAX {
+            self.subjects.insert(fit.subject.clone(), fit.clone());
+        }
+    }
+
+    /// Takes a message.
+    pub fn read(&mut self, message: &Message) {
+        self.seen[message.kind as usize] |= message.granted != Some(false);
+    }
+
+    /// Each reason why the description proves too little, with what to do.
+    #[must_use]
+    pub fn causes(&self) -> Vec<String> {
+        let matters =
+            |fit: &&Fit| self.hides(fit) || self.withheld.iter().any(|alarm| explains(fit, alarm));
+        let sentence = |Fit { subject, instead, .. }: &Fit| match instead.as_str() {
+            "" => subject.clone(),
+            _ => format!(
+                "{subject}, and nothing reads `{instead}`: correct it, or add it to `optional`"
+            ),
+        };
+        self.subjects
+            .values()
+            .filter(matters)
+            .map(|fit| sentence(fit).replace(char::is_control, "?"))
+            .collect()
+    }
+
+    /// Withholds the alarms from this index on that prove nothing, and puts back those that do.
+    pub(super) fn sort(&mut self, list: &mut Vec<Alarm>, from: usize) {
+        let is_explained = |alarm: &Alarm| self.subjects.values().any(|fit| explains(fit, alarm));
+        list.extend(self.withheld.extract_if(.., |alarm| !is_explained(alarm)));
+        self.withheld.extend(list.extract_if(from.., |alarm| is_explained(alarm)));
+    }
+
+    /// The state of an invariant, given the one that the messages lead to.
+    pub(super) fn state(&self, invariant: Invariant, state: InvariantState) -> InvariantState {
+        let hides = |fit: &Fit| {
+            self.hides(fit)
+                && (fit.affects == Invariants::NONE || fit.affects.has(invariant.word()))
+        };
+        let only = Invariants::of(|word| word == Invariant::LogMatching.word());
+        let content = self.subjects.values().filter(|fit| fit.affects == only).map(|fit| fit.state);
+        match state {
+            InvariantState::Violated(_) => state,
+            _ if self.withheld.iter().any(|alarm| alarm.invariant == invariant) => {
+                InvariantState::Open("violated, unless the description is wrong; see the warning")
+            }
+            _ if self.subjects.values().any(hides) => {
+                InvariantState::Open("the description does not fit")
+            }
+            _ if invariant == Invariant::LogMatching && content.max() == Some(State::Missing) => {
+                InvariantState::NotMade("no entry had content")
+            }
+            _ => state,
+        }
+    }
+
+    /// Whether it may hide a violation.
+    fn hides(&self, fit: &Fit) -> bool {
+        let is_due = |kind: &Kind| fit.kind.as_deref() == Some(kind.word()) && self.is_due(*kind);
+        fit.state == State::Wrong || (fit.state == State::Unmatched && Kind::ALL.iter().any(is_due))
+    }
+
+    /// Whether no message of a kind was read, although the others show that there must be some.
+    fn is_due(&self, kind: Kind) -> bool {
+        let seen = |kind: Kind| self.seen[kind as usize];
+        let is_led = seen(Kind::Append) || seen(Kind::Heartbeat);
+        !seen(kind)
+            && match kind {
+                Kind::VoteRequest => self.has_election || seen(Kind::VoteResponse),
+                // A candidate that is cut off gets no vote.
+                Kind::VoteResponse => self.has_election || (seen(Kind::VoteRequest) && !is_led),
+                Kind::Append => seen(Kind::AppendResponse) || !is_led,
+                Kind::AppendResponse => seen(Kind::Append),
+                _ => kind.response().is_some_and(seen),
+            }
+    }
+}
+
+/// Whether a wrong description may be the cause of an alarm.
+fn explains(fit: &Fit, alarm: &Alarm) -> bool {
+    let is_evidence = |word: &str| alarm.evidence.iter().any(|it| it.message.kind.word() == word);
+    matches!(fit.state, State::Unsure | State::Wrong)
+        && fit.affects.has(alarm.invariant.word())
+        && fit.kind.as_deref().is_none_or(is_evidence)
+}

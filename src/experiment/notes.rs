@@ -1,0 +1,29 @@
+//! What helps to understand the result of a run, and does not change it.
+
+use super::leader;
+use raftq_harness::adapter::LeaderSource;
+use raftq_harness::cluster::Cluster;
+
+/// Explains a violation after a restart.
+pub(crate) const IN_MEMORY: &str =
+    "no node has written a file into its data directory or its working directory";
+
+const NO_WRITE: &str = "the adapter has no `write`, so only elections were tested: a leader that a \
+                        majority follows counts as a successful write";
+
+pub(super) fn of(cluster: &Cluster, is_ambiguous: bool) -> Vec<String> {
+    let adapter = cluster.adapter();
+    let source = adapter.leader_source().filter(|it| *it != LeaderSource::Status);
+    let is_in_memory = adapter.disk().is_none()
+        && cluster
+            .places()
+            .iter()
+            .all(|it| it.netns.is_some() && it.data.is_dir() && !adapter.has_stored(it));
+    let fixed = [
+        source.map(|_| if is_ambiguous { leader::AMBIGUOUS } else { leader::source(source) }),
+        (!adapter.has_write()).then_some(NO_WRITE),
+        is_in_memory.then_some(IN_MEMORY),
+    ];
+    let panics = (0..cluster.size()).filter_map(|node| cluster.first_panic(node));
+    panics.chain(fixed.into_iter().flatten().map(str::to_owned)).collect()
+}

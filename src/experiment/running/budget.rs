@@ -1,0 +1,164 @@
+//! The limit of the bytes that raftq writes to a running cluster.
+//!
+//! Removing a key does not free its space: etcd keeps each revision until a compaction, and takes
+//! no more writes above its quota. So every write counts, also in a series of runs.
+
+use raftq_common::input;
+use raftq_harness::system::{Extra, Failure, Request};
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The default limit of one run, in bytes.
+pub const RUN_MAX: u64 = 16_000_000;
+
+/// The same for all runs of a hunt or of `--repeat`: about an eighth of etcd's default quota.
+pub const SERIES_MAX: u64 = 256_000_000;
+
+/// What a write counts besides its key and value, for the prefix and the store's own fields.
+const OVERHEAD: u64 = 64;
+
+/// The file in which a run records its [`Usage`].
+const WRITTEN: &str = "written.json";
+
+/// How etcd, NATS and the kernel report a lack of space.
+const FULL: [&str; 5] = [
+    "space exceeded",
+    "maximum bytes exceeded",
+    "insufficient storage",
+    "no space left",
+    "disk quota exceeded",
+];
+
+/// The limit, and what was written so far.
+#[derive(Debug)]
+pub struct WriteBudget {
+    max: u64,
+    counts: Mutex<Counts>,
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    /// The bytes of the runs that have ended, and of the largest of them.
+    earlier: u64,
+    largest: u64,
+    usage: Usage,
+}
+
+/// What one run has written.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Usage {
+    bytes: u64,
+    /// Whether the cluster has reported that it is out of space.
+    is_full: bool,
+}
+
+impl WriteBudget {
+    /// With a limit of `max` bytes.
+    #[must_use]
+    pub fn new(max: u64) -> Self {
+        Self { max, counts: Mutex::default() }
+    }
+
+    fn counts(&self) -> MutexGuard<'_, Counts> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The bytes that may still be written.
+    #[must_use]
+    pub fn left(&self) -> u64 {
+        let counts = self.counts();
+        self.max.saturating_sub(counts.earlier).saturating_sub(counts.usage.bytes)
+    }
+
+    /// Why nothing more is written, if that is so.
+    #[must_use]
+    pub fn exhausted(&self) -> Option<String> {
+        if self.counts().usage.is_full {
+            return Some(
+                "the cluster is out of space, so raftq stopped writing; free some (etcd: etcdctl \
+                 compaction, defrag and alarm disarm), and lower --write-max"
+                    .into(),
+            );
+        }
+        let why =
+            || format!("raftq stopped writing at its limit of {self}; --write-max sets another");
+        (self.left() == 0).then(why)
+    }
+
+    /// Why a series has to end, if another run might not fit.
+    #[must_use]
+    pub fn ends_series(&self) -> Option<String> {
+        let needed = self.counts().largest.saturating_mul(2);
+        let why =
+            || format!("another run might exceed the limit of {self}; --write-max sets another");
+        self.exhausted().or_else(|| (self.left() < needed).then(why))
+    }
+
+    /// Counts a request before it is sent, or refuses it.
+    pub(super) fn admit(&self, request: &Request) -> Result<(), Failure> {
+        let Some(bytes) = size(request) else { return Ok(()) };
+        let Counts { earlier, usage, .. } = &mut *self.counts();
+        if usage.is_full || earlier.saturating_add(usage.bytes) >= self.max {
+            return Err(Failure::NotDone("raftq has stopped writing".into()));
+        }
+        usage.bytes += bytes;
+        Ok(())
+    }
+
+    /// Notices a cluster that is out of space.
+    pub(super) fn see(&self, (Failure::NotDone(why) | Failure::Unknown(why)): &Failure) {
+        let why = why.to_lowercase();
+        self.counts().usage.is_full |= FULL.iter().any(|words| why.contains(words));
+    }
+
+    /// Ends a run of this process, and records its bytes in its directory.
+    pub fn end_run(&self, directory: &Path) {
+        let mut counts = self.counts();
+        if counts.usage.bytes > 0 {
+            // Without the file, a hunt estimates them.
+            let text = serde_json::to_string(&counts.usage).unwrap_or_default() + "\n";
+            let _ = std::fs::write(directory.join(WRITTEN), text);
+        }
+        counts.end_run();
+    }
+
+    /// Counts a run of another raftq. One that was killed counts like the largest so far.
+    pub fn add_run(&self, directory: &Path) {
+        let text = input::document(&directory.join(WRITTEN)).unwrap_or_default();
+        let mut counts = self.counts();
+        let estimate = Usage { bytes: counts.largest, is_full: false };
+        counts.usage = serde_json::from_str(&text).unwrap_or(estimate);
+        counts.end_run();
+    }
+}
+
+impl std::fmt::Display for WriteBudget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} MB", self.max as f64 / 1e6)
+    }
+}
+
+impl Counts {
+    fn end_run(&mut self) {
+        let bytes = std::mem::take(&mut self.usage.bytes);
+        (self.earlier, self.largest) =
+            (self.earlier.saturating_add(bytes), self.largest.max(bytes));
+    }
+}
+
+/// The bytes that a request may add to the store. `None` for a read.
+fn size(request: &Request) -> Option<u64> {
+    let bytes = match request {
+        _ if request.only_reads() => return None,
+        Request::Read { .. }
+        | Request::List { .. }
+        | Request::Extra(Extra::LocalRead | Extra::LocalList, _) => return None,
+        Request::Write { key, value }
+        | Request::Create { key, value }
+        | Request::Cas { key, to: value, .. } => key.len() + value.len(),
+        Request::Remove { key } => key.len(),
+        Request::Extra(_, arguments) => arguments.to_string().len(),
+    };
+    Some(bytes as u64 + OVERHEAD)
+}

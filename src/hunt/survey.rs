@@ -1,0 +1,74 @@
+//! Finds the protocol of an adapter that has none: one run with writes and elections is captured,
+//! and the description that proves itself on that is written down.
+
+use super::runs::write;
+use super::yaml;
+use crate::describe::proposal::{Proposal, propose};
+use crate::describe::recording::Recording;
+use crate::experiment::loads::missing;
+use crate::experiment::{PCAP, TLS_KEYS};
+use crate::rules::protocol_in;
+use crate::wire::Protocol;
+use raftq_common::Error;
+use raftq_harness::adapter::Adapter;
+use raftq_harness::error::Context as _;
+use raftq_harness::workloads;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
+
+/// The file with the protocol, and the directory of the capture, in that of a hunt.
+pub(super) const FILE: &str = "protocol.yaml";
+pub(super) const RUN: &str = "survey";
+
+/// Kills or else pauses each node in turn, since nothing may show which of them leads.
+pub(super) fn scenario(adapter: &Adapter, cluster: &Value, kills: bool) -> Value {
+    let workload = workloads::ALL.iter().find(|it| missing(adapter, **it, &[]).is_empty());
+    let load = workload.map(|it| json!({ "workload": it.name(), "clients": 2, "rate": 10 }));
+    let wait = if adapter.leader_source().is_some() {
+        json!({ "until": "commit", "within": "20s" })
+    } else {
+        json!({ "for": "5s" })
+    };
+    let mut steps = vec![wait.clone()];
+    for node in 1..=adapter.usual_size() {
+        let mut kill = wait.clone();
+        (kill["node"], kill["do"]) =
+            (format!("n{node}").into(), if kills { "kill" } else { "pause" }.into());
+        steps.extend([kill, json!({ "for": "2s" })]);
+    }
+    json!({ "cluster": cluster, "load": load, "steps": steps, "settle": "100ms" })
+}
+
+/// That scenario as a file.
+#[must_use]
+pub fn scenario_text(adapter: &Adapter) -> String {
+    let cluster = json!({ "adapter": adapter.name(), "nodes": adapter.usual_size() });
+    yaml::text(&scenario(adapter, &cluster, true))
+}
+
+/// What such a run has captured.
+pub fn recording(run: &Path) -> Result<Recording, Error> {
+    let keys = run.join(TLS_KEYS);
+    Recording::open(&run.join(PCAP), None, keys.exists().then_some(&keys))
+}
+
+/// Moves the capture of such a run into a directory.
+pub(super) fn keep_capture(run: &Path, to: &Path) -> Result<(), Error> {
+    let mut files = [PCAP, TLS_KEYS].into_iter().filter(|name| run.join(name).exists());
+    let moved = |()| files.try_for_each(|name| fs::rename(run.join(name), to.join(name)));
+    fs::create_dir_all(to).and_then(moved).context(|| format!("cannot write {}", to.display()))
+}
+
+/// Writes the protocol of the capture in a hunt's directory into its file.
+pub(super) fn describe(adapter: &Adapter, out: &Path) -> Result<Proposal, Error> {
+    let proposal = propose(&recording(&out.join(RUN))?, adapter.protos())?;
+    let (file, pcap) = (out.join(FILE), out.join(RUN).join(PCAP));
+    write(&file, &proposal.file(&pcap, &file)).map(|()| proposal)
+}
+
+/// The protocol in that file, which the user may have changed.
+pub(super) fn known(out: &Path) -> Result<Option<Protocol>, Error> {
+    let file = out.join(FILE);
+    Ok(file.exists().then(|| protocol_in(&file)).transpose()?)
+}

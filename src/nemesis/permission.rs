@@ -1,0 +1,89 @@
+//! The permission to act on a node that raftq did not start. Only the user's flag creates it.
+//!
+//! ```
+//! # use raftq::nemesis::{foreign::Foreign, permission::FaultFlags};
+//! # use raftq_harness::cluster::NodeAction;
+//! fn kill(nodes: &Foreign, flags: FaultFlags) {
+//!     if let Some(permission) = flags.permission() {
+//!         let _ = nodes.act(permission, 0, &NodeAction::Kill, true);
+//!     }
+//! }
+//! assert!(FaultFlags::default().permission().is_none());
+//! ```
+//!
+//! Code cannot make one of its own:
+//!
+//! ```compile_fail,E0451
+//! # use raftq::nemesis::{foreign::Foreign, permission::Permission};
+//! # use raftq_harness::cluster::NodeAction;
+//! fn kill(nodes: &Foreign) {
+//!     let _ = nodes.act(Permission { is_disposable: false }, 0, &NodeAction::Kill, true);
+//! }
+//! ```
+//!
+//! Nor can it set the flag:
+//!
+//! ```compile_fail,E0616
+//! raftq::nemesis::permission::FaultFlags::default().allow_process_faults = true;
+//! ```
+
+use serde::{Deserialize, Serialize};
+
+/// The option by which a hunt keeps its runs from ending a majority of the nodes.
+pub const ONLY_MINORITY: &str = "--only-minority";
+
+/// What the command line allows. The default allows nothing.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub struct FaultFlags {
+    /// Allow rules to kill, crash, stop, pause and resume the nodes' processes, to change their
+    /// clocks and limits, and to run commands. Of ended nodes, raftq starts only containers again
+    #[arg(long)]
+    allow_process_faults: bool,
+    /// The cluster and its data may be lost: allow faults that cannot be undone, and let a hunt end
+    /// all nodes at once
+    #[arg(long)]
+    disposable: bool,
+    #[arg(long, hide = true)]
+    only_minority: bool,
+}
+
+/// Proves that the user has passed `--allow-process-faults`. An agent gets it with each signed
+/// request of its controller.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Permission {
+    is_disposable: bool,
+}
+
+impl FaultFlags {
+    /// The permission, if the user has given it.
+    #[must_use]
+    pub fn permission(self) -> Option<Permission> {
+        self.allow_process_faults.then_some(Permission { is_disposable: self.disposable })
+    }
+
+    /// Whether the cluster and its data may be lost.
+    #[must_use]
+    pub fn is_disposable(self) -> bool {
+        self.disposable
+    }
+
+    pub(super) fn ends_only_minority(self) -> bool {
+        self.only_minority
+    }
+
+    /// The same options, for another raftq.
+    pub fn words(self) -> impl Iterator<Item = String> {
+        let all = [
+            (self.allow_process_faults, "--allow-process-faults"),
+            (self.disposable, "--disposable"),
+            (self.only_minority, ONLY_MINORITY),
+        ];
+        all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word.to_owned())
+    }
+}
+
+impl Permission {
+    pub(super) fn is_disposable(self) -> bool {
+        self.is_disposable
+    }
+}

@@ -1,0 +1,68 @@
+//! An attached raftq notices members of a real etcd that are down or not named.
+
+use raftq_harness::adapter::Adapter;
+use raftq_harness::cluster::{Cluster, Options, Topology};
+use raftq_harness::owner::Scratch;
+use raftq_testkit::{RAFTQ, cli};
+use serde_json::{Value, json};
+use std::process::Command;
+
+struct Etcd {
+    cluster: Cluster,
+    directory: Scratch,
+}
+
+impl Etcd {
+    fn start(topology: Topology) -> Self {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let options = Options { nodes: 3, topology, directory: directory.path().into() };
+        let cluster = Cluster::start(&Adapter::load("etcd:v3.5").expect("an adapter"), &options);
+        Self { cluster: cluster.expect("a cluster"), directory }
+    }
+
+    /// A section `cluster` with nothing but the nodes.
+    fn section(&self) -> Value {
+        let file: Value = serde_yaml::from_str(&self.cluster.cluster_yaml()).expect("YAML");
+        json!({ "nodes": file["cluster"]["nodes"] })
+    }
+
+    #[track_caller]
+    fn gives(&self, section: &Value, args: &[&str], wanted: i32, words: &str) {
+        let rules = json!({ "cluster": section, "rules": [] });
+        std::fs::write(self.directory.path().join("rules.yaml"), rules.to_string())
+            .expect("a file");
+        let mut raftq = Command::new(RAFTQ);
+        raftq
+            .args(["--for=2s", "--rules=rules.yaml"])
+            .args(args)
+            .current_dir(self.directory.path());
+        let ended = self.cluster.clients().inside(|| cli::printed(&mut raftq));
+        let (code, out, err) = ended.expect("a namespace");
+        assert!(code == Some(wanted) && err.contains(words), "{code:?}: {out}{err}");
+    }
+}
+
+#[test]
+fn a_forgotten_member_is_found_without_a_protocol() {
+    for topology in [Topology::Namespaces, Topology::Loopback, Topology::Addresses127] {
+        let etcd = Etcd::start(topology);
+        let mut section = etcd.section();
+        etcd.gives(&section, &[], 0, "");
+        section["nodes"].as_object_mut().expect("a map").remove("n3");
+        etcd.gives(&section, &[], 2, "which looks like a member");
+        section["optional"] = "any".into();
+        etcd.gives(&section, &[], 0, "");
+    }
+}
+
+#[test]
+fn the_resets_of_a_closed_port_do_not_show_its_node() {
+    let etcd = Etcd::start(Topology::Namespaces);
+    etcd.cluster.kill(2).expect("it ends");
+    for args in [&[][..], &["--inline"]] {
+        etcd.gives(&etcd.section(), args, 2, "n3 is down");
+    }
+    let file = json!({ "cluster": etcd.section() }).to_string();
+    std::fs::write(etcd.directory.path().join("cluster.yaml"), file).expect("a file");
+    etcd.gives(&json!({ "optional": ["n3"] }), &["--cluster=cluster.yaml"], 0, "");
+}
