@@ -7,20 +7,20 @@ PREFIX ?= /usr/local
 FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 
 # The adapters whose systems `raftq get` downloads; some need micromamba.
-DOWNLOADED := consul ovsdb rabbitmq seaweedfs vault
+DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
 .PHONY: help setup setup-host setup-test setup-dev setup-labs setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-upgrade test-healthy test-deaths test-fleet test-labs finds bench-hunt bench-bugs bench-shrink bench-fleet bench-disk bench-long \
+	test-upgrade test-healthy test-busy test-bare test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-shrink bench-fleet bench-disk bench-long \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
 
 help:
 	@echo 'make setup       install what is missing (apt), put the systems of all adapters into .tools/'
-	@echo 'make setup-dev   the same, and a browser, tshark, promtool and npm for tests and lints'
+	@echo 'make setup-dev   the same, and a browser, promtool and npm for tests and lints'
 	@echo 'make build       release build of raftq, and of the node of the adapter openraft'
 	@echo 'make install     put raftq into /usr/local/bin (PREFIX=/usr: into /usr/bin); make uninstall'
 	@echo 'make dist        packages for machines without a compiler, into target/dist'
@@ -34,6 +34,8 @@ help:
 	@echo 'make test-timing  the tests that need an idle machine'
 	@echo 'make test-systems whole clusters, outside servers, Docker, Kubernetes, ssh, browser, tutorial'
 	@echo 'make test-deaths each death of raftq twenty times under load, with the measured gaps'
+	@echo 'make test-mistakes  each wrong name, path, field and port in turn (MISTAKES=n: a sample)'
+	@echo 'make test-endings   each signal in each phase on a running cluster'
 	@echo 'make test-labs   only Docker and Kubernetes; nodes get 20 new addresses in a cut (TRIES=n)'
 	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME   one scenario: $(SCENARIOS)'
@@ -41,7 +43,9 @@ help:
 	@echo 'make test-upgrade     a learner, a downgrade and a rolling upgrade of etcd'
 	@echo 'make test-bugs   each deliberate bug of the embedded cluster, and which check catches it'
 	@echo 'make test-bugs-wire   those that break Raft itself, caught by what nodes say to each other'
-	@echo 'make test-healthy     200 runs (RUNS=n) of healthy clusters without a false alarm'
+	@echo 'make test-healthy     100 healthy runs (RUNS=n JOBS=n): none violated, at most 2 undecided'
+	@echo 'make test-busy   200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
+	@echo 'make test-bare   make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (an hour)'
 	@echo 'make check       formatting, lints and the tests that need no root'
 	@echo 'make bench       compare with a plain queue and with none'
@@ -133,6 +137,12 @@ test-systems: setup-labs tests-built
 tests-built: setup-test
 	@tools/test.sh built
 
+test-mistakes: setup-test
+	@RAFTQ_MISTAKES=$(or $(MISTAKES),all) tools/test.sh long --no-capture proof::mistakes::
+
+test-endings: setup-test
+	@RAFTQ_ENDINGS=all tools/test.sh long running::endings::
+
 test-deaths: setup-test
 	@RAFTQ_DEATHS=20 tools/test.sh long --no-capture death::
 
@@ -153,10 +163,22 @@ test-bugs-wire: setup build-raftq
 	@tools/run.sh root tools/bugs.sh $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/bugs-wire wire $(BUGS)
 
+# After a failure the root stays, and tools/bare.sh runs further commands in it.
+test-bare:
+	@tools/run.sh root rm -rf --one-file-system $(TARGET)/bare
+	@tools/run.sh user mkdir -p $(TARGET)
+	@tools/run.sh root tools/bare.sh $(TARGET)/bare sh -c 'make demo && make test'
+	@tools/run.sh root rm -rf --one-file-system $(TARGET)/bare
+
 test-healthy: setup build
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
+	@tools/run.sh root tools/healthy.py $(TARGET)/release/raftq $(TARGET)/healthy \
+		$(RUNS:%=--runs %) $(JOBS:%=--jobs %)
+
+test-busy: setup build
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/watched.py $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/healthy $(or $(RUNS),200)
+		$(abspath $(TARGET))/busy $(or $(RUNS),200)
 
 test-all: setup build
 	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
@@ -173,6 +195,7 @@ bench: setup build-bench
 
 bench-clients: setup build-bench
 	@tools/run.sh root env RAFTQ_BENCH_BUILT=1 bench/clients
+	@tools/run.sh root tools/sandbox.sh $(TARGET)/release/raftq-bench-requests
 
 bench-fleet: setup build-raftq
 	@tools/run.sh root tools/sandbox.sh bench/fleet $(abspath $(TARGET))/release/raftq $(HOSTS)
