@@ -244,7 +244,7 @@ fn a_reader_that_is_flooded_keeps_so_much_and_no_more() {
             let mut take = |seq, flags, payload: &[u8]| {
                 let at = Nanos(u64::from(port));
                 let (dst, payload) = (peer, payload.to_vec());
-                let new = Captured { at, src, dst, seq, flags, payload, whole: true };
+                let new = Captured { at, src, dst, seq, ack: None, flags, payload, whole: true };
                 reader.take(&new.segment(), &mut |_, _, _| panic!("nothing is whole"));
             };
             take(0, 2, &[]);

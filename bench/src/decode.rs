@@ -165,6 +165,7 @@ impl Load {
                 src: packet.src,
                 dst: packet.dst,
                 seq: packet.seq.wrapping_add(packet.stride.wrapping_mul(round)),
+                ack: Some(0),
                 flags: packet.flags,
                 payload: &packet.payload,
                 whole: true,

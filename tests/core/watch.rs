@@ -199,7 +199,7 @@ impl Talk {
         let syn = u32::from(flags & tcp_flags::SYN != 0);
         self.seq += payload.len() as u32 + syn;
         let at = Nanos::from_millis(ms);
-        both.receive(&Captured { at, src, dst, seq, flags, payload, whole: true });
+        both.receive(&Captured { at, src, dst, seq, ack: None, flags, payload, whole: true });
     }
 }
 

@@ -73,6 +73,25 @@ fn a_missing_or_truncated_segment_is_noticed_in_each_framing() {
     }
 }
 
+/// As for a container that was away: later segments reach its successor, or a cut.
+#[test]
+fn bytes_after_a_hole_are_unread_only_once_the_receiver_has_acknowledged_it() {
+    for (_, framing) in Framing::ALL {
+        let mut capture = talk(framing);
+        let mut after = capture.segments.split_off(6);
+        let lost = after.remove(0);
+        let (mut later, responses): (Vec<_>, Vec<_>) =
+            after.into_iter().partition(|it| it.src == lost.src);
+        for (one, second) in later.iter_mut().zip(1..) {
+            (one.at, one.ack) = (Nanos::from_secs(second), lost.ack);
+        }
+        capture.segments.extend(later);
+        assert_eq!(causes(&capture), NONE);
+        capture.segments.push(bare(&responses[0], responses[0].seq, ACK));
+        assert_eq!(causes(&capture), ["bytes are missing"]);
+    }
+}
+
 #[test]
 fn an_older_connection_is_excused_only_by_a_footing_or_the_reset_by_raftq() {
     let older = |framing| {

@@ -69,6 +69,7 @@ pub fn segments(writes: &[Write]) -> impl Iterator<Item = Segment<'_>> {
         let way = usize::from(!dials);
         let (src, dst, seq) = (ends[way], ends[1 - way], next[way]);
         next[way] += payload.len() as u32 + u32::from(flags & SYN != 0);
-        Segment { at: Nanos::from_millis(ms), src, dst, seq, flags, payload, whole: true }
+        let ack = (flags & ACK != 0).then_some(next[1 - way]);
+        Segment { at: Nanos::from_millis(ms), src, dst, seq, ack, flags, payload, whole: true }
     })
 }

@@ -31,6 +31,9 @@ pub fn tcp(data: &[u8]) {
         let payload: Vec<u8> = (0..len).map(|i| byte_at(first.wrapping_add(i))).collect();
         let was_placed = stream.is_placed();
         let arrival = Arrival { at, seq, flags, payload: &payload, whole };
+        if chunk[4] & 0x10 != 0 {
+            stream.acknowledge(seq);
+        }
         if !was_placed {
             position = Some(first);
         }

@@ -110,7 +110,8 @@ fn read_with(protocol: Protocol, secrets: Option<KeyLog>, mut data: &[u8]) {
         next[way] = next[way].wrapping_add(u32::from(gap) * 100);
         let flags = if syn { 2 } else { 16 * u8::from(!reader.reads_datagrams()) };
         let (src, dst, seq) = (ends[way], ends[1 - way], next[way]);
-        let segment = Segment { at, src, dst, seq, flags, payload, whole: flags > 0 || !gap };
+        let (ack, whole) = ((flags == 16).then_some(next[1 - way]), flags > 0 || !gap);
+        let segment = Segment { at, src, dst, seq, ack, flags, payload, whole };
         reader.take(&segment, &mut |origin, message, entries| {
             // Records of either direction may have waited for the handshake.
             assert!(decrypts || (origin.src, origin.dst) == (src, dst));

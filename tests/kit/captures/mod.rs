@@ -48,6 +48,7 @@ pub struct Captured {
     pub src: Endpoint,
     pub dst: Endpoint,
     pub seq: u32,
+    pub ack: Option<u32>,
     pub flags: u8,
     pub payload: Vec<u8>,
     pub whole: bool,
@@ -55,8 +56,14 @@ pub struct Captured {
 
 impl Captured {
     pub fn segment(&self) -> Segment<'_> {
-        let Self { at, src, dst, seq, flags, ref payload, whole } = *self;
-        Segment { at, src, dst, seq, flags, payload, whole }
+        let Self { at, src, dst, seq, ack, flags, ref payload, whole } = *self;
+        Segment { at, src, dst, seq, ack, flags, payload, whole }
+    }
+}
+
+impl From<Segment<'_>> for Captured {
+    fn from(Segment { at, src, dst, seq, ack, flags, payload, whole }: Segment<'_>) -> Self {
+        Self { at, src, dst, seq, ack, flags, payload: payload.to_vec(), whole }
     }
 }
 
@@ -108,16 +115,7 @@ pub fn all_names() -> Vec<String> {
 
 /// A capture of one connection with these writes.
 pub fn made_up(name: &str, protocol: Protocol, writes: &[raftq_traffic::Write]) -> Capture {
-    let own = |Segment { at, src, dst, seq, flags, payload, whole }: Segment<'_>| Captured {
-        at,
-        src,
-        dst,
-        seq,
-        flags,
-        payload: payload.to_vec(),
-        whole,
-    };
-    let segments = raftq_traffic::segments(writes).map(own).collect();
+    let segments = raftq_traffic::segments(writes).map(Captured::from).collect();
     Capture { name: name.to_owned(), protocol, peers: vec![raftq_traffic::ends()[1]], segments }
 }
 
@@ -150,16 +148,7 @@ pub fn capture(name: &str) -> Capture {
 fn segment(at: Nanos, ip: &IpPacket) -> Captured {
     let view = PacketView::parse(&ip.bytes, ip.len, 0).expect("a readable packet");
     assert_eq!(view.proto, Proto::Tcp);
-    let shown = &ip.bytes[usize::from(view.header_len)..];
-    Captured {
-        at,
-        src: view.src,
-        dst: view.dst,
-        seq: view.seq,
-        flags: view.flags,
-        payload: shown.to_vec(),
-        whole: shown.len() == view.payload_len() as usize,
-    }
+    Segment::of(at, &view, &ip.bytes).into()
 }
 
 /// Reads a capture, and calls `say` with the number of messages that each segment completed.

@@ -4,7 +4,8 @@
 //!
 //! - messages, and what a decoder has skipped within a known framing;
 //! - the handshake and the record headers of TLS;
-//! - an incomplete last message, which its receiver cannot have used either;
+//! - an incomplete last message, and bytes after a hole that their receiver has not acknowledged:
+//!   it cannot have used them either;
 //! - in a connection that is older than raftq: keep-alives, and the first moments.
 //!
 //! The difference is [`Unread`], whether or not a layer has named a cause. Connections that carry

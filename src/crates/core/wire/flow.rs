@@ -105,6 +105,13 @@ impl Flow {
         self.clean_up(new.at);
     }
 
+    /// Takes the acknowledgement number in a segment that travels `way`.
+    pub(super) fn acknowledge(&mut self, way: Way, ack: u32, at: Nanos) {
+        if self.directions[way.other().index()].stream.acknowledge(ack) {
+            self.count_unread(way.other(), at);
+        }
+    }
+
     /// Whether records of TLS wait for their secret.
     pub(super) fn is_waiting(&self) -> bool {
         self.decryptor.as_ref().is_some_and(|it| it.waiting().next().is_some())
@@ -127,7 +134,7 @@ impl Flow {
             emit(&origin, message, entries);
         };
         let Self { is_udp, decoder, coverage, decryptor, directions, joined, .. } = self;
-        let Direction { stream, framing, seen, unread, span, .. } = &mut directions[way.index()];
+        let Direction { stream, framing, seen, .. } = &mut directions[way.index()];
         let mut reading = Reading { at, way, decoder: &mut **decoder, known, coverage, emit };
         if let Some(Arrival { payload: bytes, whole, .. }) = new.filter(|_| *is_udp) {
             let len = bytes.len() as u64;
@@ -160,6 +167,12 @@ impl Flow {
             known.explain(|| why.to_owned());
         }
         coverage.messages.iter_mut().zip(messages).for_each(|(count, new)| *count += *new);
+        self.count_unread(way, at);
+    }
+
+    fn count_unread(&mut self, way: Way, at: Nanos) {
+        let Self { decoder, decryptor, directions, .. } = self;
+        let Direction { stream, framing, seen, unread, span, .. } = &mut directions[way.index()];
         let accounted = framing.accounted() + decryptor.as_ref().map_or(0, |it| it.accounted(way));
         let now = (*seen + stream.waiting()).saturating_sub(accounted) + decoder.stuck(way);
         if now > *unread {

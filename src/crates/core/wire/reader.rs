@@ -48,6 +48,8 @@ pub struct Segment<'a> {
     pub dst: Endpoint,
     /// Its sequence number.
     pub seq: u32,
+    /// Its acknowledgement number, if it has one.
+    pub ack: Option<u32>,
     /// Its TCP flags. Only a datagram has none.
     pub flags: u8,
     /// Its bytes, or the first of them.
@@ -63,7 +65,9 @@ impl<'a> Segment<'a> {
     pub fn of(at: Nanos, view: &PacketView, bytes: &'a [u8]) -> Self {
         let payload = bytes.get(usize::from(view.header_len)..).unwrap_or_default();
         let whole = payload.len() as u64 == u64::from(view.payload_len());
-        Self { at, src: view.src, dst: view.dst, seq: view.seq, flags: view.flags, payload, whole }
+        let PacketView { src, dst, seq, flags, .. } = *view;
+        let ack = (flags & (ACK | RST) == ACK).then_some(view.ack);
+        Self { at, src, dst, seq, ack, flags, payload, whole }
     }
 }
 
@@ -167,6 +171,9 @@ impl Reader {
         }
         self.known.is_of_stranger =
             flow.directions.iter().any(|it| it.is_of_stranger && it.link.is_none());
+        if let Some(ack) = segment.ack {
+            flow.acknowledge(way, ack, segment.at);
+        }
         flow.take(way, &arrival(segment), &mut self.known, emit);
         if had_none && flow.coverage.all_messages() > 0 {
             let listeners = ends.iter().filter(|end| self.peers.contains(end));

@@ -40,7 +40,7 @@ impl Bench {
     ) -> Vec<u64> {
         let Self { reader, at, whole, decoded } = self;
         let before = decoded.len();
-        let segment = Segment { at: *at, src, dst, seq, flags, payload, whole: *whole };
+        let segment = Segment { at: *at, src, dst, seq, ack: None, flags, payload, whole: *whole };
         reader.take(&segment, &mut |origin, message, _| decoded.push((*origin, message.commit)));
         self.decoded[before..].iter().filter_map(|(_, commit)| *commit).collect()
     }

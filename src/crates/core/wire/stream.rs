@@ -10,10 +10,10 @@
 //! * the copy of its packet was truncated, and later bytes arrived: the receiver has the whole
 //!   packet, so it will not be sent again;
 //! * either limit is reached;
-//! * later bytes have arrived for longer than [`PATIENCE`]. The sender repeats a lost segment as
-//!   soon as three others were acknowledged, so only raftq has missed the bytes of such a hole.
+//! * it has been open for longer than [`TIMEOUT`], and the receiver has acknowledged it: only raftq
+//!   has missed these bytes.
 //!
-//! Acknowledgements are not used: they take another path, and may be lost or cut off.
+//! A hole that is not acknowledged is the receiver's, too. It cannot use what follows either.
 
 use crate::packet::tcp_flags::{FIN, SYN};
 use crate::time::Nanos;
@@ -25,7 +25,7 @@ pub const HELD_MAX: usize = 256 << 10;
 /// Limit of pieces that are kept after holes.
 pub const PIECES_MAX: usize = 64;
 
-/// How long a hole may stay open while later bytes arrive.
+/// How long an acknowledged hole may stay open. Acknowledgements may be seen before their bytes.
 pub const TIMEOUT: Nanos = Nanos::from_secs(3);
 
 /// No byte of a stream can be farther from its present position: no TCP window is larger (RFC
@@ -88,6 +88,8 @@ pub struct Stream {
     next: u64,
     /// The position after the last byte seen.
     highest: u64,
+    /// The position after the last byte that the receiver has acknowledged.
+    acknowledged: u64,
     /// The position at which it began, if that was seen.
     first: Option<u64>,
     /// The position at which it ends, once that is known.
@@ -142,9 +144,24 @@ impl Stream {
         !self.is_placed() || (self.next..=self.highest + 1).contains(&self.position(seq))
     }
 
-    /// The bytes after holes, and one for the rest of a truncated copy, whose length is unknown.
+    /// Takes an acknowledgement number of the receiver. Returns whether bytes wait after a hole.
+    pub fn acknowledge(&mut self, ack: u32) -> bool {
+        if self.is_placed() {
+            self.acknowledged = self.acknowledged.max(self.position(ack));
+        }
+        !self.held.is_empty()
+    }
+
+    /// Whether the receiver has the next byte, which raftq has not seen.
+    const fn has_missed(&self) -> bool {
+        self.acknowledged > self.next
+    }
+
+    /// The bytes after a hole that only raftq has, and one for the rest of a truncated copy, whose
+    /// length is unknown.
     pub(super) fn waiting(&self) -> u64 {
-        let held: usize = self.held.iter().map(|held| held.len).sum();
+        let usable = if self.has_missed() { &self.held[..] } else { &[] };
+        let held: usize = usable.iter().map(|held| held.len).sum();
         held as u64 + u64::from(self.cut == Some(self.next))
     }
 
@@ -201,14 +218,14 @@ impl Stream {
         if end > self.next || end == self.next && !whole || self.cut == Some(self.next) {
             self.place_bytes(at, start, payload, whole, sink);
         }
-        if !self.held.is_empty() && at.saturating_sub(self.open_since) > TIMEOUT {
+        if self.has_missed() && at.saturating_sub(self.open_since) > TIMEOUT {
             self.give_up(at, sink);
         }
     }
 
     fn place(&mut self, seq: u32) {
         self.next = (1 << 32) | u64::from(seq);
-        self.highest = self.next;
+        (self.highest, self.acknowledged) = (self.next, self.next);
         (self.first, self.last, self.cut) = (None, None, None);
     }
 

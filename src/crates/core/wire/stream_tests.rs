@@ -189,6 +189,9 @@ fn a_hole_is_given_up_after_so_many_pieces_bytes_or_so_much_time() {
     assert_eq!(take(&mut stream, &piece(5, 2, b"y")), []);
     let late = TIMEOUT.0 / 1_000_000 + 5;
     assert_eq!(take(&mut stream, &piece(late, 3, b"z")), []);
+    stream.acknowledge(1);
+    assert_eq!(take(&mut stream, &piece(late + 1, 3, b"z")), [], "the receiver waits, too");
+    stream.acknowledge(4);
     let got = take(&mut stream, &piece(late + 1, 5, b"!"));
     assert_eq!(got, [(vec![], 1), (b"y".to_vec(), 0), (b"z".to_vec(), 0)]);
     // Bytes that fill the hole too late are not passed on.
