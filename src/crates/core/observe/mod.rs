@@ -341,6 +341,9 @@ impl Observer {
                     if !logs.is_late(state, &self.store, sender, before, &mut keep, context) {
                         logs.receive(state, &mut self.store, leader, term, &mut keep, context);
                     }
+                } else if message.entries > 0 {
+                    let why = "the entries of a second leader in a term were not compared";
+                    context.alarms.leave_open(Invariant::LogMatching, why);
                 }
             }
             _ => {}

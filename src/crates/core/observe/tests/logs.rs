@@ -36,6 +36,13 @@ fn other_entries_of_the_same_index_and_term_are_seen() {
 }
 
 #[test]
+fn entries_that_were_not_compared_do_not_match() {
+    let second = format!("{COMMITTED}\nn3>n2 append 2 at 0/0 + 1/2x commit 0");
+    let state = watch(&second).finish().state_of(Invariant::LogMatching);
+    assert!(matches!(state, Some(InvariantState::Open(why)) if why.contains("second leader")));
+}
+
+#[test]
 fn uncommitted_entries_may_be_overwritten() {
     healthy(
         "
