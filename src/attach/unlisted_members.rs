@@ -41,10 +41,8 @@ impl UnlistedMembers {
             let mut owners = site.map(|it| socket_lookup::open_owners(table, it)).transpose()?;
             if let Some(owners) = &mut owners {
                 owners.refresh()?;
-                // With a protocol, their messages show them for certain.
-                if table.protocol.is_none() {
-                    self.dialled.extend(owners.other_instances()?);
-                }
+                // With a protocol, the messages of those that dial show them for certain.
+                self.dialled.extend(owners.other_instances(table.protocol.is_none())?);
             }
             for ends in Sockets::open(&ns)?.connected(&ports)? {
                 let [local, remote] = <[_; 2]>::from(ends).map(Endpoint::new);

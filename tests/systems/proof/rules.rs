@@ -136,6 +136,14 @@ fn a_member_that_is_not_named_is_a_gap() {
 }
 
 #[test]
+fn a_member_that_is_only_dialled_has_to_be_named_too() {
+    let (code, said) = played("only_dialled.py", &[]);
+    assert!(code == 2 && said.contains("127.0.0.1:7003, which looks like"), "{code}: {said}");
+    let (code, said) = played("only_dialled.py", &["control"]);
+    assert_eq!(code, 0, "{said}");
+}
+
+#[test]
 fn no_output_overwrites_the_rule_file() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let path = directory.path().join("rules.yaml").display().to_string();
