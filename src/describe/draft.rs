@@ -64,7 +64,10 @@ fn example(sample: &Sample) -> String {
             },
         );
     let mut text = shown.collect::<Vec<_>>().join(" ");
-    if text.is_empty() {
+    let letters = sample.bytes.iter().filter(|byte| byte.is_ascii_alphabetic()).count();
+    if text.is_empty() && letters * 3 > sample.bytes.len() {
+        text = sample.bytes.escape_ascii().to_string();
+    } else if text.is_empty() {
         for (at, byte) in sample.bytes.iter().enumerate() {
             let _ = write!(text, "{}{byte:02x}", if at > 0 && at % 8 == 0 { " " } else { "" });
         }

@@ -5,6 +5,7 @@ use crate::wire::described::value::Format;
 use crate::wire::{Connection, Decoder, Emit, Protocol, Shared, Step, Way};
 use raftq_common::Error;
 use raftq_common::number::to_usize;
+use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Limits: the directions that are looked at, and the bytes of each.
@@ -115,7 +116,7 @@ impl Length {
         let tried = offsets
             .map(|at| (self.frames(start, at), at))
             .map(|((frames, aligned), at)| (frames, aligned, at));
-        tried.min_by_key(|(_, aligned, _)| std::cmp::Reverse(*aligned)).unwrap_or_default()
+        tried.min_by_key(|(_, aligned, _)| Reverse(*aligned)).unwrap_or_default()
     }
 }
 
@@ -136,8 +137,10 @@ pub(super) fn format_of(bodies: &[&[u8]]) -> Format {
 fn with_length(starts: &[Start]) -> Option<String> {
     let score =
         |length: &Length| starts.iter().map(|start| length.best_frames(start).1).sum::<usize>();
-    let (aligned, length) =
-        Length::all().map(|it| (score(&it), it)).min_by_key(|it| std::cmp::Reverse(it.0))?;
+    // If all frames have one size, any constant fits. A real length mostly counts what follows it.
+    let rank =
+        |(aligned, it): &(usize, Length)| (Reverse(*aligned), it.uncounted != it.at + it.len);
+    let (aligned, length) = Length::all().map(|it| (score(&it), it)).min_by_key(rank)?;
     let segments: usize = starts.iter().map(|start| start.ends.len()).sum();
     if aligned < 4 || aligned * 5 < segments {
         return None;
@@ -254,4 +257,17 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
         });
     };
     Ok(word.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn among_frames_of_one_size_a_type_is_not_taken_for_the_length() {
+        let frame = [1, 0, 0, 0, 4, 0x93, 2, 1, 3];
+        let ends = (1..=20).map(|count| count * frame.len()).collect();
+        let start = Start { bytes: frame.repeat(20), ends, is_whole: true };
+        assert_eq!(with_length(&[start]).as_deref(), Some("{ header: 5, length: u32be@1 }"));
+    }
 }

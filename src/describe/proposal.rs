@@ -14,8 +14,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 /// What to do without a proposal.
-pub(super) const HINT: &str = "a hunt also works without a protocol. To read this one, write a \
-                               description or a decoder program (docs/protocols.md)";
+pub(super) const HINT: &str = "with `write` or `status`, a hunt also works without a protocol. To \
+                               read this one, write a description or a decoder program \
+                               (docs/protocols.md)";
 
 /// So many messages show a built-in protocol.
 const MESSAGES_MIN: usize = 10;
