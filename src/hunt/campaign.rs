@@ -116,7 +116,7 @@ impl Hunt {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
         let mut waiting = VecDeque::from(state.planned.clone());
-        let (began, mut failures) = (now(), FAILURES_MAX - 2);
+        let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
         while !(self.wants_one && state.found.len() > known) {
             // Read once, so that every job gets a run however long planning takes.
             let left = self.lasts.saturating_sub(since(began));
@@ -142,15 +142,13 @@ impl Hunt {
                 wanted.budget.ends_series()
             });
             state.seconds = seconds + since(began).as_secs_f64();
-            if let Err(error) = &ended.result
-                && error.message.contains("exited by itself")
-                && space.leave_out_size(&plan)
-            {
-                let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
-                state.notes.insert(format!(
-                    "no cluster of {nodes} nodes starts (see `node.sizes`): {why}"
-                ));
+            if let Some(note) = self.leave_out(space, &plan, &ended) {
+                status.say(&note);
+                state.notes.insert(note);
                 state.planned.retain(|it| *it != plan);
+                if state.count() == 0 {
+                    began = now();
+                }
                 continue;
             }
             failures = if ended.result.is_ok() { 0 } else { failures + 1 };
@@ -210,6 +208,8 @@ impl Hunt {
                 Err(error) => Err(error.clone()),
                 Ok(summary) => {
                     state.is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY);
+                    state.learn_failover(survey::failover_ms(&ended.run()));
+                    state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
                     survey::keep_capture(&ended.run(), &kept)?;
                     if violated(summary).next().is_some() {
                         status.say(&self.record(state, &plan, &ended)?);
@@ -219,7 +219,10 @@ impl Hunt {
             };
             let note = match described {
                 Ok(proposal) => format!("{}; it is in {}", proposal.choice, file.display()),
-                Err(error) if adapter.leader_source().is_none() => return Err(error),
+                Err(error) if adapter.leader_source().is_none() => {
+                    let message = format!("nothing shows the leader, so no hunt begins: {error}");
+                    return Err(Error::input(message));
+                }
                 Err(error) => format!("the wire is not read, and moves aim at packets: {error}"),
             };
             status.say(&note);
@@ -228,6 +231,29 @@ impl Hunt {
         }
         survey::known(&self.out)?.into_iter().for_each(|protocol| space.read_with(protocol));
         Ok(())
+    }
+
+    /// If a run has shown that the system cannot take its size or a change of its clock, later runs
+    /// are without that, and this one does not count. Returns the note for the user.
+    fn leave_out(&self, space: &mut Space, plan: &Plan, ended: &Ended) -> Option<String> {
+        match &ended.result {
+            Err(error) => {
+                let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
+                (error.message.contains("exited by itself") && space.leave_out_size(plan)).then(
+                    || format!("no cluster of {nodes} nodes starts (see `node.sizes`): {why}"),
+                )
+            }
+            Ok(summary) if self.running.is_some() || violated(summary).next().is_some() => None,
+            Ok(_) => {
+                let has_failed = |fact: &Fact| match fact {
+                    Fact::Done { action, failed, .. } => *failed && action == "clock",
+                    _ => false,
+                };
+                let why = happenings(&ended.run()).find(|it| has_failed(&it.fact))?.what;
+                let note = format!("later runs changed no clock, since that failed on {why}");
+                space.faults.remove("clock").then(|| whole_line(&note))
+            }
+        }
     }
 
     /// Why a fault of this run may still be in force in the running cluster.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 /// Rates are meant for a system that elects a leader in this time. A slower one gets as many
 /// operations per election, down to one part in `SLOWDOWN_MAX`.
-const ELECTION_MS: u64 = 500;
+pub(super) const ELECTION_MS: u64 = 500;
 const SLOWDOWN_MAX: u64 = 5;
 
 /// A system whose median response is slower than this is overloaded: the shortest timeout is near.

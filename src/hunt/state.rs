@@ -1,5 +1,6 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
+use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
@@ -28,6 +29,9 @@ const ELECTIONS_MAX: usize = 200;
 
 /// The time of responses that is assumed if none has come.
 const UNANSWERED_MS: u64 = 1000;
+
+/// So many operations of one kind without a response, and none with one, are no accident.
+const UNANSWERED_MIN: u64 = 20;
 
 /// How many episodes the first runs have, which measure the system.
 const FIRST_EPISODES: usize = 8;
@@ -95,6 +99,15 @@ pub(super) struct Found {
 /// The first line of a text, however long it is.
 pub(super) fn whole_line(text: &str) -> String {
     text::on_terminal(text.lines().next().unwrap_or_default(), false).into_owned()
+}
+
+/// The same, without a sentence that goes on in the next line.
+fn whole_sentences(text: &str) -> String {
+    let line = whole_line(text);
+    match line.rsplit_once(". ") {
+        Some((whole, _)) if text.contains('\n') && !line.ends_with('.') => format!("{whole}."),
+        _ => line,
+    }
 }
 
 impl State {
@@ -179,10 +192,18 @@ impl State {
         self.situations.len() - before
     }
 
+    /// Takes in how long it took from the end of a leader to the next write, if that is longer than
+    /// a hunt assumes.
+    pub(super) fn learn_failover(&mut self, ms: u64) {
+        self.elections_ms.extend((ms > ELECTION_MS).then_some(ms));
+    }
+
     /// Takes in the calls of a run's loads. The quickest load counts, since some calls wait by
     /// design.
     pub(super) fn learn_responses<'c>(&mut self, loads: impl Iterator<Item = &'c Counts>) {
-        let answered = loads.filter(|counts| counts.totals()[0] > 0);
+        // Quick reads say nothing about a system in which each write times out.
+        let is_late = |[done, _, unknown]: &[u64; 3]| *done == 0 && *unknown >= UNANSWERED_MIN;
+        let answered = loads.filter(|it| it.totals()[0] > 0 && !it.calls.values().any(is_late));
         let quickest = answered.map(|counts| counts.p50_us / 1000).min();
         self.response_ms = Some(quickest.unwrap_or(UNANSWERED_MS));
     }
@@ -257,7 +278,7 @@ impl State {
                 first_line(&cause),
                 first.seconds
             ));
-            lines.push(format!("  {}", whole_line(&first.detail)));
+            lines.push(format!("  {}", whole_sentences(&first.detail)));
             lines.extend(first.panics.iter().map(|it| format!("  log       {}", whole_line(it))));
             lines.extend(
                 (!first.moves.is_empty())

@@ -7,6 +7,8 @@ use crate::describe::proposal::{Proposal, propose};
 use crate::describe::recording::Recording;
 use crate::experiment::loads::missing;
 use crate::experiment::{PCAP, TLS_KEYS};
+use crate::report::cause::records::happenings;
+use crate::results::facts::Fact;
 use crate::rules::protocol_in;
 use crate::wire::Protocol;
 use raftq_common::Error;
@@ -51,6 +53,15 @@ pub fn scenario_text(adapter: &Adapter) -> String {
 pub fn recording(run: &Path) -> Result<Recording, Error> {
     let keys = run.join(TLS_KEYS);
     Recording::open(&run.join(PCAP), None, keys.exists().then_some(&keys))
+}
+
+/// The longest time that such a run has waited for a write, in milliseconds.
+pub(super) fn failover_ms(run: &Path) -> u64 {
+    let waited = happenings(run).filter_map(|it| match it.fact {
+        Fact::Waited { what, took_ns, came: true, .. } if what == "commit" => Some(took_ns),
+        _ => None,
+    });
+    waited.max().unwrap_or(0) / 1_000_000
 }
 
 /// Moves the capture of such a run into a directory.
