@@ -306,6 +306,7 @@ impl RunState<'_> {
         self.warm_up(&cluster, &loads, &probe)?;
         let disagreement = description::check(&cluster, &attachment.attached)?;
         let is_ambiguous = cluster.roles().is_ambiguous();
+        let has_several_leaders = cluster.roles().has_several_leaders();
         let misses_leader = is_ambiguous && leader::is_needed(&attachment.table);
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
@@ -348,6 +349,7 @@ impl RunState<'_> {
             &mut findings,
         )?;
         (findings.lost, findings.notes) = (lost(), notes::of(&cluster, is_ambiguous));
+        findings.has_several_leaders = has_several_leaders;
         findings.missed_leader = misses_leader.then_some(leader::AMBIGUOUS);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();

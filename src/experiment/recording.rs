@@ -79,7 +79,9 @@ pub(super) fn sample(
     let watched = Watched {
         nodes: (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect(),
         logs: (0..cluster.size()).map(|i| cluster.log(i)).collect(),
-        view: Some(Box::new(move |i| asked.roles().view(i))),
+        // If followers pass writes on, taking one shows no role.
+        view: (!cluster.roles().is_ambiguous())
+            .then(|| Box::new(move |i| asked.roles().view(i)) as _),
     };
     Sampler::start(directory, watched, recorder)
         .map_err(|e| Error::new(format!("cannot observe the nodes: {e}")))

@@ -16,6 +16,7 @@ use std::time::Duration;
 /// The values that are written.
 const OLD: &str = "a";
 const NEW: &str = "b";
+const OTHER: &str = "c";
 
 /// The pause after all nodes were asked, and how long a first attempt waits for each effect.
 const STEP: Duration = Duration::from_millis(50);
@@ -64,6 +65,7 @@ impl Preflight<'_> {
             sessions,
             node: self.leader,
             attempts: 0,
+            first_key: None,
             wait: FIRST_WAIT,
             reads: false,
         };
@@ -110,6 +112,8 @@ struct Client<'a> {
     node: usize,
     /// Each attempt has a key of its own, which no late request of another one changes.
     attempts: u32,
+    /// The first key that was written.
+    first_key: Option<String>,
     wait: Duration,
     /// Whether `read` works.
     reads: bool,
@@ -147,6 +151,11 @@ impl Client<'_> {
                 returns(&format!("`{}`, whatever was written", excerpt(&value)))
             }
             Some(Response::Listing(_)) => returns("a listing without it"),
+            Some(Response::Done) if !request.only_reads() => {
+                format!(
+                    "`{word}` is `done` although its condition does not hold and nothing changes"
+                )
+            }
             Some(Response::Done | Response::Data(_)) => returns("another kind of result"),
         };
         let fields = adapter.not_found().into_iter().filter(|it| it.path != word);
@@ -164,12 +173,19 @@ impl Client<'_> {
     }
 
     fn write(&mut self) -> Attempt {
-        self.expect(Request::Write { key: self.key(), value: OLD.into() }, &Response::Done)
+        let key = self.key();
+        self.expect(Request::Write { key: key.clone(), value: OLD.into() }, &Response::Done)?;
+        self.first_key.get_or_insert(key);
+        Ok(())
     }
 
     fn read_back(&mut self, read: fn(String) -> Request) -> Attempt {
         self.write()?;
-        self.expect(read(self.key()), &Response::Value(Some(OLD.into())))?;
+        let (first, written) = (self.first_key.clone(), Response::Value(Some(OLD.into())));
+        // A system that applies writes more slowly than it takes them never reaches the latest one.
+        if first.and_then(|key| self.call(&read(key))).as_ref() != Some(&written) {
+            self.expect(read(self.key()), &written)?;
+        }
         // Some systems report an absent key as an error, but none may have a value for it.
         let request = read(self.prefix() + NEW);
         match self.call(&request) {
@@ -203,8 +219,29 @@ impl Client<'_> {
             Operation::Cas => (Request::Cas { key, from: OLD.into(), to: NEW.into() }, Some(NEW)),
             _ => (Request::Remove { key }, None),
         };
-        self.expect(request, &Response::Done)?;
-        self.has(value)
+        self.expect(request.clone(), &Response::Done)?;
+        self.has(value)?;
+        self.is_refused_again(request)
+    }
+
+    /// The condition of a change that was made holds no more. If another one is `done` and changes
+    /// nothing, the adapter takes a refusal for a success.
+    fn is_refused_again(&mut self, made: Request) -> Attempt {
+        let other = OTHER.to_owned();
+        let request = match made {
+            _ if !self.reads || self.plan.adapter.may_be_stale(Operation::Read) => return Ok(()),
+            Request::Create { key, .. } => Request::Create { key, value: other },
+            Request::Cas { key, from, .. } => Request::Cas { key, from, to: other },
+            _ => return Ok(()),
+        };
+        let (response, unchanged) = (self.call(&request), Response::Value(Some(NEW.into())));
+        if response == Some(Response::Done)
+            && self.call(&Request::Read { key: self.key() }) == Some(unchanged)
+        {
+            pause(self.wait);
+            return Err(Unexpected { request, response });
+        }
+        Ok(())
     }
 
     fn has(&mut self, value: Option<&str>) -> Attempt {

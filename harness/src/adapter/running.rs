@@ -73,7 +73,7 @@ impl Adapter {
                 let _ = caller.attempt(&Request::Remove { key });
                 return Err(Error::new(format!(
                     "`list` of `{0}` does not return `{0}first/key`, so raftq could not find its \
-                     keys again to remove them",
+                     keys again to remove them; if `write` is wrong, it has written another key",
                     self.prefix
                 )));
             }

@@ -26,6 +26,13 @@ impl Cluster {
             return Ok(());
         }
         let leader = self.wait_for_leader(self.adapter.start_within())?;
+        if self.roles.has_several_leaders() {
+            let all =
+                (0..self.size()).map(|i| format!("{}: {}", self.name(i), self.roles.last_word(i)));
+            let why = format!("it is true for several nodes: {}", Vec::from_iter(all).join("; "));
+            report(("status.leads".into(), Some(Err(why))));
+            return Ok(());
+        }
         let (status, other) =
             (self.roles.fresh(leader).unwrap_or_default(), (leader + 1) % self.size());
         for (key, has) in [("term", status.term.is_some()), ("member", status.member.is_some())] {
@@ -85,8 +92,9 @@ impl Cluster {
         let create = |key| Request::Create { key, value: "c".into() };
         let local = |extra, name: &str, text: &str| Request::Extra(extra, json!({ name: text }));
         let listing = Listing(vec![(key(), "a".into())]);
+        let write = (Request::Write { key: key(), value: "a".into() }, Done);
         let steps = [
-            vec![(Request::Write { key: key(), value: "a".into() }, Done)],
+            vec![write.clone()],
             vec![
                 (Request::Read { key: key() }, value(Some("a"))),
                 (Request::Read { key: new() }, value(None)),
@@ -114,7 +122,14 @@ impl Cluster {
             let all = || {
                 requests.iter().try_for_each(|(request, it)| expect(session, request, it, is_stale))
             };
-            report((word.to_owned(), has.then(all)));
+            let mut result = has.then(all);
+            // A system that loses a write at times is for a run to find.
+            if matches!((&requests[0].0, &result), (Request::Read { .. }, Some(Err(_)))) {
+                let again = [&write].into_iter().chain(&requests);
+                let mut all = again.map(|(request, it)| expect(session, request, it, is_stale));
+                result = Some(all.find(Result::is_err).unwrap_or(Ok(())));
+            }
+            report((word.to_owned(), result));
         }
         let digest = || match session.call(&Request::Extra(Extra::Digest, Value::Null), LIMIT) {
             Ok(Response::Value(Some(_))) => Ok(()),
@@ -152,7 +167,8 @@ fn expect(
             let request = serde_json::to_value(request).unwrap_or_default();
             let arguments =
                 request.as_object().and_then(|it| it.values().next()).unwrap_or(&request);
-            return Err(format!("{arguments}: expected {expected:?}, got {}", shown(&result)));
+            let expected = shown(&Ok(expected.clone()));
+            return Err(format!("{arguments}: expected {expected}, got {}", shown(&result)));
         }
         pause(Duration::from_millis(100));
     }
@@ -160,7 +176,12 @@ fn expect(
 
 fn shown(result: &Result<Response, Failure>) -> String {
     match result {
-        Ok(response) => format!("{response:?}"),
+        Ok(Response::Done) => "done".into(),
+        Ok(Response::Refused) => "refused".into(),
+        Ok(Response::Value(None)) => "no value".into(),
+        Ok(Response::Value(Some(value))) => format!("the value {value:?}"),
+        Ok(Response::Listing(pairs)) => format!("the listing {pairs:?}"),
+        Ok(Response::Data(data)) => data.to_string(),
         Err(Failure::NotDone(why)) => format!("not done: {why}"),
         Err(Failure::Unknown(why)) => format!("unknown: {why}"),
     }

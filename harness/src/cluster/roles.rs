@@ -4,7 +4,7 @@
 //! If no status says whether a node leads, its messages do, and without these a write to it does.
 
 use crate::adapter::{Adapter, LeaderSource, NodePlace, Watch};
-use crate::clock::{now, pause, since};
+use crate::clock::{now, pause, since, wait_for};
 use crate::error::Context;
 use crate::netns::enter;
 use crate::process::leave_signals_to_others;
@@ -130,6 +130,19 @@ impl Roles {
     pub fn is_ambiguous(&self) -> bool {
         let taking = (0..self.views.len()).filter(|i| self.fresh(*i).is_some_and(|it| it.leads));
         self.source == Some(LeaderSource::Writes) && taking.count() > 1
+    }
+
+    /// Whether several nodes go on reporting that they lead, in one term or without terms.
+    #[must_use]
+    pub fn has_several_leaders(&self) -> bool {
+        let is_settled = || {
+            let top = self.leader().map(|(_, term)| term);
+            let all = (0..self.views.len()).filter_map(|i| self.fresh(i));
+            let claims = all.filter(|it| it.leads && Some(it.term.unwrap_or(0)) == top);
+            (claims.count() < 2).then_some(())
+        };
+        self.source == Some(LeaderSource::Status)
+            && wait_for("one leader", self.valid_for, EVERY, is_settled).is_err()
     }
 
     /// Whether node `i` follows the `leader`, as far as it shows that.

@@ -7,10 +7,14 @@ use crate::results::run_record::Checked;
 use crate::results::verdicts::CheckVerdict;
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_harness::adapter::{Explains, NotFound};
 use raftq_harness::check::{Check, Evidence, Verdict};
 use raftq_harness::clients::Counts;
 use raftq_harness::system::Promise;
 use raftq_harness::workloads::Durability;
+
+const SEVERAL_LEADERS: &str = "before any fault, several nodes report that they lead: either \
+                               `leads` in the adapter is wrong, or the system is";
 
 impl Recording<'_> {
     /// The checks that were asked for, and every violation.
@@ -33,7 +37,15 @@ impl Recording<'_> {
     pub(super) fn gaps_of_clients(&self, checked: &mut [Checked]) -> Vec<Gap> {
         let (adapter, loads) = (&self.run.adapter, &self.found.loads);
         let seconds = |ns| Nanos(ns).seconds_since(self.start);
-        let (span, paths) = ((seconds(0), seconds(self.end)), adapter.not_found());
+        let (span, mut paths) = ((seconds(0), seconds(self.end)), adapter.not_found());
+        if self.found.has_several_leaders {
+            paths.push(NotFound {
+                path: "status.leads".into(),
+                cause: SEVERAL_LEADERS.into(),
+                is_needed: false,
+                explains: Explains { data: false, nodes: true },
+            });
+        }
         adapter_paths::doubt(&paths, checked);
         let is_promised =
             self.run.wants(CheckName::Durable) && Promise::orders_changes(&adapter.promises());

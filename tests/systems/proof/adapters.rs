@@ -40,6 +40,19 @@ fn a_digest_with_a_misspelt_field_is_no_constant() {
 }
 
 #[test]
+fn a_status_by_which_followers_lead_neither_holds_nor_accuses() {
+    for wrong in ["body.role", "body.role != 'leader'"] {
+        let ran = run_changed("body.role == \"leader\"", wrong);
+        ends(&ran, 2, "several nodes report that they lead");
+    }
+}
+
+#[test]
+fn a_refusal_that_is_declared_done_accuses_no_cluster() {
+    ends(&run_changed("is: refused", "is: done"), 4, "although its condition does not hold");
+}
+
+#[test]
 fn an_operation_that_never_succeeded_does_not_hold() {
     ends(&run_changed("}}/cas", "}}/other"), 2, "`cas` of the adapter never succeeded");
 }

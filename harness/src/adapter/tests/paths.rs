@@ -116,6 +116,15 @@ fn preflight(from: &str, to: &str, limit: Duration) -> Result<Vec<NotFound>> {
 }
 
 #[test]
+fn a_store_that_falls_ever_further_behind_shows_that_reads_work() {
+    let (from, rest) = STORE.split_once("  remove:").expect("the store has it");
+    let slow = "[sh, -c, 'cd DIRECTORY; ls *check3* >&2 && ls $0 | grep -q check1 && cat $0', '";
+    let to = from.replace("[cat, 'DIRECTORY/", slow);
+    let found = preflight(&format!("{from}  remove:{rest}"), &to, LIMIT);
+    assert_eq!(found.expect("its first write is read"), []);
+}
+
+#[test]
 fn a_request_without_its_effect_is_refused_before_any_fault() {
     assert_eq!(preflight("a test", "unchanged", LIMIT).expect("it is right"), []);
     let limit = Duration::from_secs(3);
