@@ -253,7 +253,7 @@ impl WireOutcome {
         let mut detail = match (self.alarms.as_slice(), why) {
             ([only], _) => only.said.clone(),
             ([first, more @ ..], _) => {
-                format!("{}; and {} more, with their evidence above", first.said, more.len())
+                format!("{}; and {} more in the result of the run", first.said, more.len())
             }
             ([], Some(why)) => format!("{why} ({read})"),
             ([], None) => read,

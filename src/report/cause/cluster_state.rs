@@ -64,6 +64,8 @@ pub struct Picture {
     unanswered: HashMap<u64, VecDeque<Option<(Position, u64)>>>,
     /// The last append to each node.
     appended: HashMap<usize, (Position, u64)>,
+    /// The terms that nodes had when they last started.
+    started_in: HashMap<usize, u64>,
 }
 
 impl Part {
@@ -93,8 +95,24 @@ impl Picture {
         Self { wanted: group.map(Groups::of), ..self }
     }
 
+    /// A node starts. It is shown with its former data, until it shows that it has lost that.
+    pub fn start(&mut self, node: usize) {
+        self.nodes[node].part = Part::Follower;
+        self.started_in.insert(node, self.nodes[node].term);
+    }
+
+    /// Forgets the data of a node that has returned in an earlier term.
+    fn notice_loss(&mut self, node: usize, term: u64) {
+        if self.started_in.get(&node).is_some_and(|before| term < *before) {
+            self.started_in.remove(&node);
+            self.nodes[node] = NodeView::default();
+        }
+    }
+
     /// Takes in what a node has reported.
     pub fn hear(&mut self, node: usize, role: ReportedRole, term: Option<u64>) {
+        // A node that is still starting may report 0.
+        term.into_iter().filter(|term| *term > 0).for_each(|term| self.notice_loss(node, term));
         let Some(node) = self.nodes.get_mut(node) else { return };
         if term.is_some_and(|term| term < node.term) {
             return;
@@ -131,6 +149,7 @@ impl Picture {
         if self.group != Some(message.group) {
             return false;
         }
+        self.notice_loss(from, term);
         let part = match message.kind {
             Kind::VoteRequest => Part::Candidate,
             kind if kind.is_leaders() => Part::Leader,
@@ -235,6 +254,17 @@ mod tests {
     use crate::packet::NodeId;
     use crate::time::Nanos;
     use crate::wire::{Message, Way};
+
+    #[test]
+    fn a_node_that_returns_in_an_earlier_term_has_no_known_log() {
+        for (term, commit) in [(5, 9), (1, 0)] {
+            let mut picture = Picture::new(1);
+            picture.nodes[0] = NodeView { term: 5, commit: 9, ..NodeView::default() };
+            picture.start(0);
+            picture.hear(0, ReportedRole::Follower, Some(term));
+            assert_eq!((picture.nodes[0].term, picture.nodes[0].commit), (term, commit));
+        }
+    }
 
     #[test]
     fn the_named_group_is_shown() {

@@ -58,7 +58,7 @@ pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &
                 picture.nodes[node].part = Part::Down;
             }
             (Fact::State { state: NodeState::Starting }, Some(node)) => {
-                picture.nodes[node].part = Part::Follower;
+                picture.start(node);
             }
             _ => {}
         }

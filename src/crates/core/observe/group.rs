@@ -198,7 +198,7 @@ impl GroupState {
                     context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
                         format!(
                             "{} was in term {highest} at {}, and after its restart in term {term} \
-                             at {}, although it kept its data{}",
+                             at {}, although raftq did not wipe it{}",
                             context.names.sender(now),
                             context.names.time(before.at),
                             context.names.time(now.at),

@@ -254,8 +254,8 @@ fn a_restarted_member_that_is_in_a_lower_term_is_seen() {
         ",
         Invariant::TermsHold,
         &[1, 6],
-        "n2 was in term 7 at 1.000 s, and after its restart in term 6 at 6.000 s, although it \
-         kept its data",
+        "n2 was in term 7 at 1.000 s, and after its restart in term 6 at 6.000 s, although raftq \
+         did not wipe it",
     );
 }
 
@@ -266,8 +266,8 @@ fn answers_to_a_leader_are_in_their_senders_term() {
             &format!("n2>n1 alive 7\nend n2\nstart n2\nn2>n3 {answer}"),
             Invariant::TermsHold,
             &[1, 4],
-            "n2 was in term 7 at 1.000 s, and after its restart in term 3 at 4.000 s, although it \
-             kept its data",
+            "n2 was in term 7 at 1.000 s, and after its restart in term 3 at 4.000 s, although \
+             raftq did not wipe it",
         );
     }
 }
