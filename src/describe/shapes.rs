@@ -59,8 +59,9 @@ pub(super) fn kind_of(name: &str, is_response: bool) -> Kind {
         () if has(&["timeoutnow", "becomeleader"]) => Kind::TimeoutNow,
         () => Kind::Other,
     };
-    let responds =
-        is_response || has(&["reply", "resp", "result", "answer", "ack"]) || name.ends_with("res");
+    let responds = is_response
+        || has(&["reply", "resp", "result", "answer", "ack", "grant", "deny", "denied", "reject"])
+        || name.ends_with("res");
     if responds { request.response().unwrap_or(Kind::Other) } else { request }
 }
 

@@ -271,10 +271,12 @@ impl Hunt {
         let left = self.lasts.saturating_sub(lasted).as_secs_f64();
         let share = 1.0 - left / self.lasts.as_secs_f64().max(1e-3);
         let found = state.found.len();
+        let time =
+            if left > 0.0 { format!("{left:.0} s left") } else { "finishing its runs".into() };
         Line::new()
             .piece("hunting", TextStyle::Strong, 9)
             .piece(bar(share, 12), TextStyle::Quiet, 1)
-            .piece(format!("{left:.0} s left"), TextStyle::Plain, 7)
+            .piece(time, TextStyle::Plain, 7)
             .piece(state.effort(), TextStyle::Plain, 5)
             .piece(
                 format!("{found} violated"),

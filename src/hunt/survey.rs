@@ -52,7 +52,11 @@ pub fn scenario_text(adapter: &Adapter) -> String {
 /// What such a run has captured.
 pub fn recording(run: &Path) -> Result<Recording, Error> {
     let keys = run.join(TLS_KEYS);
-    Recording::open(&run.join(PCAP), None, keys.exists().then_some(&keys))
+    Recording::open(&run.join(PCAP), None, keys.exists().then_some(&keys)).map_err(|error| {
+        let hint = "raftq captures what the nodes send to each other's `{{ node.address }}` and \
+                    `peer` port";
+        Error { hint: hint.into(), ..error }
+    })
 }
 
 /// The longest time that such a run has waited for a write, in milliseconds.
