@@ -47,7 +47,11 @@ impl Adapter {
             (self.inner.program(&program).map_err(advise)?, Vec::new())
         };
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
-        let args = first.into_iter().map(Ok).chain(args).chain(self.extra.iter().cloned().map(Ok));
+        let filled = args.collect::<Result<Vec<_>>>()?;
+        // No argument can contain a NUL, so a loop can end each of several with one.
+        let args = filled.iter().flat_map(|it| it.strip_suffix('\0').unwrap_or(it).split('\0'));
+        let args = first.iter().map(String::as_str).chain(args);
+        let args = args.chain(self.extra.iter().map(String::as_str));
         let data = &nodes[i].data;
         let files = node.files.iter().map(|(name, text)| Ok((data.join(name), fill(&text.0)?)));
         let env = node.env.iter().map(|(name, value)| {
@@ -65,7 +69,7 @@ impl Adapter {
             } else {
                 program
             },
-            args: args.map(|arg| arg.map(OsString::from)).collect::<Result<_>>()?,
+            args: args.map(OsString::from).collect(),
             env: key_log.into_iter().chain(env).chain(directory).collect::<Result<_>>()?,
             files: files.collect::<Result<_>>()?,
             launcher: Vec::new(),

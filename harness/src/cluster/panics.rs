@@ -12,9 +12,13 @@ const SHOWN_MAX: usize = 300;
 
 const TRACEBACK: &str = "Traceback (most recent call last)";
 
+/// How Rust reports an error that `main` returns, and Node.js one that is thrown.
+const RETURNED: &str = "\nError: ";
+
 /// How Python, Rust, Go, Java, Node.js, .NET, C and C++ report one.
-const MARKS: [&str; 16] = [
+const MARKS: [&str; 17] = [
     TRACEBACK,
+    RETURNED,
     " panicked at ",
     "panic: ",
     "panic serving ",
@@ -33,8 +37,15 @@ const MARKS: [&str; 16] = [
 ];
 
 /// Errors that faults and clients that give up cause in any server.
-const EXPECTED: [&str; 6] =
-    ["BrokenPipe", "Connection", "TimeoutError", "timed out", "RpcError", "KeyboardInterrupt"];
+const EXPECTED: [&str; 7] = [
+    "BrokenPipe",
+    "Connection",
+    "ECONN",
+    "TimeoutError",
+    "timed out",
+    "RpcError",
+    "KeyboardInterrupt",
+];
 
 impl Cluster {
     /// The first panic of node `i`, in one line.
@@ -52,7 +63,7 @@ impl Cluster {
 fn first(log: &str) -> Option<(usize, String)> {
     let of_mark = |mark: &&str| {
         memchr::memmem::find_iter(log.as_bytes(), mark).take(LINES_MAX).find_map(|at| {
-            let start = log[..at].rfind('\n').map_or(0, |end| end + 1);
+            let start = log[..=at].rfind('\n').map_or(0, |end| end + 1);
             Some((start, summary(&log[start..].lines().take(LINES_MAX).collect::<Vec<_>>())?))
         })
     };
@@ -70,6 +81,8 @@ fn summary(lines: &[&str]) -> Option<String> {
             return None;
         }
         (error, rest[..end].iter().rfind(|line| line.contains("File \"")))
+    } else if first.starts_with("Error: ") && EXPECTED.iter().any(|word| first.contains(word)) {
+        return None;
     } else if first.contains(" panicked at ") {
         (first, rest.first())
     } else {
@@ -98,6 +111,7 @@ mod tests {
         for (log, expected) in [
             ("all is well\n".to_owned(), None),
             (python("BrokenPipeError: 32"), None),
+            ("up\nError: read ECONNRESET\nError: no entry\n".into(), Some((3, "Error: no entry"))),
             (
                 python("BrokenPipeError: 32") + &python("KeyError: 7") + "panic: later\n",
                 Some((5, "KeyError: 7 File \"a.py\", line 1")),

@@ -5,8 +5,9 @@ use crate::netns::{BridgeOptions, Bridged, Namespace, Stack};
 use crate::{Error, Result};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{IpAddr, Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The distance between the port numbers of two nodes that share an address.
 const PORT_STEP: u16 = 100;
@@ -107,16 +108,19 @@ impl Net {
         // On another host, the node itself finds out.
         let Some(space) = self.node_space(&place.name) else { return Ok(()) };
         let taken = space.inside(|| {
-            place.ports.iter().find_map(|(name, port)| {
-                match TcpListener::bind((place.address, *port)) {
-                    Err(e) if e.kind() == ErrorKind::AddrInUse => Some((name.clone(), *port)),
-                    _ => None,
-                }
+            let is_taken = |port: u16| {
+                TcpListener::bind((place.address, port))
+                    .is_err_and(|e| e.kind() == ErrorKind::AddrInUse)
+            };
+            place.ports.iter().filter(|(_, port)| is_taken(**port)).find(|(_, port)| {
+                end_connections(SocketAddr::new(place.address, **port));
+                is_taken(**port)
             })
         })?;
         taken.map_or(Ok(()), |(name, port)| {
             Err(Error::new(format!(
-                "{}: its {name} port {}:{port} is in use; change node.ports in the adapter",
+                "{}: its {name} port {}:{port} is in use; change node.ports in the adapter, or after \
+                 a restart let the node set SO_REUSEADDR",
                 place.name, place.address
             )))
         })
@@ -166,6 +170,14 @@ impl Net {
         let number: usize = name.trim_start_matches('n').parse().unwrap_or(1);
         self.node(number.checked_sub(1)?)
     }
+}
+
+/// Ends the connections that a former process has left at a port of raftq's own namespace. Without
+/// `SO_REUSEADDR` they would keep its successor from listening for a minute.
+fn end_connections(at: SocketAddr) {
+    let words = ["--kill", "--tcp", "state", "connected", "src", &at.to_string()];
+    // The caller sees whether it has helped.
+    let _ = Command::new("ss").args(words).output();
 }
 
 #[cfg(test)]

@@ -123,6 +123,11 @@ fn a_decoder_program_runs_without_root_and_leaves_a_gap_if_it_fails() {
 }
 
 #[test]
+fn a_server_with_an_option_for_each_peer_and_without_so_reuseaddr_starts_again() {
+    Project::new().says("raftq adapter check ./plain.yaml", 0, &["works      kill and restart"]);
+}
+
+#[test]
 fn a_failed_start_names_its_obstacle() {
     let project = Project::with_go();
     for (variant, words) in [
