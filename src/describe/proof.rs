@@ -1,7 +1,7 @@
 //! Whether the fields that a description has read behave as terms, votes and indexes do.
 //!
 //! Most messages have to behave so, not all: the system may have the bugs that are looked for.
-//! Senders are told apart by their addresses, so on one address only the values are compared.
+//! Senders are known by their addresses, so on one address only the values are compared.
 
 use super::decode::Read;
 use crate::wire::{Group, Kind, Message};

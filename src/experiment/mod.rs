@@ -348,7 +348,8 @@ impl RunState<'_> {
             (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
-        (findings.lost, findings.notes) = (lost(), notes::of(&cluster, is_ambiguous));
+        findings.lost = lost();
+        findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), is_ambiguous);
         findings.has_several_leaders = has_several_leaders;
         findings.missed_leader = misses_leader.then_some(leader::AMBIGUOUS);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));

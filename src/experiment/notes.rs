@@ -11,7 +11,9 @@ pub(crate) const IN_MEMORY: &str =
 const NO_WRITE: &str = "the adapter has no `write`, so only elections were tested: a leader that a \
                         majority follows counts as a successful write";
 
-pub(super) fn of(cluster: &Cluster, is_ambiguous: bool) -> Vec<String> {
+const NO_LOAD: &str = "no load has run, so nothing shows whether acknowledged writes stay";
+
+pub(super) fn of(cluster: &Cluster, has_load: bool, is_ambiguous: bool) -> Vec<String> {
     let adapter = cluster.adapter();
     let source = adapter.leader_source().filter(|it| *it != LeaderSource::Status);
     let is_in_memory = adapter.disk().is_none()
@@ -22,6 +24,7 @@ pub(super) fn of(cluster: &Cluster, is_ambiguous: bool) -> Vec<String> {
     let fixed = [
         source.map(|_| if is_ambiguous { leader::AMBIGUOUS } else { leader::source(source) }),
         (!adapter.has_write()).then_some(NO_WRITE),
+        (adapter.has_write() && !has_load).then_some(NO_LOAD),
         is_in_memory.then_some(IN_MEMORY),
     ];
     let panics = (0..cluster.size()).filter_map(|node| cluster.first_panic(node));

@@ -98,7 +98,7 @@ impl Hunt {
         }
         let mut state = State::open(&self.out, cluster)?;
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        let known = state.found.len();
+        let (known, is_resumed) = (state.found.len(), state.episodes > 0);
         state.save(&self.out)?;
         self.find_protocol(space, &mut state, &mut runs, status)?;
         adapt(space, &mut state, status);
@@ -112,7 +112,7 @@ impl Hunt {
         let faults = space.faults.iter().copied().collect::<Vec<_>>().join(", ");
         status
             .say(&format!("hunting, {} at a time; Ctrl-C ends it. Faults: {faults}", jobs(&runs)));
-        if state.episodes > 0 {
+        if is_resumed {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
         let mut waiting = VecDeque::from(state.planned.clone());

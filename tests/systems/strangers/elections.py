@@ -17,7 +17,7 @@ index, file, own, *peers = sys.argv[1:]
 
 
 class Node:
-    """It votes only for the candidate that tells it of a new term, so it stores only the term."""
+    """It votes only for the first candidate of a new term, so it stores only the term."""
 
     def __init__(self):
         self.lock, self.leads, self.data = threading.RLock(), False, {}

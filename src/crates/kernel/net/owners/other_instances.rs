@@ -36,7 +36,7 @@ impl Owners {
 }
 
 /// The number of words of a command line, and the first ones without their values and numbers. It
-/// tells the scripts of one interpreter apart.
+/// distinguishes the scripts of one interpreter.
 fn command_shape(pid: u32) -> Option<(usize, Vec<Vec<u8>>)> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words = line.split(|byte| *byte == 0);
