@@ -206,11 +206,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         }
         Err(why) => (None, Some(why)),
     };
-    let (injectors, no_injection) = match Injectors::open(&table.nodes, &plan) {
-        Ok(injectors) => (injectors, None),
-        Err(error) if table.needs().injects => return Err(error),
-        Err(error) => (Injectors::none(), Some(error)),
-    };
+    let (injectors, no_injection) = open_injectors(&table, &plan)?;
     let exits = |site| injectors.exits(site);
     let (following, warnings) = Following::new(&table.nodes, &plan, opened.reopens, exits);
     let wiring = Wiring {
@@ -278,6 +274,15 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         thread: Some(thread),
         _asker: asker,
     })
+}
+
+/// Also returns why there are none, if the table can do without them.
+fn open_injectors(table: &Table, plan: &Plan) -> Result<(Injectors, Option<Error>), Error> {
+    match Injectors::open(&table.nodes, plan) {
+        Ok(injectors) => Ok((injectors, None)),
+        Err(error) if table.needs().injects => Err(error),
+        Err(error) => Ok((Injectors::none(), Some(error))),
+    }
 }
 
 /// Opens the files for packets, if any are requested.

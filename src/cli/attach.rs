@@ -151,6 +151,15 @@ enum QueueArg {
     Nfq,
 }
 
+impl From<QueueArg> for QueueKind {
+    fn from(arg: QueueArg) -> Self {
+        match arg {
+            QueueArg::Raw => Self::Raw,
+            QueueArg::Nfq => Self::Nfq,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum FlavourArg {
     Nft,
@@ -282,10 +291,7 @@ fn perform(
     let wire = wire.map(|it| monitor::Copy::File(it, Some(args.wire_max.unwrap_or(WIRE_MAX))));
     let run = Run {
         options: Options {
-            queue: match args.queue {
-                QueueArg::Raw => QueueKind::Raw,
-                QueueArg::Nfq => QueueKind::Nfq,
-            },
+            queue: args.queue.into(),
             urgent: !args.target.no_realtime,
             flavour: args.target.iptables.map(|flavour| match flavour {
                 FlavourArg::Nft => Flavour::Nft,

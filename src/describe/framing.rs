@@ -8,6 +8,11 @@ use raftq_common::number::to_usize;
 use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, PoisonError};
 
+/// What to do without a proposal.
+pub(super) const HINT: &str = "with `write` or `status`, a hunt also works without a protocol. To \
+                               read this one, write a description or a decoder program \
+                               (docs/protocols.md)";
+
 /// Limits: the directions that are looked at, and the bytes of each.
 const DIRECTIONS_MAX: usize = 64;
 const BYTES_MAX: usize = 16 << 10;
@@ -252,7 +257,7 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
                     "the framing is not recognized; a connection begins with `{}`",
                     first.unwrap_or_default().escape_ascii()
                 ),
-                super::proposal::HINT,
+                HINT,
             )
         });
     };

@@ -5,7 +5,7 @@
 //! decode.rs     prints them as Raft messages, with what was not understood
 //! framing.rs    recognizes the framing and the format of bodies
 //! samples.rs    the frames of a capture, each as a list of fields
-//! shapes.rs     sorts them by their kind
+//! shapes.rs     sorts them by their kind; names.rs: what a name says about that
 //! roles.rs      which field is the term, the commit index and so on
 //! terms.rs      which field is the term, if fields have no names
 //! draft.rs      the text of a description
@@ -16,6 +16,7 @@
 pub mod decode;
 mod draft;
 mod framing;
+mod names;
 mod proof;
 pub mod proposal;
 pub mod recording;

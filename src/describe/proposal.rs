@@ -2,6 +2,8 @@
 
 use super::decode::{Decoded, decode};
 use super::draft::{self, Sections};
+use super::framing::HINT;
+use super::names::is_named;
 use super::recording::Recording;
 use super::{framing, proof, samples, shapes};
 use crate::wire::described::value::Format;
@@ -12,11 +14,6 @@ use raftq_common::text::on_terminal;
 use raftq_harness::adapter::Protos;
 use std::fmt::Write as _;
 use std::path::Path;
-
-/// What to do without a proposal.
-pub(super) const HINT: &str = "with `write` or `status`, a hunt also works without a protocol. To \
-                               read this one, write a description or a decoder program \
-                               (docs/protocols.md)";
 
 /// So many messages show a built-in protocol.
 const MESSAGES_MIN: usize = 10;
@@ -74,8 +71,7 @@ pub fn propose(recording: &Recording, protos: Option<&Protos>) -> Result<Proposa
     } else {
         guessed = draft::sections(&mut shapes);
         // A snapshot has to be described by the user, if the capture has none.
-        let declared =
-            protos.into_iter().flat_map(Protos::paths).filter(|it| !shapes::is_named(it));
+        let declared = protos.into_iter().flat_map(Protos::paths).filter(|it| !is_named(it));
         let calls = samples.iter().filter_map(|it| it.call.as_deref()).chain(declared).collect();
         head += &draft::kinds(&selector, &shapes, &calls);
     }
@@ -144,7 +140,9 @@ impl Trial<'_> {
     /// The terms of requests have to prove themselves. Other fields are left out if they do not.
     fn best(&self, guessed: &Sections) -> Result<(String, Decoded, LeftOut), String> {
         let mut taken = guessed.clone();
-        taken.values_mut().for_each(|fields| fields.dedup_by_key(|it| it.0));
+        for fields in taken.values_mut() {
+            fields.dedup_by_key(|it| it.0);
+        }
         if let Ok((text, decoded)) = self.prove(&taken) {
             return Ok((text, decoded, Vec::new()));
         }
@@ -166,7 +164,7 @@ impl Trial<'_> {
             match self.prove(&more) {
                 Ok(proven) => (best, taken) = (proven, more),
                 Err(why) => {
-                    left_out.push((format!("`{}: {}` of {}", field.0, field.1, kind.word()), why))
+                    left_out.push((format!("`{}: {}` of {}", field.0, field.1, kind.word()), why));
                 }
             }
         }

@@ -1,8 +1,9 @@
 //! Finds which field of a kind of message is its term, its commit index and so on: by its name, and
 //! where fields have numbers for names, by how their values change.
 
+use super::names::plain;
 use super::samples::{ITEM, Leaf, Sample};
-use super::shapes::{Shape, plain};
+use super::shapes::Shape;
 use crate::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 

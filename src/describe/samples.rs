@@ -1,8 +1,8 @@
 //! The frames of a capture, each as a list of its fields.
 
 use super::framing::format_of;
+use super::names::is_named;
 use super::recording::Recording;
-use super::shapes::is_named;
 use crate::packet::Endpoint;
 use crate::wire::described::frames::{Frame, Interpreter};
 use crate::wire::described::value::{Format, Value};

@@ -1,5 +1,6 @@
 //! Sorts the frames of a capture by their kind: by its name, or else by how they behave.
 
+use super::names::{is_named, kind_of, plain};
 use super::samples::{Leaf, Sample};
 use crate::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +28,6 @@ pub(super) struct Shape {
     pub(super) samples: Vec<Sample>,
 }
 
-/// Lower case letters and digits.
-pub(super) fn plain(name: &str) -> String {
-    name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
-}
-
 fn text(leaf: &Leaf) -> Option<String> {
     match leaf {
         Leaf::Text(text) => Some(text.clone()),
@@ -40,41 +36,11 @@ fn text(leaf: &Leaf) -> Option<String> {
     }
 }
 
-pub(super) fn kind_of(name: &str, is_response: bool) -> Kind {
-    // The name of a service says nothing about its methods.
-    let mut parts = name.rsplit(['/', '.']).filter(|part| part.contains(char::is_alphabetic));
-    let name = plain(parts.next().unwrap_or(name));
-    let has = |words: &[&str]| words.iter().any(|word| name.contains(word));
-    let request = match () {
-        () if has(&["client", "putappend", "forward", "voter"])
-            && !has(&["voterequest", "voteres", "voterep", "voterpc", "votereq"]) =>
-        {
-            Kind::Other
-        }
-        () if has(&["prevote"]) => Kind::PreVoteRequest,
-        () if has(&["vote", "campaign"]) => Kind::VoteRequest,
-        () if has(&["append", "replicate", "logre"]) => Kind::Append,
-        () if has(&["heartbeat"]) => Kind::Heartbeat,
-        () if has(&["snapshot"]) => Kind::Snapshot,
-        () if has(&["timeoutnow", "becomeleader"]) => Kind::TimeoutNow,
-        () => Kind::Other,
-    };
-    let responds = is_response
-        || has(&["reply", "resp", "result", "answer", "ack", "grant", "deny", "denied", "reject"])
-        || name.ends_with("res");
-    if responds { request.response().unwrap_or(Kind::Other) } else { request }
-}
-
 /// The path of the message in a frame that is one variant of an enum, or has one.
 fn variant(sample: &Sample) -> Option<&str> {
     let paths = || sample.fields.keys().filter(|path| !path.starts_with('$'));
     let mut maps = paths().flat_map(|path| path.match_indices('.').map(|it| &path[..it.0]));
     maps.find(|map| is_named(map)).or_else(|| paths().find_map(|it| it.split('.').next()))
-}
-
-/// Whether it is the name of a message of Raft.
-pub(super) fn is_named(name: &str) -> bool {
-    kind_of(name, false) != Kind::Other
 }
 
 /// The field whose values name kinds of messages, or else best predict their other fields.

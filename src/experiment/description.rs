@@ -42,9 +42,9 @@ pub(super) fn check(cluster: &Cluster, attached: &Attached) -> Result<Option<Str
         ((role == Role::Leader || is_rival) && (reported == 0 || term == Some(reported)))
             .then_some(())
     };
-    let agreed = wait_for("the leader", SHOWN_WITHIN, STEP, agrees);
+    let waited = wait_for("the leader", SHOWN_WITHIN, STEP, agrees);
     let count: u64 = tally.kinds().map(|(_, count)| count).sum();
-    match agreed {
+    match waited {
         Ok(()) => Ok(is_violated(attached).then(|| leading_follower(cluster, tally)).flatten()),
         Err(error) if error.is_interruption() => Err(error),
         // The end of the run says what became of a decoder program.

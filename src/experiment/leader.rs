@@ -20,6 +20,30 @@ const STEP: Duration = Duration::from_millis(10);
 pub(super) const AMBIGUOUS: &str = "several nodes take writes, so `leader` meant any of them; add \
                                     `status` or `protocol` to the adapter";
 
+const SEVERAL: &str = "before any fault, several nodes report that they lead: either `leads` in \
+                       the adapter is wrong, or the system is";
+
+/// How well the leader is known before any fault.
+pub(super) struct Known {
+    /// Whether only writes show it, and several nodes take them.
+    pub(super) is_ambiguous: bool,
+    /// Why a fault that is aimed at it may miss it.
+    pub(super) missed: Option<&'static str>,
+    /// Why the status of the nodes is in doubt.
+    pub(super) several: Option<&'static str>,
+}
+
+impl Known {
+    pub(super) fn of(cluster: &Cluster, table: &Table) -> Self {
+        let is_ambiguous = cluster.roles().is_ambiguous();
+        Self {
+            is_ambiguous,
+            missed: (is_ambiguous && is_needed(table)).then_some(AMBIGUOUS),
+            several: cluster.roles().has_several_leaders().then_some(SEVERAL),
+        }
+    }
+}
+
 /// Says where the leader is known from.
 pub(crate) const fn source(source: Option<LeaderSource>) -> &'static str {
     match source {
@@ -41,7 +65,7 @@ pub(super) fn follow_wire(cluster: &Cluster, attached: &Attached) {
 }
 
 /// Whether something that has to be done is aimed at the leader, or at its followers.
-pub(super) fn is_needed(table: &Table) -> bool {
+fn is_needed(table: &Table) -> bool {
     let mut sides =
         table.own_rules().iter().filter_map(|it| it.words.as_ref().or(it.sides.as_ref()));
     let mut nodes = table.own_faults().iter().filter_map(|it| it.words.as_ref());

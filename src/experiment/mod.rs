@@ -305,9 +305,7 @@ impl RunState<'_> {
         let warming = since(epoch);
         self.warm_up(&cluster, &loads, &probe)?;
         let disagreement = description::check(&cluster, &attachment.attached)?;
-        let is_ambiguous = cluster.roles().is_ambiguous();
-        let has_several_leaders = cluster.roles().has_several_leaders();
-        let misses_leader = is_ambiguous && leader::is_needed(&attachment.table);
+        let leader = leader::Known::of(&cluster, &attachment.table);
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
         probe.allow_latency(partitions::added_latency(&attachment.table).into());
@@ -349,9 +347,8 @@ impl RunState<'_> {
             &mut findings,
         )?;
         findings.lost = lost();
-        findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), is_ambiguous);
-        findings.has_several_leaders = has_several_leaders;
-        findings.missed_leader = misses_leader.then_some(leader::AMBIGUOUS);
+        findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
+        (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);

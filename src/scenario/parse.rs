@@ -152,7 +152,10 @@ fn set_once<T: Copy + PartialEq>(
 /// Whether the text contains what clients do.
 pub(super) fn is_scenario(root: &Node) -> bool {
     let Value::Map(entries) = &root.value else { return false };
-    let has = |node: &Node, word| matches!(&node.value, Value::Map(all) if all.iter().any(|it| is_word(&it.0.text, word)));
+    let has = |node: &Node, word| match &node.value {
+        Value::Map(all) => all.iter().any(|it| is_word(&it.0.text, word)),
+        _ => false,
+    };
     has(root, "load")
         || entries.iter().any(|it| is_word(&it.0.text, "cluster") && has(&it.1, "adapter"))
 }

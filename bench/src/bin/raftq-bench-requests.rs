@@ -19,7 +19,7 @@ fn main() -> Result<()> {
         Options { nodes: 1, topology: Topology::Namespaces, directory: logs.path().into() };
     let cluster = Cluster::start(&grpc, &options)?;
     let mut sessions = [http.session(cluster.places(), 0)?, grpc.session(cluster.places(), 0)?];
-    let round = |_| sessions.each_mut().map(|session| micros(&mut **session));
+    let round = |()| sessions.each_mut().map(|session| micros(&mut **session));
     let mut rounds = cluster.clients().inside(|| [(); ROUNDS].map(round))?;
     let ratio = |[http, grpc]: &[f64; 2]| grpc / http;
     rounds.sort_by(|a, b| ratio(a).total_cmp(&ratio(b)));

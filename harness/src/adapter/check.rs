@@ -6,12 +6,13 @@
 //! alone into the plain file. Only the parts of JSON schema that `schemars` generates for our types
 //! are supported.
 
-use super::file::{AdapterFile, Length, NodeFields, Template};
+use super::file::{AdapterFile, NodeFields};
 use super::get;
 use super::package::Package;
 use super::program::numbers;
 use super::request::{RequestSpec, Way};
 use super::template::Templates;
+use super::texts::{Length, Template};
 use super::tree::{Form, Place, Tree};
 use super::variant;
 use crate::{Error, Result, schema};

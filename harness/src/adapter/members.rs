@@ -1,9 +1,10 @@
 //! Finds the members of a running cluster through any one of them: the URL of one node is enough
 //! for a cluster that raftq did not start.
 
-use super::file::{Expression, MembersFields};
+use super::file::MembersFields;
 use super::response::{excerpt, text_of};
 use super::session::NodeSession;
+use super::texts::Expression;
 use super::url::Endpoint;
 use super::{Adapter, NodePlace, bracketed};
 use crate::error::Context as _;

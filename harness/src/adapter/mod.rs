@@ -7,7 +7,7 @@
 //! repeats a request.
 //!
 //! ```text
-//! file      the contents of an adapter file
+//! file      the contents of an adapter file; texts: its templates, expressions and durations
 //! tree      the YAML text with the position of every value
 //! variant   named changes that are merged into the file
 //! check     reports all errors of a file at once
@@ -63,6 +63,7 @@ mod session;
 mod status;
 mod steps;
 mod template;
+mod texts;
 mod tls;
 mod transport;
 mod tree;
@@ -76,7 +77,7 @@ use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
-use file::{AdapterFile, Template};
+use file::AdapterFile;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_core::rules::host_faults::{HostFault, Needs};
 use raftq_core::wire::Protocol;
@@ -87,6 +88,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use template::Templates;
+use texts::Template;
 use ureq::http::{HeaderMap, HeaderName, HeaderValue};
 use ureq::tls::TlsConfig;
 use workdir::WorkDir;

@@ -1,6 +1,6 @@
 //! How an adapter file says that a request is made.
 
-use super::file::Template;
+use super::texts::Template;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 use std::borrow::Cow;

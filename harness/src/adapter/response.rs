@@ -1,8 +1,9 @@
 //! The response to a request, and what it means.
 
-use super::file::{Expression, ResponseRule, Word};
+use super::file::{ResponseRule, Word};
 use super::paths::{Evaluation, Meaning};
 use super::template::{Evaluated, Templates};
+use super::texts::Expression;
 use crate::system::{Extra, Failure, Promise, Request, Response};
 use http::HeaderMap;
 use minijinja::value::{Enumerator, Object, ValueKind, merge_maps};

@@ -1,10 +1,11 @@
 //! What a node reports about itself, or shows by taking a write.
 
 use super::Adapter;
-use super::file::{Expression, StatusFields};
+use super::file::StatusFields;
 use super::request::Way;
 use super::response::{NOT_JSON, OUTCOME, RawResponse, Unusable, text_of};
 use super::session::NodeSession;
+use super::texts::Expression;
 use crate::system::{Failure, NodeStatus, Operation, Request, Response};
 use minijinja::Value;
 use std::time::Duration;

@@ -29,7 +29,8 @@ impl Cluster {
         if self.roles.has_several_leaders() {
             let all =
                 (0..self.size()).map(|i| format!("{}: {}", self.name(i), self.roles.last_word(i)));
-            let why = format!("it is true for several nodes: {}", Vec::from_iter(all).join("; "));
+            let why =
+                format!("it is true for several nodes: {}", all.collect::<Vec<_>>().join("; "));
             report(("status.leads".into(), Some(Err(why))));
             return Ok(());
         }

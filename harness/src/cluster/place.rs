@@ -119,8 +119,8 @@ impl Net {
         })?;
         taken.map_or(Ok(()), |(name, port)| {
             Err(Error::new(format!(
-                "{}: its {name} port {}:{port} is in use; change node.ports in the adapter, or after \
-                 a restart let the node set SO_REUSEADDR",
+                "{}: its {name} port {}:{port} is in use; change node.ports in the adapter, or \
+                 after a restart let the node set SO_REUSEADDR",
                 place.name, place.address
             )))
         })

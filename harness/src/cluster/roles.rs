@@ -36,7 +36,9 @@ pub struct OnWire {
 
 /// Returns that for each node, once the wire is read.
 #[derive(Clone, Default)]
-struct Wire(Arc<OnceLock<Box<dyn Fn(usize) -> OnWire + Send + Sync>>>);
+struct Wire(Arc<OnceLock<Box<OfNode>>>);
+
+type OfNode = dyn Fn(usize) -> OnWire + Send + Sync;
 
 impl std::fmt::Debug for Wire {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

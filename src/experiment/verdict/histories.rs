@@ -13,9 +13,6 @@ use raftq_harness::clients::Counts;
 use raftq_harness::system::Promise;
 use raftq_harness::workloads::Durability;
 
-const SEVERAL_LEADERS: &str = "before any fault, several nodes report that they lead: either \
-                               `leads` in the adapter is wrong, or the system is";
-
 impl Recording<'_> {
     /// The checks that were asked for, and every violation.
     pub(super) fn histories(&self) -> Vec<Checked> {
@@ -38,10 +35,10 @@ impl Recording<'_> {
         let (adapter, loads) = (&self.run.adapter, &self.found.loads);
         let seconds = |ns| Nanos(ns).seconds_since(self.start);
         let (span, mut paths) = ((seconds(0), seconds(self.end)), adapter.not_found());
-        if self.found.has_several_leaders {
+        if let Some(cause) = self.found.several_leaders {
             paths.push(NotFound {
                 path: "status.leads".into(),
-                cause: SEVERAL_LEADERS.into(),
+                cause: cause.into(),
                 is_needed: false,
                 explains: Explains { data: false, nodes: true },
             });

@@ -109,8 +109,8 @@ pub struct Findings {
     pub replicas: Option<Checked>,
     /// Why a fault that is aimed at the leader may have missed it.
     pub missed_leader: Option<&'static str>,
-    /// Whether several nodes reported that they lead, before any fault.
-    pub has_several_leaders: bool,
+    /// Why the leader that the nodes report is in doubt.
+    pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
     pub notes: Vec<String>,
     /// Whether the user ended the run early.
@@ -228,7 +228,7 @@ impl Recording<'_> {
             (run.wants(CheckName::Invariants) || wire.is_violated()).then(|| wire.checked())
         } else {
             let name = |node| run.scenario.node_name(node);
-            let reported = found.reported.as_deref().filter(|_| !found.has_several_leaders);
+            let reported = found.reported.as_deref().filter(|_| found.several_leaders.is_none());
             let violated = reported.and_then(|it| claims::two_leaders(it, name));
             let violated = violated
                 .map(|why| Checked::new(CheckName::Invariants, (CheckVerdict::Violated, why)));

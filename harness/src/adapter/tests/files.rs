@@ -73,7 +73,7 @@ fn a_wrong_file_is_reported_with_the_position_and_the_nearest_word() {
         ("body:", "stdin:", vec!["a.yaml:9:5: ", "`stdin` can only be used with a command"]),
         ("put: '/{{ key | percent }}'", "driver: write", vec!["there is no `driver` at the top"]),
         ("client: 2", "client: 70000", vec!["a.yaml:2:48: node.ports.client: "]),
-        (", client: 2", "", vec!["a.yaml:2:", "node.ports needs `client`"]),
+        ("peer: 1, ", "", vec!["a.yaml:2:", "node.ports needs `peer`"]),
         ("base: ", "bases: ", vec!["a.yaml:3:1: ", "did you mean `base`?"]),
         (
             "{ program: sh, ",
@@ -94,9 +94,9 @@ fn a_wrong_file_is_reported_with_the_position_and_the_nearest_word() {
 #[test]
 fn all_errors_of_a_file_are_reported_at_once() {
     let text = own(WRITE).replace("about", "abuot").replace("is: refused", "is: refusd");
-    let said = message(&text.replace("leads: 'true'", "leeds: 'true'"));
+    let said = message(&text.replace("leads: 'true'", "leeds: 'true'").replace("peer: 1, ", ""));
     assert!(said.lines().count() >= 4, "{said}");
-    for part in ["`abuot`", "`refusd`", "`leeds`", "needs `about`"] {
+    for part in ["`abuot`", "`refusd`", "`leeds`", "needs `peer`"] {
         assert!(said.contains(part), "{part} is missing:\n{said}");
     }
 }

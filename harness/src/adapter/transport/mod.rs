@@ -21,9 +21,9 @@ mod reflection;
 mod resp;
 
 use super::Inner;
-use super::file::Template;
 use super::request::{Body, RequestSpec, Way};
 use super::response::RawResponse;
+use super::texts::Template;
 use crate::system::Failure;
 use minijinja::Value;
 use std::fmt::{Debug, Display};
