@@ -65,6 +65,7 @@ fn terms(all: &[Read], has_names: bool) -> Proof {
 }
 
 fn responses(all: &[Read]) -> Proof {
+    let elected = leaders(all);
     for (request, response) in [
         (Kind::VoteRequest, Kind::VoteResponse),
         (Kind::Append, Kind::AppendResponse),
@@ -76,9 +77,14 @@ fn responses(all: &[Read]) -> Proof {
         let accepted = of(all, response).filter(|it| it.message.granted != Some(false));
         let is_read = of(all, response).next().is_some();
         require(!is_read || accepted.clone().next().is_some(), "no request is ever granted")?;
-        mostly(
-            accepted.filter_map(claim).map(|it| asked.contains(&it)),
-            "responses have the term of their request",
+        let claims: Vec<_> = accepted.filter_map(claim).collect();
+        mostly(claims.iter().map(|it| asked.contains(it)), "responses have their request's term")?;
+        let terms = |all: &[Claim]| all.iter().map(|it| it.1).collect::<BTreeSet<_>>().len();
+        let led: Vec<_> =
+            of(all, request).filter_map(claim).filter(|it| elected.contains(it)).collect();
+        require(
+            terms(&claims) != 1 || terms(&led) < 2,
+            "the term of responses stays, while that of their requests changes",
         )?;
     }
     // Otherwise two votes would seem to be in one term.

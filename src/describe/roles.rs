@@ -229,6 +229,8 @@ pub(super) fn find(shape: &Shape, likely: Option<&str>, terms: &mut BTreeSet<u64
                         known * 4 / samples.len(),
                         falls * 10 <= samples.len(),
                         terms.is_empty().then(|| (std::cmp::Reverse(values), sum(path))),
+                        // A flag that is set looks like the first term.
+                        values,
                     )
                 })
             })

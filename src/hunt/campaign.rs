@@ -98,7 +98,7 @@ impl Hunt {
         }
         let mut state = State::open(&self.out, cluster)?;
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        let (known, is_resumed) = (state.found.len(), state.episodes > 0);
+        let (known, is_resumed) = (state.found.len(), state.count() > 0);
         state.save(&self.out)?;
         self.find_protocol(space, &mut state, &mut runs, status)?;
         adapt(space, &mut state, status);

@@ -99,7 +99,7 @@ fn a_port_that_another_program_has_taken() {
 }
 
 #[test]
-fn an_adapter_without_a_client_port_is_wrong_input() {
-    let ran = with_adapter(&silent("sh", "[]", "{ peer: 7000 }"), &[]);
-    refused(&ran, 4, &["node.ports needs `client`"]);
+fn an_adapter_without_a_peer_port_is_wrong_input() {
+    let ran = with_adapter(&silent("sh", "[]", "{ client: 7000 }"), &[]);
+    refused(&ran, 4, &["node.ports needs `peer`"]);
 }

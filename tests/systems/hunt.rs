@@ -166,7 +166,7 @@ fn a_run_that_hangs_is_ended_and_reported() {
     // The node stops its raftq for good, which then does not even react to SIGTERM.
     let node = "node: { program: sh, args: [-c, 'while kill -STOP $PPID; do sleep 0.001; done'], \
                 ports: { peer: 1, client: 2 } }\n";
-    let adapter = format!("{}{node}", without_node("write list"));
+    let adapter = format!("{}{node}protocol: embedded\n", without_node("write list"));
     fs::write(at.join("a.yaml"), adapter).expect("an adapter");
     let words = "failed: it was ended after its time limit of 4 s, in the phase `starting`";
     must_say(at, "hunt a.yaml --for 2s -j1 --run-timeout 4s --out h", 2, words);
@@ -192,7 +192,7 @@ fn a_hunt_says_what_an_adapter_is_missing() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path();
     let node = "node: { program: sh, ports: { peer: 1, client: 2 } }\n";
-    fs::write(at.join("a.yaml"), without_node("write") + node).expect("an adapter");
+    fs::write(at.join("a.yaml"), without_node("write remove") + node).expect("an adapter");
     must_say(at, "hunt a.yaml --out h", 4, "add `read` and `write`, or `write` and `list`");
     let scenario = "cluster: { adapter: a.yaml }\nload: { workload: set }\nrules: []\n";
     fs::write(at.join("s.yaml"), scenario).expect("a scenario");

@@ -29,7 +29,7 @@ use crate::results::timeline::Timeline;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use raftq_common::check::CheckName;
-use raftq_harness::adapter::Program;
+use raftq_harness::adapter::{LeaderSource, Program};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
 use raftq_harness::cluster::{Death, Excuse};
@@ -236,12 +236,30 @@ impl Recording<'_> {
             violated.or_else(|| is_named(CheckName::Invariants).then(unread))
         });
         let mut gaps = [network.gaps.clone(), self.gaps(network)].concat();
+        self.doubt_confirmations(&gaps, &mut checked);
         gaps.extend(self.unapplied_limits(&checked));
         gaps.extend(self.gaps_of_clients(&mut checked));
         if checked.iter().all(|one| one.verdict == CheckVerdict::NotMade) {
             gaps.push(self.gap(Missing::Checks, "nothing was judged", (0, self.end)));
         }
         RunRecord { named: run.scenario.checks.clone(), checked, gaps }
+    }
+
+    /// Without `write` and `status`, only messages show that the cluster works. So if some were not
+    /// read, it may have been in time.
+    fn doubt_confirmations(&self, gaps: &[Gap], checked: &mut [Checked]) {
+        let adapter = &self.run.adapter;
+        let needs_wire =
+            !adapter.has_write() && adapter.leader_source() == Some(LeaderSource::Wire);
+        if needs_wire && gaps.iter().any(|gap| gap.missing == Missing::Messages) {
+            let is_late = |it: &&mut Checked| {
+                it.verdict == CheckVerdict::Violated && it.check.is_about_time()
+            };
+            for one in checked.iter_mut().filter(is_late) {
+                one.verdict = CheckVerdict::Undecided;
+                one.detail += ", but not all messages were read";
+            }
+        }
     }
 
     /// The checks of how soon the cluster did something.

@@ -23,12 +23,3 @@ variants:
   wrong-port: { node: { ports: { client: 8000 }, start_within: 5s } }
   wrong-answer: { node: { start_within: 8s }, operations: { write: { answers: [{ when: status == 204, is: done }] } } }
   panic: { node: { args: [-c, "exec {{ folder }}/server rpc /missing {{ node.peer }}"] } }
-  program:
-    protocol:
-      decoder: [python3, ./decode.py]
-      kind: { field: Type, values: { RequestVote: vote_request, AppendEntries: append_entries } }
-      id: $order
-      response: response
-      all: { term: Args.Term }
-      vote_answer: { term: Term, granted: Success }
-      append_answer: { term: Term }

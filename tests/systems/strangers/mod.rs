@@ -97,8 +97,9 @@ fn datagrams_are_read_and_rules_act_on_their_messages() {
     project.describe("go.yaml:udp", &["framing: udp", "each: Args.Entries"]);
     let rule =
         "rules: [{ where: { message: append_entries, size: '>1500' }, do: { delay: 1ms } }]\n";
-    let large = LOAD.replace("rate: 30", "rate: 30, value_size: 800");
-    project.scenario("go.yaml:udp", &[&large, rule, KILL]);
+    let large = LOAD.replace("rate: 30", "rate: 30, value_size: 1600");
+    let awaited = "[{ until: { message: append_entries, size: '>1500' }, within: 20s }, { node";
+    project.scenario("go.yaml:udp", &[&large, rule, &KILL.replace("[{ node", awaited)]);
     project.says("raftq run s.yaml", 0, &["holds     invariants"]);
 }
 
@@ -113,7 +114,8 @@ fn a_command_is_enough_to_test_elections() {
 
 #[test]
 fn a_decoder_program_runs_without_root_and_leaves_a_gap_if_it_fails() {
-    let (project, adapter) = (Project::with_go(), "go.yaml:elections:program");
+    let (project, adapter) = (Project::with_go(), "go.yaml:elections");
+    project.says("cat program.yaml >>go.yaml", 0, &[]);
     project.scenario(adapter, &[KILL]).says("raftq run s.yaml", 0, &["holds     invariants"]);
     project.scenario(adapter, &["rules: [{ node: leader, do: kill, for: 4s }]\nsettle: 100ms"]);
     project.says("FLAW=ends raftq run s.yaml", 2, &["the decoder program has ended", "KeyError"]);
