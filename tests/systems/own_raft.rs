@@ -88,7 +88,9 @@ fn a_wrong_description_is_undecided_and_accuses_no_node() {
         ("term: term, from: from", "term: seq, from: from"),
         ("AppendEntriesReply: append_answer", "AppendEntriesReply: heartbeat"),
     ] {
-        let ran = run(&[file(0), &file(1).replace(right, wrong)].concat(), file(2));
+        // A wrong description may never show the event of the second rule.
+        let scenario = file(2).replace("for: 4s }", "for: 4s, optional: true }");
+        let ran = run(&[file(0), &file(1).replace(right, wrong)].concat(), &scenario);
         assert_eq!(ran.code, Some(2), "{wrong}: {}", ran.said());
         assert!(ran.stdout.contains("protocol is wrong, or the system is"), "{}", ran.said());
     }
@@ -131,9 +133,10 @@ checks: [linearizable]";
 
 #[test]
 fn two_nodes_that_keep_reporting_to_lead_in_one_term_violate_election_safety() {
-    let adapter = file(0).replace("leads: body.role == \"leader\"", "leads: body.leader");
+    // The cut raises the terms. Before it, several leaders would only be undecided.
+    let adapter = file(0).replace("== \"leader\"", "== \"leader\" or body.term > 5");
     let scenario = "cluster: { adapter: ./mine.yaml }\nload: { workload: register, rate: 20 }\n\
-                    rules: []\nlasts: 2s\nchecks: [linearizable]";
+                    rules: [{ do: cut, for: 5s }]\nlasts: 10s\nchecks: [linearizable]";
     let ran = run(&adapter, scenario);
     assert_eq!((ran.code, &*ran.check("invariants")), (Some(1), "violated"), "{}", ran.said());
     assert!(ran.stdout.contains("election_safety"), "{}", ran.stdout);
