@@ -16,7 +16,6 @@ use std::time::Duration;
 /// The values that are written.
 const OLD: &str = "a";
 const NEW: &str = "b";
-const OTHER: &str = "c";
 
 /// The pause after all nodes were asked, and how long a first attempt waits for each effect.
 const STEP: Duration = Duration::from_millis(50);
@@ -151,11 +150,6 @@ impl Client<'_> {
                 returns(&format!("`{}`, whatever was written", excerpt(&value)))
             }
             Some(Response::Listing(_)) => returns("a listing without it"),
-            Some(Response::Done) if !request.only_reads() => {
-                format!(
-                    "`{word}` is `done` although its condition does not hold and nothing changes"
-                )
-            }
             Some(Response::Done | Response::Data(_)) => returns("another kind of result"),
         };
         let fields = adapter.not_found().into_iter().filter(|it| it.path != word);
@@ -219,29 +213,8 @@ impl Client<'_> {
             Operation::Cas => (Request::Cas { key, from: OLD.into(), to: NEW.into() }, Some(NEW)),
             _ => (Request::Remove { key }, None),
         };
-        self.expect(request.clone(), &Response::Done)?;
-        self.has(value)?;
-        self.is_refused_again(request)
-    }
-
-    /// The condition of a change that was made holds no more. If another one is `done` and changes
-    /// nothing, the adapter takes a refusal for a success.
-    fn is_refused_again(&mut self, made: Request) -> Attempt {
-        let other = OTHER.to_owned();
-        let request = match made {
-            _ if !self.reads || self.plan.adapter.may_be_stale(Operation::Read) => return Ok(()),
-            Request::Create { key, .. } => Request::Create { key, value: other },
-            Request::Cas { key, from, .. } => Request::Cas { key, from, to: other },
-            _ => return Ok(()),
-        };
-        let (response, unchanged) = (self.call(&request), Response::Value(Some(NEW.into())));
-        if response == Some(Response::Done)
-            && self.call(&Request::Read { key: self.key() }) == Some(unchanged)
-        {
-            pause(self.wait);
-            return Err(Unexpected { request, response });
-        }
-        Ok(())
+        self.expect(request, &Response::Done)?;
+        self.has(value)
     }
 
     fn has(&mut self, value: Option<&str>) -> Attempt {

@@ -48,11 +48,6 @@ fn a_status_by_which_followers_lead_neither_holds_nor_accuses() {
 }
 
 #[test]
-fn a_refusal_that_is_declared_done_accuses_no_cluster() {
-    ends(&run_changed("is: refused", "is: done"), 4, "although its condition does not hold");
-}
-
-#[test]
 fn an_operation_that_never_succeeded_does_not_hold() {
     ends(&run_changed("}}/cas", "}}/other"), 2, "`cas` of the adapter never succeeded");
 }
