@@ -44,7 +44,7 @@ fn a_violation_is_found_kept_and_reduced() {
     must_say(at, "hunt embedded --out h", 4, "the hunt of another cluster");
     must_say(at, "hunt embedded --moves member,nosuch", 4, "no move has `nosuch` in its name");
     fs::write(at.join("r.yaml"), "rules: []\n").expect("a rule file");
-    must_say(at, "hunt r.yaml", 4, "a scenario needs `load`");
+    must_say(at, "hunt r.yaml", 4, "a scenario needs `cluster`");
     must_say(at, "shrink h/1-linearizable --check lock", 4, "has violated only linearizable");
     must_say(at, "shrink h/1-linearizable --runs 1 --for 2s --out s", 0, "the contradiction:");
     let diagram = fs::read_to_string(at.join("s/diagram.txt")).expect("a diagram");
