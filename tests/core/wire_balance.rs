@@ -105,7 +105,7 @@ fn an_older_connection_is_excused_only_by_a_footing_or_the_reset_by_raftq() {
         let mut capture = older(Framing::Grpc);
         capture.segments.last_mut().expect("a segment").at = Nanos::from_secs(second);
         let mut reader = Reader::new(capture.protocol, &capture.peers);
-        reader.set_start(Nanos::ZERO, true);
+        reader.set_start(Nanos::ZERO, Some(Nanos::ZERO));
         feed(&mut reader, &capture.segments);
         assert_eq!(causes_of(&reader), wanted);
     }
@@ -175,6 +175,22 @@ impl Secrets for LateSecrets {
     }
 
     fn forget(&self, _: &Random) {}
+}
+
+#[test]
+fn a_handshake_before_the_probes_is_excused_by_the_reset_that_follows_them() {
+    let suite = tls::suites().next().expect("a suite");
+    let (wire, _) = tls::encrypt(&Framing::Http.encode(&script(1, true)), suite);
+    let mut capture = made_up("", Framing::Http.protocol(), &wire);
+    capture.segments.iter_mut().for_each(|one| one.at = Nanos::from_millis(25));
+    let unread = ["TLS, and no node has given away its secrets"];
+    for (reset_ms, wanted) in [(80, &NONE[..]), (10, &unread)] {
+        let mut reader = Reader::new(capture.protocol, &[]);
+        reader.decrypt(Arc::<LateSecrets>::default());
+        reader.set_start(Nanos::ZERO, Some(Nanos::from_millis(reset_ms)));
+        feed(&mut reader, &capture.segments);
+        assert_eq!(causes_of(&reader), wanted);
+    }
 }
 
 #[test]

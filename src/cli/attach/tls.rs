@@ -95,7 +95,7 @@ impl<'a> Reading<'a> {
         }
         let open = self.connections(&table, &nodes)?;
         if let Some(watcher) = attached.watcher.as_ref().filter(|_| self.args.reset_connections) {
-            watcher.origin().note_reset();
+            watcher.origin().note_reset(raftq_common::clock::now_ns());
         }
         if open > 0 && !self.args.reset_connections {
             attached.warnings.push(format!(

@@ -168,7 +168,7 @@ impl MessageReader {
     fn catch_up(&mut self, since: Nanos, now: Nanos) {
         self.caught_up = now;
         let reader = self.listener.reader();
-        reader.set_start(self.origin.zero().unwrap_or_default(), self.origin.has_reset());
+        reader.set_start(self.origin.zero().unwrap_or_default(), self.origin.reset());
         reader.catch_up(since, now, &mut |link, origin, message, entries| {
             self.ring.send(now, link, (*origin, *message, entries));
         });

@@ -2,7 +2,7 @@
 //! reading begins earlier, as in an experiment.
 
 use crate::time::Nanos;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Shared by the thread that reads messages, the one that checks them, and the main thread.
 #[derive(Debug, Default)]
@@ -11,7 +11,8 @@ pub struct TimeOrigin {
     zero: AtomicU64,
     /// How much later the rules' clock starts; [`Nanos::MAX`] until that is known.
     lead: AtomicU64,
-    has_reset: AtomicBool,
+    /// When raftq had reset the connections, on the host's clock; 0 if it has not.
+    reset: AtomicU64,
 }
 
 impl TimeOrigin {
@@ -32,12 +33,12 @@ impl TimeOrigin {
     }
 
     /// raftq has reset the connections from before this time.
-    pub fn note_reset(&self) {
-        self.has_reset.store(true, Ordering::Release);
+    pub fn note_reset(&self, at: Nanos) {
+        self.reset.store(at.0, Ordering::Release);
     }
 
-    pub(super) fn has_reset(&self) -> bool {
-        self.has_reset.load(Ordering::Acquire)
+    pub(super) fn reset(&self) -> Option<Nanos> {
+        Some(Nanos(self.reset.load(Ordering::Acquire))).filter(|at| *at > Nanos::ZERO)
     }
 
     pub(super) fn zero(&self) -> Option<Nanos> {

@@ -227,7 +227,8 @@ impl Flow {
     pub(super) fn account(&self, reset: Option<Nanos>, only_raft: bool, balance: &mut Balance) {
         let is_other = self.is_other();
         let has_survived = self.directions.iter().all(|it| it.after_end.0) && !self.is_closed();
-        let reset = reset.filter(|_| self.opened.is_none());
+        // Reading begins before the probes for TLS are in place, and those before the reset.
+        let reset = reset.filter(|at| self.opened.is_none_or(|opened| opened < *at));
         let is_unlisted = self.directions.iter().all(|it| it.is_of_stranger && it.link.is_none());
         // Clients may use the same port.
         let of_raft = self.coverage.all_messages() - self.coverage.messages[Kind::Other as usize];

@@ -86,7 +86,7 @@ pub struct Reader {
     balance: Balance,
     /// When reading began.
     start: Nanos,
-    /// The same, if raftq has reset all connections then.
+    /// When raftq had reset all connections, if it has.
     reset: Option<Nanos>,
     /// Why the beginning of a connection may not have been seen.
     joined: &'static str,
@@ -255,10 +255,10 @@ impl Reader {
         coverage
     }
 
-    /// Sets when reading began. The times of the balance count from then. `has_reset` says that
-    /// raftq has reset the older connections, which excuses their last bytes.
-    pub fn set_start(&mut self, start: Nanos, has_reset: bool) {
-        (self.start, self.reset) = (start, has_reset.then_some(start));
+    /// Sets when reading began. The times of the balance count from then. By `reset`, raftq
+    /// had reset the open connections, which excuses their last bytes.
+    pub fn set_start(&mut self, start: Nanos, reset: Option<Nanos>) {
+        (self.start, self.reset) = (start, reset);
     }
 
     /// The bytes that are not accounted for so far, the earliest first.
