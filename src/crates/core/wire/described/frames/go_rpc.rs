@@ -26,6 +26,8 @@ enum Next {
 pub(super) struct GoRpc<I> {
     /// Without calls, each value is a frame.
     has_calls: bool,
+    /// Whether a direction has begun with a CONNECT. Otherwise a response of HTTP is for a client.
+    has_connect: bool,
     dialler: Option<Way>,
     directions: [(Next, Types); 2],
     value: Buffer,
@@ -35,7 +37,8 @@ pub(super) struct GoRpc<I> {
 impl<I: Interpreter> GoRpc<I> {
     pub(super) fn new(has_calls: bool, connection: &Connection, interpreter: I) -> Self {
         let (directions, value) = Default::default();
-        Self { has_calls, dialler: connection.dialler, directions, value, interpreter }
+        let dialler = connection.dialler;
+        Self { has_calls, has_connect: false, dialler, directions, value, interpreter }
     }
 
     /// What follows the header in `value`; `None` if it is none.
@@ -50,9 +53,9 @@ impl<I: Interpreter> GoRpc<I> {
 }
 
 /// Passes over the lines of HTTP; `None` if there are none.
-fn preamble(bytes: &[u8]) -> Option<Step> {
+fn preamble(bytes: &[u8], has_connect: bool) -> Option<Step> {
     let begins = |start: &[u8]| start.iter().zip(bytes).all(|(wanted, byte)| wanted == byte);
-    if !begins(b"CONNECT ") && !begins(b"HTTP/1.") {
+    if !(begins(b"CONNECT ") || (has_connect && begins(b"HTTP/1."))) {
         return is_tls(bytes).then_some(Step::Lost(TLS));
     }
     let is_end =
@@ -68,8 +71,9 @@ impl<I: Interpreter> Decoder for GoRpc<I> {
     fn step(&mut self, way: Way, bytes: &[u8], shared: &mut Shared, emit: Emit<'_>) -> Step {
         let (next, types) = &mut self.directions[way.index()];
         if let Next::Preamble = next
-            && let Some(step) = preamble(bytes)
+            && let Some(step) = preamble(bytes, self.has_connect)
         {
+            self.has_connect |= bytes.starts_with(b"CONNECT ");
             return step;
         }
         let len = match types.convert(bytes, &mut self.value) {
