@@ -57,7 +57,8 @@ impl Control<'_> {
         }
         for (turn, watched) in self.reported.roles.changes(&reports) {
             self.sequence.turned = Some(turn.as_message(Group::ONLY).0);
-            self.attached.order(Order::Hear(Turned { at, turn, watched, group: Group::ONLY }))?;
+            let turned = Turned { at: Turned::WHEN_HEARD, turn, watched, group: Group::ONLY };
+            self.attached.order(Order::Hear(turned))?;
             if let Turn::LeaderElected { node, .. } = turn {
                 let name = self.attached.table.nodes[usize::from(node.0)].name.clone();
                 let what = format!("{name} leads, as it reports when asked");

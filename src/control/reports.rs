@@ -60,6 +60,7 @@ impl Control<'_> {
             Report::Turned(turned) => {
                 self.turned(&turned);
                 if self.attached.table.has_decoder_program() && self.attached.copies.is_some() {
+                    let turned = Turned { at: Turned::WHEN_HEARD, ..turned };
                     // It fails only if the loop has ended, which is reported.
                     let _ = self.attached.order(crate::datapath::mailbox::Order::Hear(turned));
                 }

@@ -132,6 +132,20 @@ checks: [linearizable]";
 }
 
 #[test]
+fn a_fault_of_a_node_follows_an_event_that_comes_by_asking() {
+    let scenario = "cluster: { adapter: ./mine.yaml }
+load: { workload: register, clients: 2, rate: 20 }
+rules:
+  - { between: [leader, rest], do: cut, for: 4s }
+  - { name: new leader, on: leader_elected, node: leader, do: pause, for: 50ms }
+lasts: 5s
+checks: [linearizable]";
+    let ran = run(file(0), scenario);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    assert!(ran.stdout.contains("pause done"), "{}", ran.stdout);
+}
+
+#[test]
 fn two_nodes_that_keep_reporting_to_lead_in_one_term_violate_election_safety() {
     // The cut raises the terms. Before it, several leaders would only be undecided.
     let adapter = file(0).replace("== \"leader\"", "== \"leader\" or body.term > 5");

@@ -28,6 +28,12 @@ pub struct Turned {
     pub group: Group,
 }
 
+impl Turned {
+    /// The time of a change that no verdict loop has seen: rules count from when one hears of it,
+    /// and that one triggers their faults.
+    pub const WHEN_HEARD: Nanos = Nanos::MAX;
+}
+
 /// The payload of a packet, and what was decoded from it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Content<'a> {
