@@ -43,6 +43,8 @@ pub(super) struct BlockRing {
     block: usize,
     /// Offset of the next packet in it, and how many are left. `None` before it was handed over.
     next: Option<(usize, u32)>,
+    /// The times of its packets, the last one first.
+    stamps: Vec<u64>,
     lost: u64,
 }
 
@@ -77,7 +79,8 @@ impl BlockRing {
         let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         // SAFETY: a new mapping of the ring that was just made, with its length.
         let ring = unsafe { mmap(None, len, access, MapFlags::MAP_SHARED, &socket, 0)? };
-        let tap = Self { socket, filter, ring, size, blocks, block: 0, next: None, lost: 0 };
+        let (block, next, stamps) = (0, None, Vec::new());
+        let tap = Self { socket, filter, ring, size, blocks, block, next, stamps, lost: 0 };
         socket::bind(&tap.socket, device)?;
         Ok(tap)
     }
@@ -86,7 +89,7 @@ impl BlockRing {
     /// clock, which the kernel uses, to the monotonic clock.
     #[expect(unsafe_code, reason = "reads shared memory")]
     pub(super) fn peek(&mut self, arrival: impl FnOnce(Nanos) -> Nanos) -> Option<Copied<'_>> {
-        let (offset, _) = loop {
+        let (offset, left) = loop {
             match self.next {
                 Some((_, 0)) => self.give_back(),
                 Some(next) => break next,
@@ -98,7 +101,7 @@ impl BlockRing {
                     // SAFETY: the kernel has handed over the block that begins here, and changes
                     // nothing in it until it is given back.
                     let header = unsafe { (*self.block()).hdr.bh1 };
-                    self.next = Some((header.offset_to_first_pkt as usize, header.num_pkts));
+                    self.begin(header.offset_to_first_pkt as usize, header.num_pkts);
                 }
             }
         };
@@ -111,8 +114,30 @@ impl BlockRing {
         // SAFETY: the kernel wrote the sender behind the header, in the same block.
         let sender = unsafe { &*self.block().byte_add(offset + SENDER).cast::<sockaddr_ll>() };
         let leaves = sender.sll_pkttype == libc::PACKET_OUTGOING;
-        let wall = u64::from(header.tp_sec) * 1_000_000_000 + u64::from(header.tp_nsec);
-        Some(Copied { at: arrival(Nanos(wall)), bytes, len: header.tp_len, leaves })
+        let wall = Nanos(self.stamps[left as usize - 1]);
+        Some(Copied { at: arrival(wall), bytes, len: header.tp_len, leaves })
+    }
+
+    /// Begins a block that was handed over, with so many packets from this offset on.
+    #[expect(unsafe_code, reason = "reads shared memory")]
+    fn begin(&mut self, mut offset: usize, count: u32) {
+        self.next = Some((offset, count));
+        self.stamps.clear();
+        for _ in 0..count {
+            // SAFETY: as in `peek`.
+            let header = unsafe { &*self.block().byte_add(offset).cast::<tpacket3_hdr>() };
+            self.stamps.push(u64::from(header.tp_sec) * 1_000_000_000 + u64::from(header.tp_nsec));
+            offset += header.tp_next_offset as usize;
+        }
+        last_first(&mut self.stamps);
+    }
+
+    /// Whether the present block has no packet yet.
+    #[expect(unsafe_code, reason = "the kernel counts while it fills the block")]
+    pub(super) fn is_empty(&self) -> bool {
+        // SAFETY: an aligned word of the mapped ring, which the kernel writes as a whole.
+        let count = unsafe { &*(&raw const (*self.block()).hdr.bh1.num_pkts).cast::<AtomicU32>() };
+        count.load(Ordering::Acquire) == 0
     }
 
     /// Goes on to the packet after that of [`Self::peek`].
@@ -173,9 +198,32 @@ impl Drop for BlockRing {
     }
 }
 
+/// Reverses the stamps of a block, and makes none later than that of a packet behind it. The kernel
+/// reads its clock after it has given a packet its place, and may be interrupted in between.
+fn last_first(stamps: &mut [u64]) {
+    stamps.reverse();
+    let mut earliest = u64::MAX;
+    for stamp in stamps {
+        earliest = earliest.min(*stamp);
+        *stamp = earliest;
+    }
+}
+
 /// Sets the filter of a socket, in one step.
 fn attach(socket: &OwnedFd, filter: &[libc::sock_filter]) -> io::Result<()> {
     let len = u16::try_from(filter.len()).map_err(io::Error::other)?;
     let program = libc::sock_fprog { len, filter: filter.as_ptr().cast_mut() };
     set(socket, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_stamp_holds_up_no_packet_behind_it() {
+        let mut stamps = [1, 9, 3, 4, 12, 10];
+        last_first(&mut stamps);
+        assert_eq!(stamps, [10, 10, 4, 3, 3, 1]);
+    }
 }

@@ -27,7 +27,7 @@ use ring::Ring;
 use std::collections::BTreeSet;
 use std::io;
 
-/// The longest that the kernel keeps a packet before it hands over its copy.
+/// The longest that the kernel keeps a packet before it hands over its copy, unless it is late.
 pub const LATEST: Nanos = Nanos::from_millis(25);
 
 /// Memory of all taps of a cluster, if it has few.
@@ -162,6 +162,15 @@ impl Tap {
         match &mut self.0 {
             Method::Ring(ring) => ring.peek(),
             Method::Blocks(blocks) => blocks.peek(arrival),
+        }
+    }
+
+    /// Whether all copies are read, also those that the kernel has not handed over yet.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        match &self.0 {
+            Method::Ring(ring) => ring.is_empty(),
+            Method::Blocks(blocks) => blocks.is_empty(),
         }
     }
 

@@ -253,6 +253,10 @@ impl Writer<'_> {
         code.push(UNLESS_ABOVE, [COPIED, 0], 1, most);
         code.apply(SET, COPIED, most);
         code.jump(UNLESS_ABOVE, COPIED, 0, end);
+        // Before the record is reserved: with a later time it would hold up the next one, whose
+        // packet may already have caused another in another ring.
+        code.call(MONOTONIC_TIME);
+        code.copy(RESERVED, 0);
         // The size of a record has to be a constant.
         let [mut reserve, mut no_room] = <[Label; 2]>::default();
         for size in (0..16).flat_map(|shift| [64 << shift, 96 << shift]).filter(|it| *it < most) {
@@ -266,9 +270,8 @@ impl Writer<'_> {
         code.apply(SET, 3, 0);
         code.call(RESERVE);
         code.jump(IF_EQUAL, 0, 0, &mut no_room);
+        code.store(U64, (0, 0), RESERVED);
         code.copy(RESERVED, 0);
-        code.call(MONOTONIC_TIME);
-        code.store(U64, (RESERVED, 0), 0);
         code.store(U32, (RESERVED, 8), LENGTH);
         code.copy(1, COPIED);
         code.apply(SHIFT_LEFT, 1, 8);

@@ -123,6 +123,10 @@ impl Ring {
         Some(Copied { at, bytes, len: lengths as u32, leaves: lengths >> 32 & 0xff != 0 })
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.read == self.producer.words()[0].load(Acquire)
+    }
+
     pub(super) fn advance(&mut self) {
         let len = self.producer.words()[self.offset() / 8].load(Relaxed) & (BUSY - 1);
         let before = self.read;
