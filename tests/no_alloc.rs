@@ -469,7 +469,11 @@ fn reading_and_reporting_allocate_nothing() {
             let decoded = message_reader.listen(*now, &view, bytes);
             messages += decoded.0.len() as u64;
             entries += decoded.1.len();
-            message_reader.pass_on(*now, Some(LinkId::new(NodeId(0), NodeId(1), 3)));
+            message_reader.pass_on(
+                *now,
+                Some(LinkId::new(NodeId(0), NodeId(1), 3)),
+                raftq::datapath::monitor::Passage::Passes,
+            );
         }
     };
     let rounds: Vec<_> = (0..18).map(packets).collect();

@@ -32,9 +32,15 @@ pub(super) struct HuntArgs {
     /// Make only the moves whose names contain one of these, such as snapshot,member
     #[arg(long, value_name = "WORDS,...", value_delimiter = ',')]
     moves: Vec<String>,
-    /// End with the first violation
+    /// End with the first violation that is not known
     #[arg(long)]
     first: bool,
+    /// Do not fail for the finds in this file, such as the finds.txt of an earlier hunt
+    #[arg(long, value_name = "FILE")]
+    known: Option<PathBuf>,
+    /// Do not use the adapter's variant `quick`, which has short timeouts
+    #[arg(long)]
+    default_timeouts: bool,
     /// Choose each move at random instead of giving all their share, for comparison
     #[arg(long)]
     random: bool,
@@ -77,7 +83,8 @@ struct Effort {
     /// Try new scenarios for this long
     #[arg(long = "for", value_name = "TIME", default_value = "15m", value_parser = duration)]
     lasts: Nanos,
-    /// Number of clusters at a time, on each host [default: one for each CPU, at most 16]
+    /// Number of clusters at a time, on each host [default: one for each CPU; a hunt on this
+    /// host adds more while its CPUs have room]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// End a run that takes longer [default: twice what its scenario and adapter allow]
@@ -109,6 +116,8 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         run_timeout: args.effort.run_timeout.map(Into::into),
         seed: args.seed,
         wants_one: args.first,
+        known: args.known,
+        keeps_timeouts: args.default_timeouts,
         choice: MoveSelection { only: args.moves, is_random: args.random },
     };
     end(hunt.run(&mut Status::new(args.effort.quiet)))

@@ -62,6 +62,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         trace: recipe.trace || args.trace,
         capture: (args.capture.unwrap_or(recipe.capture), args.capture_max),
         is_survey: false,
+        hunted: None,
         writes_tls_keys: false,
         listen: None,
         budget: args.budget,

@@ -7,6 +7,7 @@ use super::report;
 use super::running::RunningArgs;
 use crate::control::status;
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
+use crate::experiment::Hunted;
 use crate::experiment::repeat::TIMES_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::running::{Running, Wanted};
@@ -20,6 +21,7 @@ use crate::results::directory::{Reserved, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
+use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use std::io;
@@ -95,6 +97,12 @@ pub(super) struct RunOptions {
     /// Capture all packets between the nodes from their start on, and read none
     #[arg(long, hide = true)]
     survey: bool,
+    /// End the steps at the first `heal` after this time, and write no report
+    #[arg(long, hide = true, value_name = "TIME", value_parser = crate::rules::duration)]
+    episodes_for: Option<Nanos>,
+    /// Probe each node, and ask for its status, at most this often
+    #[arg(long, hide = true, value_name = "TIME", value_parser = crate::rules::duration)]
+    poll_every: Option<Nanos>,
     #[command(flatten)]
     budget: BudgetArg,
     /// Print the result as one JSON document on stdout
@@ -132,6 +140,8 @@ pub(super) struct Job {
     pub(super) capture: (CaptureWord, u64),
     /// Whether it only captures packets, from which a protocol is proposed.
     pub(super) is_survey: bool,
+    /// How it fits into a hunt, which writes the report itself.
+    pub(super) hunted: Option<Hunted>,
     /// Whether the secrets of TLS are written.
     pub(super) writes_tls_keys: bool,
     /// Where the API is also served during the fault phase.
@@ -185,6 +195,10 @@ impl RunOptions {
             repeats: None,
             trace: self.trace,
             is_survey: self.survey,
+            hunted: self.episodes_for.map(|time| Hunted {
+                episodes_for: time.into(),
+                poll_every: self.poll_every.unwrap_or_default().into(),
+            }),
             capture: (if self.survey { CaptureWord::All } else { self.capture }, self.capture_max),
             writes_tls_keys: self.write_tls_keys || self.survey,
             listen: self.listen.listen(),
@@ -205,7 +219,7 @@ fn times() -> impl clap::builder::TypedValueParser<Value = u32> {
 pub(super) fn run(job: &Job, json: bool) -> ExitCode {
     match perform(job) {
         Ok((summary, directory)) => {
-            let report = report::line(&directory);
+            let report = job.hunted.map_or_else(|| report::line(&directory), |_| String::new());
             let color = color::color(&io::stdout());
             let text =
                 if json { summary.json() } else { verdict_text::text(&summary, color) + &report };
@@ -305,6 +319,7 @@ fn experiment(
         quiet: job.quiet,
         trace: job.trace,
         is_survey: job.is_survey,
+        hunted: job.hunted,
         capture: job.capture,
         writes_tls_keys: job.writes_tls_keys,
         listen: job.listen,

@@ -9,7 +9,7 @@
 use super::arrived::Arrived;
 use super::capture::Tracer;
 use super::mailbox::{Post, Relocation, Report};
-use super::monitor::MessageReader;
+use super::monitor::{MessageReader, Passage};
 use super::senders::{Between, Entered, Senders};
 use super::socket_lookup::Stacks;
 use super::wall_clock::WallClock;
@@ -192,11 +192,13 @@ struct Source {
     site: usize,
     tap: Tap,
     mtu: u32,
+    /// Until this time all its packets are read.
+    read_until: Nanos,
 }
 
 fn sources((site, place): (usize, Place)) -> impl Iterator<Item = Source> {
     let mtu = place.mtu;
-    place.taps.into_iter().map(move |tap| Source { site, tap, mtu })
+    place.taps.into_iter().map(move |tap| Source { site, tap, mtu, read_until: Nanos::ZERO })
 }
 
 struct Reader {
@@ -248,7 +250,7 @@ impl Reader {
             let now = clock::now_ns();
             let until = if over { now } else { now.saturating_sub(LATEST) };
             self.wall.update(now, since_1970());
-            self.read(until);
+            self.read(until, (!over).then_some(now));
             self.read_counters(now);
             // First, because after a loss nothing is known of the connections.
             self.shorten();
@@ -276,15 +278,22 @@ impl Reader {
         }
     }
 
-    /// Reads all copies of packets that arrived by `until`, in the order of their arrival.
-    fn read(&mut self, until: Nanos) {
+    /// Reads all copies of packets that arrived by `until`, in the order of their arrival. With
+    /// `now`, it stops where the kernel may still hold an earlier copy: a busy host hands them over
+    /// late, and a response must not be read after the message that it has caused.
+    fn read(&mut self, until: Nanos, now: Option<Nanos>) {
         let wall = self.wall;
         let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         loop {
             // The source of the earliest packet, and the time up to which no other one has any.
-            let (mut first, mut next) = (None, until);
+            let (mut first, mut next, mut until) = (None, until, until);
             for (i, source) in self.sources.iter_mut().enumerate() {
                 let Some(at) = source.tap.peek(arrival).map(|copied| copied.at) else {
+                    match now {
+                        Some(now) if source.tap.is_empty() => source.read_until = now,
+                        Some(_) => until = until.min(source.read_until),
+                        None => {}
+                    }
                     continue;
                 };
                 match first {
@@ -296,7 +305,7 @@ impl Reader {
                 }
             }
             let Some((_, first)) = first.filter(|(at, _)| *at <= until) else { return };
-            self.read_source(first, next);
+            self.read_source(first, next.min(until));
         }
     }
 
@@ -318,9 +327,10 @@ impl Reader {
             reports,
             ..
         } = self;
-        let Source { tap, mtu, site } = &mut sources[i];
+        let Source { tap, mtu, site, read_until } = &mut sources[i];
         while let Some(copied) = tap.peek(arrival).filter(|copied| copied.at <= until) {
             let (at, bytes) = (copied.at, copied.bytes);
+            *read_until = at.max(*read_until);
             let mtu = if copied.len > *mtu { *mtu } else { 0 };
             if let Ok(view) = PacketView::parse(bytes, copied.len, mtu)
                 && entered.is_new(&view, copied.leaves)
@@ -357,7 +367,7 @@ impl Reader {
                     if between == Between::Stranger {
                         decoding.reader().exclude_stranger();
                     }
-                    decoding.pass_on(at, link);
+                    decoding.pass_on(at, link, Passage::Passes);
                 }
             }
             tap.advance();

@@ -7,6 +7,7 @@
 //! that keeps them from being queued.
 
 use super::lanes::{Info, Lanes};
+use super::monitor::{MessageReader, Passage};
 use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
 use crate::datapath::capture::{Fate, Own, PacketOutcome, Tracer};
@@ -104,7 +105,12 @@ impl PacketPath<'_> {
         if decision.facts.is_none() && engine.is_of_stranger(view) {
             message_reader.reader().exclude_stranger();
         }
-        message_reader.pass_on(*now, decision.facts.map(|facts| facts.link));
+        let passage = match decision.verdict {
+            _ if decision.extras.damage.is_some() => Passage::Changed,
+            Verdict::Accept | Verdict::Ask(_) => Passage::Passes,
+            _ => Passage::Withheld,
+        };
+        message_reader.pass_on(*now, decision.facts.map(|facts| facts.link), passage);
         decision
     }
 
@@ -332,6 +338,7 @@ pub(crate) struct Releaser<'a, Q> {
     pub(crate) parcels: &'a mut StoredPackets,
     pub(crate) tracer: &'a mut Option<Tracer>,
     pub(crate) injectors: &'a mut Injectors,
+    pub(crate) message_reader: &'a mut Option<MessageReader>,
     /// Held packets that left in this round: link and due time.
     pub(crate) left: &'a mut Vec<(LinkId, Nanos)>,
     pub(crate) now: Nanos,
@@ -352,6 +359,9 @@ impl<Q: PacketQueue> Outlet for Releaser<'_, Q> {
         }
         if let (Some(link), Some(due)) = (release.link, release.due) {
             self.left.push((link, due));
+        }
+        if let Some(reader) = self.message_reader.as_mut().filter(|_| !release.drop) {
+            reader.release(self.now, release.link);
         }
         let result = self.try_answer(release);
         if self.result.is_ok() {

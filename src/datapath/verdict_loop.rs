@@ -348,10 +348,20 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         work: impl FnOnce(&mut Engine, &Post<Report>, &mut Releaser<'_, Q>),
     ) -> io::Result<()> {
         let Self { lanes, engine, wiring, parcels, left, .. } = self;
-        let Wiring { tracer, injectors, reports, heartbeat, .. } = wiring;
+        let Wiring { tracer, injectors, reports, heartbeat, message_reader, .. } = wiring;
         let (count, result) = (0, Ok(()));
-        let mut out =
-            Releaser { lanes, parcels, tracer, injectors, left, now, heartbeat, count, result };
+        let mut out = Releaser {
+            lanes,
+            parcels,
+            tracer,
+            injectors,
+            message_reader,
+            left,
+            now,
+            heartbeat,
+            count,
+            result,
+        };
         work(engine, reports, &mut out);
         out.result
     }

@@ -49,6 +49,7 @@ pub(super) struct Episodes {
     histories: Vec<PathBuf>,
     budget: Budget,
     epoch: Duration,
+    lasts: Option<Duration>,
     /// How long the cluster may take for its first write, and for each other part of its recovery.
     first_write: Duration,
     limit: Duration,
@@ -85,6 +86,7 @@ impl Episodes {
             histories: (0..run.scenario.loads.len()).map(|i| loads::path(run, i)).collect(),
             budget: run.budget,
             epoch,
+            lasts: run.hunted.map(|it| it.episodes_for),
             first_write: run.scenario.recovery_limit(&run.adapter).into(),
             limit: run.scenario.recovery_timeout(&run.adapter).into(),
             next_judging: Mutex::default(),
@@ -222,6 +224,10 @@ impl Episodes {
 impl Judge for Episodes {
     fn has_committed(&self, since: Nanos) -> bool {
         self.successes.any_since(since.saturating_sub(self.epoch.into()).0)
+    }
+
+    fn is_over(&self) -> bool {
+        self.lasts.is_some_and(|limit| since(self.epoch) >= limit)
     }
 
     fn pause_load(&self) -> Box<dyn std::any::Any> {

@@ -93,6 +93,7 @@ impl RunState<'_> {
         let cuts = Cell::new(Cuts { since, until: None });
         let expected = RefCell::new(Vec::new());
         let has_steps = !table.steps.is_empty();
+        let notifier = attached.births().filter(|_| self.run.running.is_none());
         let on_event = |happened: &Happened| {
             if let Some(Fact::Waited { what, took_ns, came, expected: is_due }) = &happened.fact {
                 let (step, to, took, came) =
@@ -100,6 +101,7 @@ impl RunState<'_> {
                 expected.borrow_mut().extend(is_due.then_some(Expected { step, to, took, came }));
                 if what == "heal" {
                     cuts.set(cuts.get().after_heal(to, took, came));
+                    notifier.iter().filter(|_| came).for_each(|it| it.members(false));
                 }
             }
             episodes.known().is_violated |=

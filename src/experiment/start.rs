@@ -116,6 +116,7 @@ impl RunState<'_> {
         let adapter = adapter
             .with_key_log(secrets.map(|it| it.own_key_log()).transpose()?)
             .with_disk(scenario.disk, &faults)
+            .with_sync_after_start(scenario.sync_after_start)
             .with_upgrade(scenario.upgrade_to.as_deref())?;
         let options = cluster::Options {
             nodes: scenario.nodes as usize,
@@ -154,6 +155,7 @@ impl RunState<'_> {
             }
         } else {
             self.say(&format!("starting {} nodes of {}", cluster.size(), adapter.name()));
+            attached.births().inspect(|notifier| notifier.members(false));
             match cluster.start_nodes() {
                 // That may be why no leader is followed, and is judged like any other violation.
                 Err(error) if !error.is_interruption() && description::is_violated(attached) => {

@@ -1,15 +1,17 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
+use super::finds::{self, Found, Known, is_panic};
+use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
+use super::script::{FIRST_START, STRICT_DISK};
 use super::space::{Plan, Space};
-use super::state::{Found, HELD, State, whole_line};
+use super::state::{HELD, State, whole_line};
 use super::yaml;
 use super::{page, situations, survey};
 use crate::control::status::{self, Status};
 use crate::experiment::notes::IN_MEMORY;
 use crate::experiment::running::Wanted;
-use crate::fleet::agent::hunting::default_jobs;
 use crate::fleet::controller::Settings;
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::nemesis::permission::ONLY_MINORITY;
@@ -26,12 +28,21 @@ use fastrand::Rng;
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::of_scenario;
 use raftq_harness::clock::{now, since};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Of violations with the same cause, this many keep the directory of their run.
+/// Of violations of the same bug, this many keep the directory of their run. So does the first one
+/// after other moves.
 const DIRECTORIES_MAX: usize = 5;
+
+/// A bug that has ended one run in so many keeps the hunt from others.
+const FREQUENT: u64 = 5;
+
+/// How often a node is probed during an election, and the longest time between two probes. More
+/// would take the CPU time of further clusters.
+const POLLS: u64 = 10;
+const POLL_MAX_MS: u64 = 250;
 
 /// A hunt ends after this many runs in a row without a result, or its first two.
 const FAILURES_MAX: u32 = 10;
@@ -47,7 +58,7 @@ pub struct Hunt {
     pub without: Vec<String>,
     /// How long new runs are started.
     pub lasts: Duration,
-    /// The number of runs at a time, on each host; by default it follows from its CPUs.
+    /// The number of runs at a time, on each host; by default as many as fit.
     pub jobs: Option<u8>,
     /// The hosts that make the runs, if not this one.
     pub fleet: Option<Settings>,
@@ -59,6 +70,10 @@ pub struct Hunt {
     pub seed: u64,
     /// Whether it ends with the first violation.
     pub wants_one: bool,
+    /// The file with the finds that do not count.
+    pub known: Option<PathBuf>,
+    /// Whether the adapter's variant with short timeouts is left aside.
+    pub keeps_timeouts: bool,
     /// Which moves are made.
     pub choice: MoveSelection,
     /// Its directory.
@@ -81,10 +96,15 @@ impl Hunt {
         result
     }
 
-    /// The further options of the next run.
-    fn options(&self, space: &Space) -> Vec<String> {
-        let Some((wanted, options)) = &self.running else { return Vec::new() };
-        let mut options = options.clone();
+    /// The further options of the next run, if the hunt has this much time left.
+    fn options(&self, space: &Space, state: &State, left: Duration) -> Vec<String> {
+        let poll_ms = (state.election_ms().unwrap_or(0) / POLLS).clamp(1, POLL_MAX_MS);
+        let mut options = vec![
+            format!("--episodes-for={}ms", left.as_millis().max(1)),
+            format!("--poll-every={poll_ms}ms"),
+        ];
+        let Some((wanted, own)) = &self.running else { return options };
+        options.extend(own.iter().cloned());
         options.push(format!("--write-max={}B", wanted.budget.left()));
         options.extend(space.spares_majority.then(|| ONLY_MINORITY.into()));
         options
@@ -97,46 +117,49 @@ impl Hunt {
             cluster["running"] = serde_json::json!(wanted.target);
         }
         let mut state = State::open(&self.out, cluster)?;
+        state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        let (known, is_resumed) = (state.found.len(), state.count() > 0);
+        let (known, is_resumed) = (state.new_finds(), state.count() > 0);
         state.save(&self.out)?;
         self.find_protocol(space, &mut state, &mut runs, status)?;
         adapt(space, &mut state, status);
         if let Some(fleet) = self.fleet.clone() {
             runs.spread(fleet, self.jobs)?;
         }
-        let own = self.jobs.map_or_else(default_jobs, usize::from);
-        let jobs = |runs: &Runs<Plan>| runs.capacity().unwrap_or(own);
+        let mut jobs = Jobs::new(self.jobs);
         let seconds = state.seconds;
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
         let faults = space.faults.iter().copied().collect::<Vec<_>>().join(", ");
-        status
-            .say(&format!("hunting, {} at a time; Ctrl-C ends it. Faults: {faults}", jobs(&runs)));
+        let count = runs.capacity().map_or_else(|| jobs.text(), |it| format!("{it} at a time"));
+        status.say(&format!("hunting, {count}; Ctrl-C ends it. Faults: {faults}"));
         if is_resumed {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
         let mut waiting = VecDeque::from(state.planned.clone());
         let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
-        while !(self.wants_one && state.found.len() > known) {
+        while !(self.wants_one && state.new_finds() > known) {
             // Read once, so that every job gets a run however long planning takes.
             let left = self.lasts.saturating_sub(since(began));
-            while runs.count() < jobs(&runs) && !left.is_zero() {
+            jobs.measure(now(), runs.count());
+            while runs.count() < runs.capacity().unwrap_or(jobs.count()) && !left.is_zero() {
                 let plan = if let Some(plan) = waiting.pop_front() {
                     plan
                 } else {
-                    let plan = space.plan(state.measured(left), &self.choice, &mut rng)?;
+                    let plan = space.plan(&mut state.measured(left), &self.choice, &mut rng)?;
                     state.planned.push(plan.clone());
                     plan
                 };
-                runs.options = self.options(space);
+                runs.options = self.options(space, &state, left);
                 runs.start(plan.clone(), &plan.scenario)?;
             }
-            let show = || {
-                if status.is_due(clock::now_ns()) {
-                    status.put_line(&self.progress(&state, since(began)));
-                }
-            };
-            let Some((plan, ended)) = runs.wait(show) else { break };
+            if !runs.is_active() {
+                break;
+            }
+            if status.is_due(clock::now_ns()) {
+                status.put_line(&self.progress(&state, runs.episodes(), since(began)));
+            }
+            let Some((plan, ended)) = runs.poll() else { continue };
+            jobs.learn(ended.result.as_ref().ok().and_then(|summary| summary.host.as_ref()));
             let no_room = self.running.as_ref().and_then(|(wanted, _)| {
                 wanted.budget.add_run(&ended.run());
                 wanted.budget.ends_series()
@@ -168,18 +191,18 @@ impl Hunt {
             if let Some(why) = self.left_fault(&ended) {
                 let error =
                     Error::with_hint(format!("the hunt ends here: {why}"), "check the nodes");
-                if state.found.is_empty() {
+                if state.new_finds() == 0 {
                     return Err(error);
                 }
                 status.warn(&error.to_string());
                 break;
             }
         }
-        let is_lost = jobs(&runs) == 0;
+        let is_lost = runs.capacity() == Some(0);
         drop(runs);
         status.clear();
         status::print(&state.text(&self.out));
-        if is_lost && state.found.is_empty() {
+        if is_lost && state.new_finds() == 0 {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
         }
         Ok(state.exit_code())
@@ -200,8 +223,8 @@ impl Hunt {
             let scenario =
                 survey::scenario(&adapter, &state.cluster, space.faults.contains("kill"));
             runs.options = vec!["--survey".into()];
-            runs.start(Plan { scenario: scenario.clone(), moves: Vec::new() }, &scenario)?;
-            let Some((plan, ended)) = runs.wait(|| ()) else { return Ok(()) };
+            runs.start(Plan { scenario: scenario.clone(), ..Plan::default() }, &scenario)?;
+            let Some((plan, ended)) = runs.wait() else { return Ok(()) };
             let described = match &ended.result {
                 // The nodes of a fleet need not run here.
                 Err(error) if self.fleet.is_none() => return Err(error.clone()),
@@ -236,12 +259,15 @@ impl Hunt {
     /// If a run has shown that the system cannot take its size or a change of its clock, later runs
     /// are without that, and this one does not count. Returns the note for the user.
     fn leave_out(&self, space: &mut Space, plan: &Plan, ended: &Ended) -> Option<String> {
+        ended.result.iter().for_each(|_| space.has_started(plan));
         match &ended.result {
             Err(error) => {
                 let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
-                (error.message.contains("exited by itself") && space.leave_out_size(plan)).then(
-                    || format!("no cluster of {nodes} nodes starts (see `node.sizes`): {why}"),
-                )
+                let is_at_start =
+                    !happenings(&ended.run()).any(|it| matches!(it.fact, Fact::Clock { .. }));
+                (is_at_start && ended.host.is_none() && space.leave_out_size(plan)).then(|| {
+                    format!("no cluster of {nodes} nodes starts (see `node.sizes`): {why}")
+                })
             }
             Ok(summary) if self.running.is_some() || violated(summary).next().is_some() => None,
             Ok(_) => {
@@ -267,17 +293,17 @@ impl Hunt {
         }
     }
 
-    fn progress(&self, state: &State, lasted: Duration) -> Line {
+    fn progress(&self, state: &State, episodes: u64, lasted: Duration) -> Line {
         let left = self.lasts.saturating_sub(lasted).as_secs_f64();
         let share = 1.0 - left / self.lasts.as_secs_f64().max(1e-3);
-        let found = state.found.len();
+        let found = state.new_finds();
         let time =
-            if left > 0.0 { format!("{left:.0} s left") } else { "finishing its runs".into() };
+            if left > 0.0 { format!("{left:.0} s left") } else { "finishing its episodes".into() };
         Line::new()
             .piece("hunting", TextStyle::Strong, 9)
             .piece(bar(share, 12), TextStyle::Quiet, 1)
             .piece(time, TextStyle::Plain, 7)
-            .piece(state.effort(), TextStyle::Plain, 5)
+            .piece(state.effort_with(episodes), TextStyle::Plain, 5)
             .piece(
                 format!("{found} violated"),
                 if found > 0 { TextStyle::Bad } else { TextStyle::Plain },
@@ -299,6 +325,7 @@ impl Hunt {
             _ => Space::of_adapter(&self.target, &self.args)?,
         };
         space.faults.retain(|fault| self.without.iter().all(|it| !it.eq_ignore_ascii_case(fault)));
+        space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
 
@@ -311,7 +338,7 @@ impl Hunt {
         let (word, why) = match &ended.result {
             Err(error) => ("failed", Some(error.to_string())),
             Ok(summary) => {
-                let shown = situations::of(&ended.run(), &summary.timeline);
+                let shown = situations::of(&ended.run(), &plan.scenario, &summary.timeline);
                 let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
                 let new = state.learn(plan, &shown, lasted as f64 / 1e9);
                 state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
@@ -324,8 +351,9 @@ impl Hunt {
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
                     summary.nodes
                 );
-                let moves = plan.moves.get(episodes.saturating_sub(1)).cloned().unwrap_or_default();
-                match found(summary, number, seconds, moves) {
+                match Found::of(summary, plan, &shown.begun, number)
+                    .map(|it| Found { seconds, ..it })
+                {
                     Some(found) => ("violated", Some(self.keep(state, found, plan, ended)?)),
                     None => doubt(summary, &ended.run())
                         .map_or((HELD, None), |why| ("undecided", Some(why))),
@@ -356,52 +384,52 @@ impl Hunt {
         ended: &Ended,
     ) -> Result<String, Error> {
         write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&plan.scenario))?;
-        let is_alike = |it: &&Found| (&it.checks, &it.cause) == (&found.checks, &found.cause);
-        if state.found.iter().filter(is_alike).count() < DIRECTORIES_MAX {
+        let mut alike = state.found.iter().filter(|it| it.key() == found.key());
+        if alike.clone().count() < DIRECTORIES_MAX || alike.all(|it| it.moves != found.moves) {
             let kept = self.out.join(&found.name);
             ended.keep(&kept)?;
             let cause = ended.result.as_ref().ok().and_then(|summary| figure(&kept, summary, None));
             cause.iter().try_for_each(|cause| write(&kept.join("cause.txt"), cause))?;
         }
-        let checks = found.checks.clone();
+        let known = if state.known.has(&found) { " (known)" } else { "" };
+        let checks = format!("{}{known}", found.checks);
         state.found.push(found);
         Ok(checks)
     }
 }
 
-/// Each restart of a system that stores nothing would show only that, once more.
+/// Leaves out what would only show the bugs again that were found, since each ends its run.
 fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
-    let has_forgotten = |it: &Found| it.cause == "terms_hold" || it.checks.contains("data");
+    let mut notes = Vec::new();
+    let has_forgotten = |it: &Found| {
+        ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")
+    };
     let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;
     if state.is_in_memory && is_shown && space.leave_out_restarts() {
-        let note = "the nodes seem to store nothing, so later runs restarted none";
-        status.say(note);
-        state.notes.insert(note.into());
+        notes.push("the nodes seem to store nothing, so later runs restarted none".to_owned());
     }
-}
-
-/// Whether a note of a run is from the log of a node.
-fn is_panic(note: &str) -> bool {
-    note.contains(".log:")
-}
-
-/// The violation of a run, if it has one.
-fn found(summary: &Summary, number: u64, seconds: f64, moves: Vec<String>) -> Option<Found> {
-    let first = violated(summary).next()?;
-    let checks: BTreeSet<&str> = violated(summary).map(|finding| finding.check.as_str()).collect();
-    let alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
-    Some(Found {
-        name: format!(
-            "{number}-{}",
-            first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
-        ),
-        checks: Vec::from_iter(checks).join(", "),
-        detail: first.detail.clone(),
-        seconds,
-        moves,
-        panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
-        cause: alarms.map(|alarm| alarm.invariant.word().to_owned()).next().unwrap_or_default(),
-    })
+    for (bug, all) in finds::by_bug(&state.found) {
+        let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= state.count();
+        let family = all.iter().map(|found| found.after.as_str()).min().unwrap_or_default();
+        let faults = match family {
+            FIRST_START => &[FIRST_START],
+            _ if all.iter().all(|found| found.is_strict == Some(true)) => &[STRICT_DISK][..],
+            _ if is_frequent => finds::faults_of(family),
+            _ => &[],
+        };
+        let mut left_out = space.leave_out_faults(faults);
+        let moves = all.iter().flat_map(|found| &found.moves).filter(|_| is_frequent);
+        let is_repeated = |name: &&String| moves.clone().filter(|it| it == name).count() > 1;
+        let repeated = moves.clone().filter(is_repeated).filter(|_| family.is_empty());
+        left_out.extend(repeated.filter(|name| space.spent.insert((*name).clone())).cloned());
+        if !left_out.is_empty() {
+            notes.push(format!("to get past `{bug}`, later runs left out {}", left_out.join(", ")));
+        }
+    }
+    for note in notes {
+        status.say(&note);
+        state.notes.insert(note);
+    }
 }
 
 /// Why a run without a violation proves little.

@@ -6,7 +6,10 @@
 //! ```text
 //! campaign.rs         makes one run after the other, and keeps the violations
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
-//! survey.rs     finds the protocol of an adapter that has none
+//! finds.rs            which violations are one bug, and which are known
+//! jobs.rs             how many runs fit on the host
+//! reach.rs            gives more time to moves that miss their situation
+//! survey.rs           finds the protocol of an adapter that has none
 //! space.rs            the clusters of runs;  loads.rs  their clients
 //! move_choice.rs      chooses the moves of episodes
 //! moves/              what each move does
@@ -24,10 +27,13 @@
 pub mod campaign;
 mod diagram;
 mod episodes;
+pub mod finds;
+mod jobs;
 mod loads;
 pub mod move_choice;
 mod moves;
 mod page;
+mod reach;
 mod reductions;
 mod runs;
 mod script;

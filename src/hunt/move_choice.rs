@@ -1,12 +1,12 @@
 //! Chooses the moves of the next episode: each gets its share of the effort.
 
-use super::moves::{self, Move};
+use super::moves::{self, Move, openings};
 use super::script::{Script, Stage};
 use fastrand::Rng;
 use raftq_common::Error;
 use raftq_harness::text::shown;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a move is written with other random choices before it counts as impossible.
 const ATTEMPTS: usize = 12;
@@ -24,7 +24,7 @@ pub struct MoveSelection {
 }
 
 impl MoveSelection {
-    fn includes(&self, one: &Move) -> bool {
+    pub(super) fn includes(&self, one: &Move) -> bool {
         self.only.is_empty() || self.only.iter().any(|part| one.is_named(part))
     }
 
@@ -35,7 +35,8 @@ impl MoveSelection {
 
     /// Refuses words that are in the name of no move.
     pub(super) fn check(&self) -> Result<(), Error> {
-        let all = moves::all();
+        let mut all = moves::all();
+        all.push(openings::at_start());
         let unknown = self.only.iter().find(|part| !all.iter().any(|one| one.is_named(part)));
         unknown.map_or(Ok(()), |part| {
             let names: Vec<&str> = all.iter().map(|one| one.name.as_str()).collect();
@@ -56,15 +57,25 @@ pub(super) struct Deck<'s> {
 /// Moves that follow each other, and then `heal`.
 pub(super) struct Episode {
     pub(super) moves: Vec<String>,
+    pub(super) faults: BTreeSet<String>,
     pub(super) steps: Vec<Value>,
 }
 
 impl<'s> Deck<'s> {
-    pub(super) fn new(stage: &'s Stage, choice: &MoveSelection) -> Self {
+    /// The moves that are chosen and possible, if there are others without those in `spent`.
+    pub(super) fn new(stage: &'s Stage, choice: &MoveSelection, spent: &BTreeSet<String>) -> Self {
         let is_possible =
             |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(stage, &[one], 0, seed).is_some());
         let moves = moves::all().into_iter().filter(|one| choice.includes(one));
-        Self { stage, moves: moves.filter(is_possible).collect(), is_random: choice.is_random }
+        let mut moves: Vec<Move> = moves.filter(is_possible).collect();
+        if moves.iter().any(|one| !spent.contains(&one.name)) {
+            moves.retain(|one| !spent.contains(&one.name));
+        }
+        Self { stage, moves, is_random: choice.is_random }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.moves.is_empty()
     }
 
     /// The next episode, after `first` steps of its scenario. `None` if no move is possible.
@@ -80,22 +91,19 @@ impl<'s> Deck<'s> {
             moves.extend(self.draw(chosen, true, rng));
         }
         // Some moves exclude each other.
-        let steps = loop {
+        loop {
             let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
-            if let Some(steps) = seeds.find_map(|seed| write(self.stage, &moves, first, seed)) {
-                break steps;
+            if let Some(episode) = seeds.find_map(|seed| write(self.stage, &moves, first, seed)) {
+                return Some(episode);
             }
             let unmade = moves.pop().filter(|_| !moves.is_empty())?;
             *chosen.get_mut(&unmade.name)?.get_mut(&self.stage.nodes)? -= 1;
-        };
-        Some(Episode { moves: moves.iter().map(|one| one.name.clone()).collect(), steps })
+        }
     }
 
     /// The episode of this very move. `None` if the stage does not allow it.
     pub(super) fn fixed(&self, one: &Move, first: usize, rng: &mut Rng) -> Option<Episode> {
-        let mut script = Script::new(self.stage, first, rng.u64(..));
-        one.write(&mut script);
-        Some(Episode { moves: vec![one.name.clone()], steps: script.finish()? })
+        (0..ATTEMPTS).find_map(|_| finish(Script::new(self.stage, first, rng.u64(..)), &[one]))
     }
 
     /// The move that is furthest behind its share.
@@ -115,7 +123,7 @@ impl<'s> Deck<'s> {
     }
 }
 
-fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Vec<Value>> {
+fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Episode> {
     let mut script = Script::new(stage, first, seed);
     // On slow links more is under way at any time, and one slow node is always a little behind.
     if stage.nodes > 1 && script.allows("delay") && script.chance(0.2) {
@@ -127,10 +135,15 @@ fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Vec<
         };
         drop(script.begin("delay", delay));
     }
+    finish(script, moves)
+}
+
+fn finish(mut script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
     for one in moves {
         one.write(&mut script);
     }
-    script.finish()
+    let (moves, faults) = (moves.iter().map(|one| one.name.clone()).collect(), script.used.clone());
+    Some(Episode { moves, faults, steps: script.finish()? })
 }
 
 #[cfg(test)]
@@ -138,17 +151,28 @@ mod tests {
     use super::super::yaml;
     use super::*;
     use crate::wire::Kind;
-    use std::collections::BTreeSet;
 
     fn stage(nodes: u64, has_protocol: bool, faults: &[&'static str]) -> Stage {
         let (kinds, faults) =
             (has_protocol.then(|| Kind::ALL.into()), faults.iter().copied().collect());
-        Stage { nodes, election_ms: 400, recovery_ms: 10_000, kinds, faults }
+        let (is_measured, stretches) = (true, BTreeMap::new());
+        Stage {
+            nodes,
+            election_ms: 400,
+            is_measured,
+            stretches,
+            recovery_ms: 10_000,
+            kinds,
+            faults,
+        }
     }
 
     fn episodes(stage: &Stage, count: usize) -> Vec<Episode> {
-        let (deck, mut chosen, mut rng) =
-            (Deck::new(stage, &MoveSelection::default()), Chosen::new(), Rng::with_seed(1));
+        let (deck, mut chosen, mut rng) = (
+            Deck::new(stage, &MoveSelection::default(), &BTreeSet::new()),
+            Chosen::new(),
+            Rng::with_seed(1),
+        );
         (0..count).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng)).collect()
     }
 
@@ -159,7 +183,7 @@ mod tests {
         {
             let all = episodes(&stage(nodes, has_protocol, &moves::names()), 150);
             assert_eq!(all.len(), 150);
-            for Episode { moves, steps } in all {
+            for Episode { moves, steps, .. } in all {
                 let cluster = json!({ "adapter": "etcd", "nodes": nodes, "upgrade_to": "v3.5" });
                 let scenario =
                     json!({ "cluster": cluster, "load": { "workload": "set" }, "steps": steps });
@@ -194,7 +218,8 @@ mod tests {
         let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
         let times = |one: &Move| made.iter().filter(|name| **name == one.name).count() as f64;
         // The next turn of each move is random, and one that has to be alone may wait for another.
-        let all = moves::all();
+        let all = Deck::new(&stage, &MoveSelection::default(), &BTreeSet::new()).moves;
+        assert_eq!(all.len() + 1, moves::all().len(), "five nodes have no halves");
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let (least, most) = (times(one) - 1.0, times(other) + 2.0);
             let is_fair = least / one.weight(5) <= most / other.weight(5);
@@ -208,7 +233,7 @@ mod tests {
         let choice =
             MoveSelection { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
         let (deck, mut chosen, mut rng) =
-            (Deck::new(&stage, &choice), Chosen::new(), Rng::with_seed(1));
+            (Deck::new(&stage, &choice, &BTreeSet::new()), Chosen::new(), Rng::with_seed(1));
         let all = (0..40).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng));
         let made: BTreeSet<String> = all.flat_map(|it| it.moves).collect();
         let expected = ["late snapshot", "late snapshot_answer", "rotate the minority"];

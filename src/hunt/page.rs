@@ -1,8 +1,9 @@
 //! The page of a hunt: what it has found, reached and tried.
 
+use super::finds::{Found, by_bug};
 use super::runs::{first_line, write};
 use super::situations::GOALS;
-use super::state::{Found, State};
+use super::state::State;
 use crate::results::outcome::{HOLDS, VIOLATED};
 use minijinja::context;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -33,7 +34,8 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         None => (*goal, "cannot be seen without a protocol".into(), 0),
     };
     let is_state = |name: &&String| GOALS.iter().all(|(goal, _)| goal != name);
-    let causes: Vec<_> = state.causes().iter().map(|(cause, all)| row(cause, all, out)).collect();
+    let causes: Vec<_> =
+        by_bug(&state.found).iter().map(|(cause, all)| row(cause, all, out)).collect();
     let view = context! {
         adapter => text(&state.cluster["adapter"]),
         facts, class, said,
@@ -44,6 +46,7 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         curve => curve(state),
         goals => GOALS.iter().map(goal).collect::<Vec<_>>(),
         moves => state.moves,
+        unreachable => state.reach.unreachable(),
         states => state.situations.keys().filter(is_state).collect::<Vec<_>>(),
     };
     write(&out.join("hunt.html"), &crate::report::page::plain(include_str!("page.html"), &view))

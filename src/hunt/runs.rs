@@ -9,8 +9,8 @@ use crate::fleet::agent::hunting::launch;
 use crate::fleet::controller::Settings;
 use crate::fleet::controller::hunting::{Hunters, Returned};
 use crate::kernel::process::signals::Signals;
-use crate::report;
 use crate::report::cause::records::happenings;
+use crate::report::{self, REPORT};
 use crate::results::directory::RunDirectory;
 use crate::results::facts::Fact;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
@@ -35,6 +35,9 @@ use std::time::Duration;
 
 /// How long a run may take to clean up.
 const CLEANING: Duration = Duration::from_secs(30);
+
+/// How often the episodes of a run are counted for the progress line.
+const COUNT_EVERY: Duration = Duration::from_secs(2);
 
 /// Time for the final reads of one load, and for judging its history.
 const JUDGING: Duration = Duration::from_secs(60);
@@ -77,6 +80,8 @@ struct Run {
     timeout: Duration,
     /// The phase that it was in when it exceeded its time limit.
     overdue_in: Option<String>,
+    /// When its episodes were last counted, and their number.
+    counted: (Duration, u64),
 }
 
 /// A run that has ended. Dropping this removes its files.
@@ -151,29 +156,46 @@ impl<T> Runs<T> {
         launch.args.extend(self.options.iter().map(Into::into));
         launch.env.push(pinned::variable());
         let process = Process::spawn(launch)?;
-        self.running
-            .push((tag, Run { process, directory, began: now(), timeout, overdue_in: None }));
+        let (began, overdue_in) = (now(), None);
+        let run = Run { process, directory, began, timeout, overdue_in, counted: (began, 0) };
+        self.running.push((tag, run));
         Ok(())
     }
 
-    /// Waits for the next run to end, at the latest by its time limit. `None` if there is none, or
-    /// after Ctrl-C, or if all hosts are lost. Calls `meanwhile` many times a second.
-    pub(super) fn wait(&mut self, mut meanwhile: impl FnMut()) -> Option<(T, Ended)> {
-        while !interrupted() && self.count() > 0 && self.capacity() != Some(0) {
-            meanwhile();
-            if let Some(returned) = self.hunters.as_mut().and_then(|it| it.fetch(&self.directory))
-                && let Some(tag) = self.ordered.remove(&returned.number)
-            {
-                return Some((tag, self.returned(returned)));
+    /// Whether a run may still end: not after Ctrl-C, or if all hosts are lost.
+    pub(super) fn is_active(&self) -> bool {
+        !interrupted() && self.count() > 0 && self.capacity() != Some(0)
+    }
+
+    /// Waits for the next run to end, at the latest by its time limit. `None` if none will.
+    pub(super) fn wait(&mut self) -> Option<(T, Ended)> {
+        while self.is_active() {
+            if let Some(ended) = self.poll() {
+                return Some(ended);
             }
-            if let Some(i) = self.running.iter_mut().position(|(_, run)| run.is_over()) {
-                let (tag, mut run) = self.running.swap_remove(i);
-                let result = run.result(&self.directory.with_file_name(REFUSED));
-                return Some((tag, Ended { directory: run.directory, host: None, result }));
-            }
-            pause(Duration::from_millis(50));
         }
         None
+    }
+
+    /// A run that has ended. If there is none, it pauses briefly.
+    pub(super) fn poll(&mut self) -> Option<(T, Ended)> {
+        if let Some(returned) = self.hunters.as_mut().and_then(|it| it.fetch(&self.directory))
+            && let Some(tag) = self.ordered.remove(&returned.number)
+        {
+            return Some((tag, self.returned(returned)));
+        }
+        let Some(i) = self.running.iter_mut().position(|(_, run)| run.is_over()) else {
+            pause(Duration::from_millis(50));
+            return None;
+        };
+        let (tag, mut run) = self.running.swap_remove(i);
+        let result = run.result(&self.directory.with_file_name(REFUSED));
+        Some((tag, Ended { directory: run.directory, host: None, result }))
+    }
+
+    /// The episodes that the runs on this host have ended so far.
+    pub(super) fn episodes(&mut self) -> u64 {
+        self.running.iter_mut().map(|(_, run)| run.episodes()).sum()
     }
 
     fn returned(&self, Returned { number, host, code, errors }: Returned) -> Ended {
@@ -228,6 +250,15 @@ impl Run {
             self.kill();
         }
         is_stuck
+    }
+
+    fn episodes(&mut self) -> u64 {
+        if since(self.counted.0) >= COUNT_EVERY {
+            let is_heal = |fact: Fact| matches!(fact, Fact::Waited { what, .. } if what == "heal");
+            let heals = happenings(&self.directory.join("run")).map(|it| is_heal(it.fact));
+            self.counted = (now(), heals.map(u64::from).sum());
+        }
+        self.counted.1
     }
 
     fn ask_to_end(&self) {
@@ -335,6 +366,8 @@ impl Ended {
             write(&to.join(RECIPE), &recipe.text())?;
             fs::copy(self.directory.join(SCENARIO), Recipe::scenario_file(to))
                 .context(|| format!("cannot write {}", to.display()))?;
+        }
+        if self.host.is_some() || !to.join(REPORT).exists() {
             let page = report::read_story(to).and_then(|story| report::write(&story, to, None));
             page.map_err(|e| Error::new(e.to_string()))?;
         }

@@ -3,6 +3,7 @@
 //! Times are multiples of how long an election takes. Nodes get names when the episode has reached
 //! them, so no step names a node of the cluster.
 
+use super::reach::Stretches;
 use super::yaml::millis;
 use crate::wire::Kind;
 use fastrand::Rng;
@@ -11,6 +12,10 @@ use std::collections::BTreeSet;
 
 /// How many elections a step waits for an effect.
 const PATIENCE: f64 = 3.5;
+
+/// The fault of a run whose first start is not synced, and that of one on raftq's strict disk.
+pub(super) const FIRST_START: &str = "first_start";
+pub(super) const STRICT_DISK: &str = "strict_disk";
 
 /// Faults that leave nothing behind when they end, so that a majority can go on.
 const PASSING: &[&str] = &[
@@ -33,6 +38,7 @@ const PASSING: &[&str] = &[
     "compact",
     "delay",
     "idle",
+    "audit",
 ];
 
 /// What episodes have to know of a cluster.
@@ -41,6 +47,10 @@ pub(super) struct Stage {
     pub(super) nodes: u64,
     /// From the loss of a leader to the next one, in milliseconds.
     pub(super) election_ms: u64,
+    /// Whether that was measured. Otherwise waits get more time.
+    pub(super) is_measured: bool,
+    /// The situations that need more time, or cannot be reached.
+    pub(super) stretches: Stretches,
     /// How long the system may take to recover, in milliseconds.
     pub(super) recovery_ms: u64,
     /// The kinds of messages that the nodes send; `None` without a protocol.
@@ -49,12 +59,23 @@ pub(super) struct Stage {
     pub(super) faults: BTreeSet<&'static str>,
 }
 
+impl Stage {
+    /// By how much the times are multiplied that lead to a situation.
+    pub(super) fn stretch(&self, situation: &str) -> u8 {
+        self.stretches.get(situation).copied().unwrap_or(1)
+    }
+}
+
 /// The steps so far.
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct Script<'s> {
     pub(super) stage: &'s Stage,
     pub(super) rng: Rng,
     pub(super) has_changed_members: bool,
+    /// By how much the times of the present move are multiplied.
+    pub(super) stretch: u8,
+    /// The faults so far.
+    pub(super) used: BTreeSet<String>,
     steps: Vec<Value>,
     /// What goes into the next step: the ends of earlier ones, and names.
     ends: Vec<String>,
@@ -84,6 +105,8 @@ impl<'s> Script<'s> {
             stage,
             rng: Rng::with_seed(seed),
             has_changed_members: false,
+            stretch: 1,
+            used: BTreeSet::new(),
             steps: Vec::new(),
             ends: Vec::new(),
             names: Map::new(),
@@ -117,6 +140,7 @@ impl<'s> Script<'s> {
 
     /// Notes that the episode needs this fault.
     pub(super) fn uses(&mut self, fault: &str) {
+        self.used.insert(fault.into());
         self.is_possible &= self.allows(fault);
         self.is_sound &= PASSING.contains(&fault);
     }
@@ -135,7 +159,7 @@ impl<'s> Script<'s> {
 
     /// A time between so many elections, rounded to two digits.
     pub(super) fn time(&mut self, least: f64, most: f64) -> Value {
-        let elections = least + self.rng.f64() * (most - least);
+        let elections = (least + self.rng.f64() * (most - least)) * f64::from(self.stretch);
         let ms = std::time::Duration::from_millis(self.stage.election_ms).mul_f64(elections);
         let ms = u64::try_from(ms.as_millis()).unwrap_or(u64::MAX).max(1);
         let unit = 10_u64.pow(ms.ilog10().saturating_sub(1));
@@ -198,12 +222,24 @@ impl<'s> Script<'s> {
 
     /// Adds a step that ends with an event, a message or a commit.
     pub(super) fn until(&mut self, step: Value, what: impl Into<Value>) {
-        let limit = if self.is_starting {
+        let limit = if self.is_starting || !self.stage.is_measured {
             millis(self.stage.recovery_ms / 2)
         } else {
             self.time(PATIENCE, PATIENCE)
         };
         self.until_at_most(step, what.into(), limit);
+    }
+
+    /// Ends nodes abruptly, and starts them again at once.
+    pub(super) fn restart(&mut self, nodes: &Value) {
+        self.restart_after(nodes, 0.05);
+    }
+
+    /// The same after so many elections.
+    pub(super) fn restart_after(&mut self, nodes: &Value, down: f64) {
+        let fault = self.any_of(&["kill", "power_failure", "power_failure"]);
+        self.lasting(json!({ "node": nodes, "do": fault }), down, down);
+        self.is_starting = true;
     }
 
     /// Waits for a commit that may need a node which is still starting.
@@ -253,6 +289,20 @@ impl<'s> Script<'s> {
 
     pub(super) fn wait_for(&mut self, what: impl Into<Value>) {
         self.until(json!({}), what);
+    }
+
+    /// Waits for at most so many elections, for something that need not come.
+    pub(super) fn may_wait_for(&mut self, what: &str, elections: f64) {
+        let within = self.time(elections, elections);
+        self.step(json!({ "until": what, "within": within, "optional": true }));
+    }
+
+    /// Keeps a rule in force until clients have met a new leader, or for so many elections.
+    pub(super) fn until_elected(&mut self, fault: &str, rule: Value, elections: f64) {
+        let open = self.begin(fault, rule);
+        self.may_wait_for("leader_elected", elections);
+        self.linger();
+        self.end([open]);
     }
 
     /// Adds a step that lasts between so many elections.

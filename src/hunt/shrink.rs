@@ -252,7 +252,7 @@ impl Search<'_> {
                 self.runs.start(started, &scenario)?;
                 started += 1;
             }
-            let Some((number, run)) = self.runs.wait(|| ()) else { break };
+            let Some((number, run)) = self.runs.wait() else { break };
             ended.insert(number, run);
         }
         self.runs.cancel();

@@ -5,10 +5,12 @@
 
 use crate::observe::Seen;
 use crate::report::cause::cluster_state::{NodeView, Part, Picture};
+use crate::report::cause::records::Happening;
 use crate::report::cause::{Moment, replay};
 use crate::results::facts::Fact;
 use crate::results::timeline::Timeline;
 use crate::wire::Kind;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -36,11 +38,11 @@ pub(super) struct Shown {
     pub(super) kinds: BTreeSet<Kind>,
     /// How long it took from a fault to the next leader, each time, in milliseconds.
     pub(super) elections_ms: Vec<u64>,
-    /// How often a step has waited in vain for that.
-    pub(super) unelected: usize,
     pub(super) leaders: u64,
     /// For each episode that was begun, whether all that its steps waited for has come.
     pub(super) episodes: Vec<bool>,
+    /// When each began, on the run's clock.
+    pub(super) begun: Vec<u64>,
 }
 
 /// What is followed through a run.
@@ -57,18 +59,25 @@ struct Follower {
     /// The rules that hold packets, with what they do.
     holding: BTreeMap<String, String>,
     is_healed: bool,
+    /// When the last episode ended.
+    healed_at: u64,
+    /// The names of the steps that wait for something that need not come.
+    optional: BTreeSet<String>,
 }
 
-pub(super) fn of(run: &Path, timeline: &Timeline) -> Shown {
-    let mut follower =
-        Follower { names: timeline.nodes.clone(), is_healed: true, ..Follower::default() };
+pub(super) fn of(run: &Path, scenario: &Value, timeline: &Timeline) -> Shown {
+    let steps = (1..).zip(scenario["steps"].as_array().into_iter().flatten());
+    let optional = steps.filter(|(_, step)| step["optional"] == true);
+    let optional = optional.map(|(number, _): (usize, _)| format!("step {number}")).collect();
+    let names = timeline.nodes.clone();
+    let mut follower = Follower { names, optional, is_healed: true, ..Follower::default() };
     replay(run, timeline, |moment, picture| match moment {
         Moment::Message(at, seen) => {
             follower.message(seen, picture);
             follower.look(at, picture);
         }
         Moment::Event(event) => {
-            follower.event(event.run_ns, &event.rule, &event.fact, picture);
+            follower.event(event, picture);
             follower.look(event.run_ns, picture);
         }
     });
@@ -94,8 +103,9 @@ impl Follower {
         self.reach(11, receiver.is_some_and(|node| node.term > term));
     }
 
-    fn event(&mut self, at: u64, rule: &str, fact: &Fact, picture: &Picture) {
-        match fact {
+    fn event(&mut self, event: &Happening, picture: &Picture) {
+        let (at, rule) = (event.run_ns, event.rule.as_str());
+        match &event.fact {
             Fact::Active { does, links, .. } => {
                 let action =
                     does.first().and_then(|it| it.split([' ', ',']).next()).unwrap_or_default();
@@ -109,14 +119,21 @@ impl Follower {
             }
             Fact::Ended { .. } => drop(self.holding.remove(rule)),
             // A wall clock does not change when timers end.
-            Fact::Done { action, .. } if action != "clock" => self.disturbed = None,
+            Fact::Done { action, undo, .. } if action != "clock" => {
+                let ends = ["kill", "crash", "pause"].contains(&action.as_str()) && !undo;
+                let is_leader = event.nodes.first() == self.names.get(self.leader.0);
+                let down = picture.nodes.iter().filter(|node| node.part == Part::Down).count();
+                self.disturbed = (ends && is_leader && down <= 1).then_some(at);
+            }
             Fact::Waited { what, came, .. } => {
                 if std::mem::replace(&mut self.is_healed, what == "heal") {
                     self.shown.episodes.push(true);
+                    self.shown.begun.push(self.healed_at);
                 }
+                self.healed_at = if self.is_healed { at } else { self.healed_at };
+                let came = *came || self.optional.contains(rule);
                 self.shown.episodes.last_mut().into_iter().for_each(|all| *all &= came);
                 self.disturbed.take_if(|_| self.is_healed);
-                self.shown.unelected += usize::from(!came && what != "message");
                 let held: BTreeSet<&str> = self.holding.values().map(String::as_str).collect();
                 self.shown.situations.insert(state(picture, &held));
             }

@@ -3,7 +3,8 @@
 use super::loads::{Loads, Place};
 use super::move_choice::{Chosen, Deck, MoveSelection};
 use super::moves::{FAULTS, Needs, openings};
-use super::script::Stage;
+use super::reach::{Reach, SNAPSHOT, Stretches};
+use super::script::{FIRST_START, STRICT_DISK, Stage};
 use super::yaml;
 use crate::experiment::running::{Running, Wanted};
 use crate::rules::table::steps::STEPS_MAX;
@@ -18,16 +19,31 @@ use std::collections::BTreeSet;
 /// The variant with frequent snapshots.
 const SMALL_LOG: &str = "small-log";
 
+/// The variant with short timeouts.
+const QUICK: &str = "quick";
+
 /// The most steps of a run. Each of them puts a table with the rules of all in force.
 const STEPS: usize = STEPS_MAX / 4;
 
-/// How many episodes a run has that begins with fixed ones.
-const OPENED: usize = 5;
+/// One run in so many begins with a power failure, and has not synced its first start.
+const FIRST_START_EVERY: u64 = 50;
 
 /// The sizes of clusters in turn, and whether they have frequent snapshots. These have bugs of
 /// their own, but they also repair what others have done.
-const CLUSTERS: [(u8, bool); 7] =
-    [(3, true), (3, false), (5, false), (3, false), (3, true), (5, true), (3, false)];
+const CLUSTERS: [(u8, bool); 12] = [
+    (3, true),
+    (3, false),
+    (5, false),
+    (3, false),
+    (4, true),
+    (3, true),
+    (5, true),
+    (3, false),
+    (3, true),
+    (5, false),
+    (2, false),
+    (3, true),
+];
 
 /// The index in `CLUSTERS` of the cluster that gets the most writes.
 const BUSY: usize = 1;
@@ -36,7 +52,8 @@ const BUSY: usize = 1;
 const ENDING: [&str; 3] = ["kill", "crash", "stop"];
 
 /// The faults that make no sense for a system that stores nothing.
-const NEED_STORAGE: [&str; 9] = [
+const NEED_STORAGE: [&str; 10] = [
+    FIRST_START,
     "kill",
     "crash",
     "stop",
@@ -49,6 +66,7 @@ const NEED_STORAGE: [&str; 9] = [
 ];
 
 /// What runs are made of.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Space {
     pub(super) faults: BTreeSet<&'static str>,
     /// Scenarios to which steps are added, in turn.
@@ -62,6 +80,14 @@ pub(super) struct Space {
     recovery_ms: u64,
     /// Whether only a minority of the nodes may be down at a time.
     pub(super) spares_majority: bool,
+    /// Whether the runs use the variant with short timeouts.
+    pub(super) is_quick: bool,
+    /// Whether the adapter has chosen the file system of its nodes.
+    has_own_disk: bool,
+    /// Moves that only show a known bug again.
+    pub(super) spent: BTreeSet<String>,
+    /// The sizes of the clusters that have started.
+    started: BTreeSet<u64>,
 }
 
 /// What is known of the system when a run is planned.
@@ -74,14 +100,27 @@ pub(super) struct Measured<'k> {
     /// How many episodes the run should have.
     pub(super) episodes: usize,
     pub(super) chosen: &'k mut Chosen,
+    pub(super) reach: &'k Reach,
 }
 
 /// A run that has not begun.
-#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Plan {
     pub(super) scenario: Value,
     /// The moves of each episode.
     pub(super) moves: Vec<Vec<String>>,
+    /// The faults of each episode.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) faults: Vec<BTreeSet<String>>,
+    #[serde(default, skip_serializing_if = "Stretches::is_empty")]
+    pub(super) stretches: Stretches,
+}
+
+impl Plan {
+    /// Its adapter, with the variants.
+    pub(super) fn variant(&self) -> &str {
+        self.scenario["cluster"]["adapter"].as_str().unwrap_or_default()
+    }
 }
 
 impl Space {
@@ -123,9 +162,11 @@ impl Space {
             })
         };
         let space = Self::new(&adapter, CLUSTERS.map(setup).into(), false);
+        let has_quick = adapter.variants().any(|variant| variant == QUICK);
         let is_shipped = shipped().any(|own| name.split(':').next() == Some(own));
         let unread = (adapter.protocol().is_none() && !is_shipped).then_some(adapter);
-        Ok(Self { loads: Some(loads), unread, ..space })
+        let is_quick = has_quick && !name.rsplit('/').next().is_some_and(|it| it.contains(':'));
+        Ok(Self { loads: Some(loads), unread, is_quick, ..space })
     }
 
     /// All runs read the wire with this protocol.
@@ -139,8 +180,21 @@ impl Space {
         NEED_STORAGE.iter().filter(|fault| self.faults.remove(*fault)).count() > 0
     }
 
-    /// No later run has the size of this one, unless that is the first size.
+    /// No later run has these faults. Returns those that earlier ones had.
+    pub(super) fn leave_out_faults(&mut self, faults: &[&str]) -> Vec<String> {
+        faults.iter().filter(|fault| self.faults.remove(**fault)).map(ToString::to_string).collect()
+    }
+
+    /// Notes that the cluster of a run has started.
+    pub(super) fn has_started(&mut self, plan: &Plan) {
+        self.started.extend(plan.scenario["cluster"]["nodes"].as_u64());
+    }
+
+    /// No later run has the size of this one, unless that is the first size or has started before.
     pub(super) fn leave_out_size(&mut self, plan: &Plan) -> bool {
+        if plan.scenario["cluster"]["nodes"].as_u64().is_some_and(|it| self.started.contains(&it)) {
+            return false;
+        }
         let (size, first) =
             (&plan.scenario["cluster"]["nodes"], self.setups[0]["cluster"]["nodes"].clone());
         let sizes = self.setups.iter_mut().map(|setup| &mut setup["cluster"]["nodes"]);
@@ -162,7 +216,7 @@ impl Space {
         let place = if wanted.target.is_remote { Place::Remote } else { Place::Running };
         self.loads.iter_mut().for_each(|loads| loads.place = place);
         self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
-        self.unread = None;
+        (self.unread, self.is_quick) = (None, false);
         let allows_faults = wanted.allows.permission().is_some();
         let is_possible = |name: &&str| {
             let needs_nothing =
@@ -197,6 +251,7 @@ impl Space {
     pub(super) fn remarks(&self) -> impl Iterator<Item = &'static str> {
         let all = [
             (self.spares_majority, "without --disposable, only a minority is ended at a time"),
+            (self.is_quick, "the runs use the variant `quick`; --default-timeouts does without"),
             (
                 drop_checks_of_calm(&mut self.setups[0].clone()),
                 "only the first run checks `available` and `elections`: the hunt's own faults \
@@ -220,6 +275,10 @@ impl Space {
             setups,
             loads: None,
             spares_majority: false,
+            is_quick: false,
+            has_own_disk: adapter.clone().with_disk(None, &[]).disk().is_some(),
+            spent: BTreeSet::new(),
+            started: BTreeSet::new(),
             has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
             unread: None,
             recovery_ms: adapter.recovers_within().as_secs().max(10) * 1000,
@@ -229,56 +288,51 @@ impl Space {
     /// The next run.
     pub(super) fn plan(
         &self,
-        measured: Measured<'_>,
+        measured: &mut Measured<'_>,
         choice: &MoveSelection,
         rng: &mut Rng,
     ) -> Result<Plan, Error> {
         let number = usize::try_from(measured.planned).unwrap_or_default();
-        let (turn, is_given) = (number % self.setups.len(), self.loads.is_none());
-        let mut plan = Plan { scenario: self.setups[turn].clone(), moves: Vec::new() };
+        let is_given = self.loads.is_none();
         if is_given && measured.planned == 0 {
-            return Ok(plan);
+            return Ok(Plan { scenario: self.setups[0].clone(), ..Plan::default() });
         }
         let run = measured.planned - u64::from(is_given);
         // Disks of their own make nodes slower, so only some runs have faults of hosts.
         let has_hosts = [0, 3].contains(&(run % 5));
-        let mut faults = self.faults.clone();
-        let is_of_host =
-            |name: &&str| FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Root));
-        if !has_hosts && !faults.iter().all(is_of_host) {
-            faults.retain(|name| !is_of_host(name));
-        }
-        // The scenario's own rules may take away the majority of which a step expects a commit.
-        let has_rules = plan.scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
-        if has_rules || !plan.scenario["phases"].is_null() {
-            faults.remove("progress");
-        }
-        let longest_ms = self.recovery_ms / 4;
-        let stage = Stage {
-            nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
-            // Until it is measured. Steps end with their effects, so too long a time costs little.
-            // A system that recovers in time has had several chances to elect a leader.
-            election_ms: measured.election_ms.unwrap_or(self.recovery_ms / 20).min(longest_ms),
-            recovery_ms: self.recovery_ms,
-            kinds: self.has_protocol.then_some(measured.kinds),
-            faults,
-        };
-        let (deck, mut steps) = (Deck::new(&stage, choice), Vec::new());
-        for one in openings::of_run(run).iter().filter(|_| choice.has_openings()) {
-            if let Some(episode) = deck.fixed(one, steps.len(), rng) {
-                steps.extend(episode.steps);
-                plan.moves.push(episode.moves);
-            }
-        }
-        let episodes = if plan.moves.is_empty() { measured.episodes } else { OPENED };
-        while plan.moves.len() < episodes && steps.len() < STEPS {
-            let Some(episode) = deck.episode(measured.chosen, steps.len(), rng) else { break };
+        let turns = (0..self.setups.len()).map(|later| (number + later) % self.setups.len());
+        let options = turns.flat_map(|turn| [(turn, has_hosts), (turn, true)]);
+        let mut stages = options.map(|(turn, hosts)| (turn, self.stage(turn, hosts, measured)));
+        let at_start = openings::at_start();
+        let wants_start =
+            |it: &Stage| choice.includes(&at_start) && it.faults.contains(FIRST_START);
+        let is_usable = |it: &Stage| !Deck::new(it, choice, &self.spent).is_empty();
+        let found = stages.find(|(_, (_, stage))| is_usable(stage) || wants_start(stage));
+        let (turn, (mut plan, stage)) = found.ok_or_else(|| {
+            Error::input_with_hint(
+                "none of the moves is possible with this adapter and these faults",
+                "name other --moves, or fewer faults in --without",
+            )
+        })?;
+        let (deck, mut steps) = (Deck::new(&stage, choice, &self.spent), Vec::new());
+        let is_due = run.is_multiple_of(FIRST_START_EVERY) || deck.is_empty();
+        let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
+        fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
+        // What is planned before an election is measured has the wrong times.
+        let episodes = if stage.is_measured || fixed.is_empty() { measured.episodes } else { 1 };
+        let mut fixed = fixed.iter();
+        while (plan.moves.len() < episodes || fixed.len() > 0) && steps.len() < STEPS {
+            let opening = fixed.find_map(|one| deck.fixed(one, steps.len(), rng));
+            let drawn = || deck.episode(measured.chosen, steps.len(), rng);
+            let Some(episode) = opening.or_else(drawn) else { break };
             steps.extend(episode.steps);
             plan.moves.push(episode.moves);
+            plan.faults.push(episode.faults);
         }
         if self.spares_majority {
             steps.iter_mut().for_each(spare_majority);
         }
+        self.choose_disk(&mut plan, run.is_multiple_of(5));
         let scenario = &mut plan.scenario;
         drop_checks_of_calm(scenario);
         if !steps.is_empty() {
@@ -292,6 +346,59 @@ impl Space {
         }
         yaml::load(scenario)?;
         Ok(plan)
+    }
+
+    /// A run of a setup that has no steps yet, and what its episodes have to know.
+    fn stage(&self, turn: usize, has_hosts: bool, measured: &Measured<'_>) -> (Plan, Stage) {
+        let mut plan = Plan { scenario: self.setups[turn].clone(), ..Plan::default() };
+        if self.is_quick {
+            plan.scenario["cluster"]["adapter"] = format!("{}:{QUICK}", plan.variant()).into();
+        }
+        let mut faults = self.faults.clone();
+        let is_of_host =
+            |name: &&str| FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Root));
+        faults.retain(|name| has_hosts || !is_of_host(name));
+        if !faults.contains("power_failure") {
+            faults.remove(FIRST_START);
+        }
+        // The scenario's own rules may take away the majority of which a step expects a commit.
+        let has_rules = plan.scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
+        if has_rules || !plan.scenario["phases"].is_null() {
+            faults.remove("progress");
+        }
+        plan.stretches = measured.reach.stretches(plan.variant());
+        // Snapshots are left to the runs that have many.
+        let has_small_log = |setup: &Value| {
+            setup["cluster"]["adapter"].as_str().is_some_and(|it| it.contains(SMALL_LOG))
+        };
+        if self.setups.iter().any(has_small_log) && !has_small_log(&self.setups[turn]) {
+            plan.stretches.insert(SNAPSHOT.into(), 0);
+        }
+        // A system that recovers in time has had several chances to elect a leader.
+        let election_ms = measured.election_ms.unwrap_or(self.recovery_ms / 20);
+        let stage = Stage {
+            nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
+            election_ms: election_ms.min(self.recovery_ms / 4),
+            is_measured: measured.election_ms.is_some(),
+            stretches: plan.stretches.clone(),
+            recovery_ms: self.recovery_ms,
+            kinds: self.has_protocol.then(|| measured.kinds.clone()),
+            faults,
+        };
+        (plan, stage)
+    }
+
+    /// Where the power fails, some runs have raftq's strict disk, and the others ext4.
+    fn choose_disk(&self, plan: &mut Plan, is_strict: bool) {
+        let has = |fault: &str| plan.faults.iter().any(|all| all.contains(fault));
+        let cluster = &mut plan.scenario["cluster"];
+        if has("power_failure") && !has(FIRST_START) {
+            cluster["sync_after_start"] = true.into();
+        }
+        let is_strict = is_strict && self.faults.contains(STRICT_DISK);
+        if has("power_failure") && !is_strict && !self.has_own_disk && cluster["disk"].is_null() {
+            cluster["disk"] = "ext4".into();
+        }
     }
 }
 
@@ -341,10 +448,10 @@ mod tests {
         let (space, mut rng) = (Space { spares_majority, ..space }, Rng::with_seed(1));
         let run = |planned| {
             let (election_ms, response_ms, kinds) = Default::default();
-            let chosen = &mut Chosen::new();
-            let measured =
-                Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen };
-            space.plan(measured, &MoveSelection::default(), &mut rng).expect("a plan").scenario
+            let (chosen, reach) = (&mut Chosen::new(), &Reach::default());
+            let mut measured =
+                Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen, reach };
+            space.plan(&mut measured, &MoveSelection::default(), &mut rng).expect("a plan").scenario
         };
         (0..8).map(run).collect()
     }

@@ -1,7 +1,10 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
+use super::finds::{self, Found, Known};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
+use super::moves;
+use super::reach::Reach;
 use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
 use super::space::{Measured, Plan};
@@ -34,10 +37,12 @@ const UNANSWERED_MS: u64 = 1000;
 const UNANSWERED_MIN: u64 = 20;
 
 /// How many episodes the first runs have, which measure the system.
-const FIRST_EPISODES: usize = 8;
+const FIRST_EPISODES: usize = 3;
 
-/// How many elections later runs last. Starting and judging a cluster then costs about a tenth.
-const RUN_ELECTIONS: u64 = 60;
+/// How many elections later runs last, and how long at most. What a run shows helps only those that
+/// begin after it.
+const RUN_ELECTIONS: u64 = 40;
+const RUN_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -58,6 +63,12 @@ pub(super) struct State {
     pub(super) episodes: u64,
     pub(super) leaders: u64,
     chosen: Chosen,
+    pub(super) reach: Reach,
+    /// The finds that do not count.
+    #[serde(skip)]
+    pub(super) known: Known,
+    /// How many episodes have cut the power on ext4.
+    on_ext4: u64,
     /// The kinds of messages that were seen.
     kinds: BTreeSet<String>,
     elections_ms: Vec<u64>,
@@ -75,25 +86,6 @@ pub(super) struct State {
     /// What version 1 had learnt about its plans, which no longer exist.
     #[serde(skip_serializing_if = "Value::is_null")]
     corpus: Value,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct Found {
-    /// The name of its directory, and of its scenario without `.yaml`.
-    pub(super) name: String,
-    pub(super) checks: String,
-    pub(super) detail: String,
-    /// How long the hunt had lasted.
-    pub(super) seconds: f64,
-    /// The moves of the last episode.
-    #[serde(default)]
-    pub(super) moves: Vec<String>,
-    /// The invariant or the kind of contradiction, where the check has several.
-    #[serde(default)]
-    pub(super) cause: String,
-    /// The first panic of each node in its run.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) panics: Vec<String>,
 }
 
 /// The first line of a text, however long it is.
@@ -135,6 +127,12 @@ impl State {
     }
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
+        if !self.found.is_empty() {
+            let line = |(key, all): (String, Vec<&Found>)| format!("{key}  # {}", all[0].name);
+            let lines =
+                finds::by_bug(&self.found).into_iter().map(|it| whole_line(&line(it)) + "\n");
+            write(&out.join(finds::FILE), &lines.collect::<String>())?;
+        }
         write(&out.join(STATE), &serde_json::to_string_pretty(self).unwrap_or_default())
     }
 
@@ -149,8 +147,7 @@ impl State {
     pub(super) fn measured(&mut self, left: Duration) -> Measured<'_> {
         let election_ms = self.election_ms();
         let episodes = election_ms.filter(|_| self.episodes > 0).map_or(FIRST_EPISODES, |ms| {
-            let lasts =
-                left.min(Duration::from_millis(ms * RUN_ELECTIONS).min(Duration::from_secs(120)));
+            let lasts = left.min(Duration::from_millis(ms * RUN_ELECTIONS).min(RUN_MAX));
             let each = Duration::try_from_secs_f64(self.disturbed / self.episodes as f64);
             let each = each.unwrap_or_default().as_millis().max(1);
             usize::try_from(lasts.as_millis() / each).unwrap_or(usize::MAX).max(1)
@@ -162,6 +159,7 @@ impl State {
             kinds: Kind::ALL.into_iter().filter(|kind| self.kinds.contains(kind.word())).collect(),
             episodes,
             chosen: &mut self.chosen,
+            reach: &self.reach,
         }
     }
 
@@ -177,19 +175,34 @@ impl State {
                 let (made, complete) = self.moves.entry(name.clone()).or_default();
                 (*made, *complete) = (*made + 1, *complete + u64::from(*came));
             }
+            self.learn_reach(plan, moves, *came);
         }
+        let faults = plan.faults.iter().take(shown.episodes.len());
+        let failures = faults.filter(|all| all.contains("power_failure")).count() as u64;
+        self.on_ext4 += if plan.scenario["cluster"]["disk"] == "ext4" { failures } else { 0 };
         self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
         self.episodes += shown.episodes.len() as u64;
         self.leaders += shown.leaders.saturating_sub(1);
         self.disturbed += if shown.episodes.is_empty() { 0.0 } else { seconds };
         self.elections_ms.extend(&shown.elections_ms);
-        // Steps that end before an election does would never measure one.
-        if shown.unelected > 2 * shown.elections_ms.len().max(1) {
-            let longer = 3 * self.election_ms().unwrap_or(1000);
-            self.elections_ms = vec![longer; 3];
-        }
         self.elections_ms.drain(..self.elections_ms.len().saturating_sub(ELECTIONS_MAX));
         self.situations.len() - before
+    }
+
+    /// A move that has missed its situation does not count for its share, and is made again.
+    fn learn_reach(&mut self, plan: &Plan, names: &[String], came: bool) {
+        let nodes = plan.scenario["cluster"]["nodes"].as_u64().unwrap_or_default();
+        let own = moves::all().into_iter().filter(|one| names.contains(&one.name));
+        // Of two moves, either may have missed.
+        for one in own.filter(|_| came || names.len() == 1) {
+            let (variant, situation) = (plan.variant(), one.situation());
+            let stretch = plan.stretches.get(situation).copied().unwrap_or(1);
+            self.reach.learn(variant, situation, stretch, came);
+            let times = self.chosen.get_mut(&one.name).and_then(|all| all.get_mut(&nodes));
+            if let Some(times) = times.filter(|_| self.reach.is_open(variant, situation)) {
+                *times = times.saturating_sub(1);
+            }
+        }
     }
 
     /// Takes in how long it took from the end of a leader to the next write, if that is longer than
@@ -216,24 +229,23 @@ impl State {
         open.map(|(goal, _)| *goal).collect()
     }
 
-    /// The violations by their checks and causes.
-    pub(super) fn causes(&self) -> BTreeMap<String, Vec<&Found>> {
-        let mut all: BTreeMap<String, Vec<&Found>> = BTreeMap::new();
-        for found in &self.found {
-            let cause =
-                if found.cause.is_empty() { String::new() } else { format!(": {}", found.cause) };
-            all.entry(format!("{}{cause}", found.checks)).or_default().push(found);
-        }
-        all
+    /// The number of violations that are not known.
+    pub(super) fn new_finds(&self) -> usize {
+        self.found.iter().filter(|found| !self.known.has(found)).count()
     }
 
     fn held(&self) -> u64 {
         self.runs.get(HELD).copied().unwrap_or(0)
     }
 
-    /// A hunt without a violation holds only if most of its runs did.
+    /// The number of runs that no known bug has ended.
+    fn judged(&self) -> u64 {
+        self.count().saturating_sub((self.found.len() - self.new_finds()) as u64)
+    }
+
+    /// A hunt without a new violation holds only if most of these runs did.
     pub(super) fn exit_code(&self) -> u8 {
-        match (self.found.is_empty(), 2 * self.held() > self.count()) {
+        match (self.new_finds() == 0, 2 * self.held() > self.judged()) {
             (false, _) => VIOLATED,
             (true, true) => HOLDS,
             (true, false) => UNDECIDED,
@@ -246,8 +258,28 @@ impl State {
 
     /// What was tried, in a line.
     pub(super) fn effort(&self) -> String {
-        let Self { episodes, leaders, situations, .. } = self;
+        self.effort_with(0)
+    }
+
+    /// The same with so many episodes of runs that are under way.
+    pub(super) fn effort_with(&self, more: u64) -> String {
+        let Self { leaders, situations, .. } = self;
+        let episodes = self.episodes + more;
         format!("{episodes} episodes, {leaders} changes of leader, {} situations", situations.len())
+    }
+
+    /// Whether the power failures of a bug need a stricter file system than ext4.
+    fn disk_text(&self, all: &[&Found]) -> Option<String> {
+        let is_strict = all.iter().map(|found| found.is_strict).min()??;
+        Some(if is_strict {
+            format!(
+                "seen only with raftq's strict disk, which loses each name that was not synced; \
+                 not in {} power failures on ext4",
+                self.on_ext4
+            )
+        } else {
+            "it needs no stricter file system than ext4".into()
+        })
     }
 
     pub(super) fn text(&self, out: &Path) -> String {
@@ -259,22 +291,25 @@ impl State {
         )];
         lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
         lines.extend(self.notes.iter().map(|note| format!("  note      {}", whole_line(note))));
-        if self.found.is_empty() && self.episodes > 0 {
+        if self.new_finds() == 0 && self.episodes > 0 {
             let made: Vec<_> =
                 self.moves.iter().map(|(name, it)| format!("{name} ({})", it.0)).collect();
             lines.push(format!("\nTried: {}", made.join(", ")));
             let unreached = self.unreached().join("; ");
             lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
         }
+        lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
         if self.exit_code() == UNDECIDED {
-            let (held, count) = (self.held(), self.count());
+            let (held, count) = (self.held(), self.judged());
             lines.push(format!("\nundecided: {held} of {count} runs held; more than half have to"));
         }
-        for (cause, all) in self.causes() {
-            let (first, times) = (all[0], all.len());
+        for (cause, all) in finds::by_bug(&self.found) {
+            let new = all.iter().find(|found| !self.known.has(found));
+            let (first, times) = (new.unwrap_or(&all[0]), all.len());
+            let word = if new.is_some() { "violated" } else { "known" };
             let at = out.join(&first.name).display().to_string();
             lines.push(format!(
-                "\nviolated: {} ({times}x, first after {:.0} s)",
+                "\n{word}: {} ({times}x, first after {:.0} s)",
                 first_line(&cause),
                 first.seconds
             ));
@@ -284,6 +319,8 @@ impl State {
                 (!first.moves.is_empty())
                     .then(|| format!("  after     {}", first_line(&first.moves.join(", ")))),
             );
+            lines.push(format!("  checks    {}", first_line(&first.checks)));
+            lines.extend(self.disk_text(&all).map(|text| format!("  disk      {text}")));
             lines.push(format!("  report    {at}/report.html"));
             lines.push(format!("  again     raftq run {at}.yaml\n  reduce    raftq shrink {at}"));
         }

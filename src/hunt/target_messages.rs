@@ -3,6 +3,7 @@
 //! Without a protocol an aim is a packet with data, on a link and at a time where such a message is
 //! likely.
 
+use super::reach::SNAPSHOT;
 use super::script::{Open, Script};
 use crate::wire::Kind;
 use serde_json::{Value, json};
@@ -91,13 +92,21 @@ impl Aim {
                 cause = Some(depose(script, &leader, kills));
             }
             Self::Of(Kind::Snapshot | Kind::SnapshotResponse) => {
-                let behind = leave_behind(script);
+                let behind = leave_behind(script, |_| ());
                 until[if self == Self::Of(Kind::Snapshot) { "to" } else { "from" }] = behind.into();
             }
-            Self::Refusal if script.chance(0.5) => script.change_leader(),
+            // A new leader takes all logs to be as long as its own.
+            Self::Refusal if script.spare() < 2 && script.allows("kill") => {
+                let away = script.isolate("random follower");
+                script.pause(0.1, 0.3);
+                script.lasting(json!({ "node": "leader", "do": "kill" }), 0.05, 0.05);
+                script.end([away]);
+                script.is_starting = true;
+            }
             Self::Refusal => {
                 let rule = script.isolation("random follower");
                 script.lasting(rule, 0.2, 0.5);
+                cause = Some(script.isolate("leader"));
             }
             Self::Of(Kind::TimeoutNow) => hand_over(script, "random follower"),
             Self::Of(kind) => {
@@ -122,17 +131,20 @@ fn depose(script: &mut Script<'_>, leader: &str, kills: bool) -> Open {
     script.begin("kill", json!({ "node": leader, "do": "kill" }))
 }
 
-/// Cuts a follower off until the leader's log no longer has what it needs. Returns its name.
-pub(super) fn leave_behind(script: &mut Script<'_>) -> String {
+/// Cuts a follower off until the leader's log no longer has what it needs, and then does something
+/// else before it returns. Returns its name.
+pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_>)) -> String {
     let behind = script.name("random follower");
     let cut = script.isolate(behind.as_str());
+    let stretch = f64::from(script.stage.stretch(SNAPSHOT).max(1));
     if script.allows("compact") {
-        script.pause(0.2, 0.4);
+        script.pause(0.4 * stretch, 0.6 * stretch);
         script.step(json!({ "node": "leader", "do": "compact" }));
         script.pause(0.1, 0.1);
     } else {
-        script.pause(1.5, 3.0);
+        script.pause(1.5 * stretch, 3.0 * stretch);
     }
+    meanwhile(script);
     script.end([cut]);
     behind
 }

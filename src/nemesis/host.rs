@@ -14,7 +14,9 @@ use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early};
 use super::job::{Done, Failure, Job, JobResult};
 use super::permission::FaultFlags;
 use crate::attach::attached::Attached;
+use crate::datapath::monitor::RestartNotifier;
 use crate::kernel::process::capabilities::{self, Capability};
+use crate::packet::NodeId;
 use crate::results::recorder::Recorder;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Fault, ProcessAction};
@@ -36,6 +38,9 @@ pub trait Judge: Send + Sync {
     /// Waits until all members are back, and looks for violations. Returns why the steps should not
     /// go on, if so. Gives up soon after `stop` is set.
     fn heal(&self, stop: &AtomicBool) -> Result<(), String>;
+
+    /// Whether no further episode is wanted.
+    fn is_over(&self) -> bool;
 }
 
 /// A cluster that raftq can ask and act on. Nodes are indexed as in the table.
@@ -53,6 +58,8 @@ pub struct Host {
     pub(super) allows: FaultFlags,
     /// Whether the first rules have faults of hosts, whose helpers need all privileges.
     needs_helpers: bool,
+    /// Reaches the code that checks the messages.
+    notifier: Arc<OnceLock<RestartNotifier>>,
 }
 
 impl Host {
@@ -124,6 +131,9 @@ impl Host {
     /// raftq has attached to the cluster's network, or a node has moved to another one since.
     pub fn attached(&self, to: &Attached) {
         self.found.iter().for_each(|found| found.attached(to));
+        if let Some(notifier) = to.births() {
+            self.notifier.get_or_init(|| notifier);
+        }
         match &self.foreign {
             Some(foreign) => foreign.attached(to),
             None => self.cluster.iter().for_each(|it| cluster_host::announce_starts(it, to)),
@@ -141,6 +151,7 @@ impl Host {
 
     /// Does a job, and returns when it is done.
     pub(super) fn perform(&self, job: &Job) -> JobResult {
+        self.announce(job);
         let done = match (&self.cluster, job.via) {
             (Some(cluster), Some(via)) => return cluster_host::request(cluster, job, via),
             (Some(cluster), None) => cluster_host::perform(cluster, job).map_err(|e| e.to_string()),
@@ -150,6 +161,19 @@ impl Host {
             Ok(Some(remark)) if has_ended_early(&remark) => Err(Failure::Missed(remark)),
             Err(why) if self.leaves_fault(job) => Err(Failure::Left(why)),
             done => done.map_err(Failure::Failed),
+        }
+    }
+
+    /// Reports a job after which a correct node may send what it otherwise must not.
+    fn announce(&self, job: &Job) {
+        use HostAction::{Command, Damage};
+        use ProcessAction::{Add, AddLearner, Host, Promote, Remove, Replace};
+        let Some(notifier) = self.notifier.get() else { return };
+        if matches!(job.action, Add | AddLearner | Promote | Remove | Replace | Host(Command)) {
+            notifier.members(true);
+        }
+        if matches!(job.action, Host(Command | Damage)) {
+            notifier.damaged(NodeId::at(job.node));
         }
     }
 

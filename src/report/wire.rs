@@ -168,7 +168,7 @@ impl Reading<'_> {
                 self.said.silent(usize::from(node.0), self.micros(at));
             }
             Event::Missed { messages, .. } => self.missed += messages,
-            Event::ClockError(_) | Event::Fit(_) | Event::Balance(_) | Event::Coverage(_) => {}
+            _ => {}
         }
         self.observer.see(event);
     }

@@ -192,7 +192,10 @@ impl Outcome {
     /// Sets the exit code for a cluster on which only the invariants are checked. Unless the user
     /// `names_protocol`, traffic of which nothing can be read is no gap: it may be encrypted.
     #[must_use]
-    pub fn judged(self, names_protocol: bool) -> Self {
+    pub fn judged(mut self, names_protocol: bool) -> Self {
+        if self.gaps.iter().any(|gap| gap.missing == Missing::Node) {
+            self.wire.iter_mut().for_each(WireOutcome::doubt_members);
+        }
         let checked = self.wire.iter().map(|wire| {
             let mut checked = wire.checked();
             let is_read = wire.coverage.messages > 0

@@ -209,6 +209,18 @@ impl WireOutcome {
         }
     }
 
+    /// A node's messages may be missing. Then a violation that needs all of them is a warning.
+    pub(super) fn doubt_members(&mut self) {
+        let needs_all = |alarm: &mut AlarmOutcome| alarm.invariant.needs_all_messages();
+        self.warnings.extend(self.alarms.extract_if(.., needs_all));
+        for one in self.invariants.iter_mut().filter(|it| it.invariant.needs_all_messages()) {
+            if one.verdict == CheckVerdict::Violated {
+                one.verdict = CheckVerdict::Undecided;
+                one.why = Some("violated, unless a member is missing; see the warning".into());
+            }
+        }
+    }
+
     /// Whether an invariant was violated.
     #[must_use]
     pub fn is_violated(&self) -> bool {
@@ -332,8 +344,14 @@ impl WireOutcome {
             )
         };
         text += &list("undecided:", all(CheckVerdict::Undecided).map(untested));
-        text += &list("not tested:", all(CheckVerdict::NotMade).map(untested));
-        text
+        // Those about single messages are many, and often share their reason.
+        let (single, others): (Vec<_>, Vec<_>) =
+            all(CheckVerdict::NotMade).partition(|one| one.invariant.needs_all_messages());
+        let names = single.chunk_by(|one, next| one.why == next.why).map(|alike| {
+            let names: Vec<_> = alike.iter().map(|one| one.invariant.word()).collect();
+            format!("{} ({})", names.join(", "), alike[0].why.as_deref().unwrap_or_default())
+        });
+        text + &list("not tested:", others.into_iter().map(untested).chain(names))
     }
 }
 

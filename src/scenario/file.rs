@@ -44,6 +44,7 @@ pub(super) struct ClusterFields {
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,
+    pub(super) sync_after_start: bool,
     pub(super) args: Vec<At<String>>,
 }
 
@@ -175,6 +176,7 @@ pub fn schema() -> String {
             "protocol": { "type": ["string", "object"] },
             "topology": { "enum": all_words::<TopologyWord>() },
             "disk": { "enum": DISKS.map(|(word, _)| word) },
+            "sync_after_start": { "type": "boolean" },
             "args": { "type": "array", "items": { "type": "string" } },
         },
     });

@@ -66,6 +66,8 @@ pub struct Scenario {
     pub topology: TopologyWord,
     /// The file system of each node, if it asks for one of its own.
     pub disk: Option<FileSystem>,
+    /// Whether that disk is synced once its node has started for the first time.
+    pub sync_after_start: bool,
     /// Further arguments of every node.
     pub args: Vec<String>,
     /// Seed of all random decisions.
@@ -358,6 +360,7 @@ impl Scenario {
             topology: replace.topology.unwrap_or(cluster.topology),
             args,
             disk: cluster.disk,
+            sync_after_start: cluster.sync_after_start,
             upgrade_to: cluster.upgrade_to,
             group: cluster.group,
             protocol: cluster.protocol,

@@ -46,6 +46,7 @@ const CLUSTER_KEYS: &[&str] = &[
     "nodes",
     "topology",
     "disk",
+    "sync_after_start",
     "args",
     "optional",
     "protocol",
@@ -261,6 +262,9 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
         disk: reader.field(&object, "disk", |r, node| r.one_of(node, DISKS)).map(|disk| disk.value),
+        sync_after_start: reader
+            .field(&object, "sync_after_start", Reader::boolean)
+            .is_some_and(|it| it.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),

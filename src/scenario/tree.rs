@@ -44,6 +44,7 @@ impl Scenario {
             "optional": (!self.optional.is_empty()).then_some(&self.optional),
             "nodes": self.nodes,
             "disk": tree["cluster"]["disk"],
+            "sync_after_start": self.sync_after_start.then_some(true),
             "topology": topology.map(|word| word.get_name().to_owned()),
             "args": (!self.args.is_empty()).then_some(&self.args),
         });

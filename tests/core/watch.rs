@@ -47,6 +47,7 @@ fn link(peers: &[Endpoint], src: Endpoint, dst: Endpoint) -> Option<LinkId> {
 /// The loop's `MessageReader` with its watcher, and an observer with its own reader, with the same
 /// input.
 struct Both {
+    protocol: Protocol,
     peers: Vec<Endpoint>,
     message_reader: MessageReader,
     watcher: Watcher,
@@ -64,6 +65,7 @@ impl Both {
                 .expect("a protocol");
         let reader = Reader::new(protocol, peers);
         Self {
+            protocol,
             peers: peers.to_vec(),
             message_reader,
             watcher,
@@ -84,11 +86,12 @@ impl Both {
         let view = PacketView::parse(&bytes, len, 0).expect("a packet");
         let link = link(peers, one.src, one.dst);
         message_reader.listen(*now, &view, &bytes);
-        message_reader.pass_on(*now, link);
+        message_reader.pass_on(*now, link, raftq::datapath::monitor::Passage::Passes);
         let ends = link.map(|link| link.ends(peers.len()));
         let (from, to) = (ends.map(|(from, _)| from), ends.map(|(_, to)| to));
         reader.take(&one.segment(), &mut |origin, message, entries| {
             events.push(Event::Seen(Seen {
+                is_withheld: false,
                 at: one.at,
                 flow: origin.flow,
                 way: origin.way,
@@ -113,7 +116,7 @@ impl Both {
         events.push(Event::Balance(reader.balance()));
         events.push(Event::Coverage(reader.coverage(now.saturating_sub(START))));
         let nodes = (1..=self.peers.len()).map(|i| format!("n{i}")).collect();
-        let mut observer = Observer::new().named(nodes);
+        let mut observer = Observer::new().named(nodes).with_quirks(self.protocol.quirks);
         for event in &events {
             observer.see(event);
         }
@@ -129,9 +132,12 @@ fn is_the_same(ended: &WatcherResults, observer: &Observer) {
     assert_eq!(ended.alarms, alone);
 }
 
-/// The events of a record.
+/// The events of a record, without the reader's confirmations.
 fn record(path: &Path) -> (Header, Vec<Event>) {
-    file::read(&std::fs::read_to_string(path).expect("a record")).expect("it can be read")
+    let text = std::fs::read_to_string(path).expect("a record");
+    let (header, mut events) = file::read(&text).expect("it can be read");
+    events.retain(|event| !matches!(event, Event::ReadAll { .. }));
+    (header, events)
 }
 
 /// Removes the part of events that is not recorded: why a thread was lost.
@@ -154,7 +160,16 @@ fn what_is_watched_is_what_an_observer_alone_sees() {
         let mut both = Both::new(capture.protocol, &capture.peers, Some(&path));
         both.message_reader.start(START);
         capture.segments.iter().filter(|one| one.whole).for_each(|one| both.receive(one));
-        let (ended, observer, events) = both.end();
+        let (ended, _, events) = both.end();
+        // Only the record has the reader's confirmations.
+        let text = std::fs::read_to_string(&path).expect("a record");
+        let (header, confirmed) = file::read(&text).expect("it can be read");
+        let mut observer = Observer::new().named(header.nodes).with_quirks(capture.protocol.quirks);
+        let mut own = events.iter();
+        for event in &confirmed {
+            let is_confirmation = matches!(event, Event::ReadAll { .. });
+            observer.see(if is_confirmation { event } else { own.next().expect("an event") });
+        }
         is_the_same(&ended, &observer);
         assert_eq!(ended.unwritten, None);
         assert_eq!(ended.watched.missed, 0, "{name}");

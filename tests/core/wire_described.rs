@@ -32,7 +32,10 @@ fn a_description_of_the_embedded_protocol_gives_the_same_messages_as_its_decoder
         assert_eq!((got.len(), coverage.misread), (wanted.len(), 0), "{}", capture.name);
         for (got, wanted) in got.iter().zip(&wanted) {
             let places = |it: &Decoded| it.entries.iter().map(|it| it.at).collect::<Vec<_>>();
-            let whole = |it: &Decoded| (it.at, it.origin, it.message, places(it));
+            // A description does not say which entries change the members.
+            let member_changes = wanted.message.member_changes;
+            let message = |it: &Decoded| Message { member_changes, ..it.message };
+            let whole = |it: &Decoded| (it.at, it.origin, message(it), places(it));
             assert_eq!(whole(got), whole(wanted), "{}", capture.name);
             for (got, wanted) in got.entries.iter().zip(&wanted.entries) {
                 assert_eq!(*hashes.entry(wanted.hash).or_insert(got.hash), got.hash);

@@ -41,6 +41,10 @@ fn a_violation_is_found_kept_and_reduced() {
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "raftq shrink h/1-linearizable");
     must_say(at, "lint h/1-linearizable.yaml", 0, "needless");
     must_say(at, "hunt s.yaml --for 0s --out h", 1, "going on after run 1");
+    let known = "hunt s.yaml --known h/finds.txt --for 1s -j1 --out k";
+    must_say(at, known, 2, "known: linearizable");
+    must_say(at, "hunt s.yaml --known s.yaml --out l", 4, "s.yaml:2: `cluster:");
+    must_say(at, "hunt embedded --moves upgrade --out m", 4, "none of the moves is possible");
     must_say(at, "hunt embedded --out h", 4, "the hunt of another cluster");
     must_say(at, "hunt embedded --moves member,nosuch", 4, "no move has `nosuch` in its name");
     fs::write(at.join("r.yaml"), "rules: []\n").expect("a rule file");
@@ -74,6 +78,17 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
         page.contains("Violations by cause")
             && page.contains("<td class=\"judged undecided\">never")
     );
+}
+
+#[test]
+fn the_run_of_a_hunt_whose_time_is_over_ends_at_its_next_heal() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
+    let scenario = "cluster: { adapter: embedded, nodes: 3 }\nload: { workload: set, rate: 20 }\n\
+                    warm_up: 100ms\nsettle: 100ms\nrounds: 50\n\
+                    steps: [{ node: n1, do: pause, for: 50ms }, heal]\n";
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "hunt s.yaml --for 50ms -j1 --out h", 0, "run 1, 3 nodes, 1 episodes");
 }
 
 #[test]

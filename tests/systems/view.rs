@@ -331,7 +331,7 @@ fn by_itself(etcd: &Etcd, leads: usize) {
     view.await_words("\"cut\" is off since ");
     view.press("q");
     let screen = view.must_end(0);
-    assert!(screen.contains("cut"), "the result is shown:\n{screen}");
+    assert!(screen.contains("Seen on the wire:"), "the result is shown:\n{screen}");
     nothing_is_left(&screen);
 
     // All packets pass, and messages are still read.

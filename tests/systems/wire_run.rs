@@ -1,7 +1,7 @@
 //! The messages read in whole experiments are recorded in the run's directory, and checking the
 //! record again gives the same result.
 
-use raftq_testkit::experiment::{RAFTQ, Ran, run, run_text, wire_lines};
+use raftq_testkit::experiment::{RAFTQ, Ran, root, run, run_text, wire_lines};
 use raftq_testkit::summary::stored;
 use serde_json::Value;
 use std::fs;
@@ -47,6 +47,43 @@ fn is_judged_the_same_again(ran: &Ran, code: i32) -> Value {
     assert!(all.iter().any(|one| one["wire"] == live), "{document}");
     assert!(whole == Some(code) || code == 0, "{whole:?}: {document}");
     live
+}
+
+#[test]
+fn a_commit_by_half_of_the_nodes_is_caught_although_no_client_notices() {
+    let adapter = root().join("examples/own-raft/adapter.yaml:described");
+    let scenario = |args: &str| {
+        format!(
+            "cluster: {{ adapter: '{}', nodes: 4{args} }}
+load: {{ workload: set, clients: 2, rate: 20 }}
+warm_up: 200ms
+settle: 100ms
+checks: [invariants]
+steps:
+  - {{ until: commit }}
+  - let: {{ a: leader, b: random 2 }}
+    from: b
+    to: a
+    where: {{ message: append_answer }}
+    do: hold
+    for: 1s",
+            adapter.display()
+        )
+    };
+    let wrong = run_text(&scenario(", args: [--bug=half-is-majority]"), &[]);
+    let (code, again) = check(&wrong.out.join("wire.jsonl"));
+    assert_eq!((wrong.code, code), (Some(1), Some(1)), "{}", wrong.said());
+    for wire in [&wrong.summary()["network"]["wire"], &again[0]["wire"]] {
+        let alarms = wire["alarms"].as_array().expect("a list");
+        let mut names = alarms.iter().filter_map(|it| it["invariant"].as_str());
+        assert!(names.any(|name| name.starts_with("majority_")), "{wire}");
+    }
+    let correct = run_text(&scenario(""), &[]);
+    let wire = is_judged_the_same_again(&correct, 0);
+    let all = wire["invariants"].as_array().expect("a list");
+    let tested = all.iter().find(|it| it["invariant"] == "majority_commits").expect("it is listed");
+    assert!(tested["times"].as_u64() > Some(0), "{wire}");
+    assert!(wire_lines(&correct.out).contains(r#""withheld":true"#));
 }
 
 /// The events that were read on the wire: their times and texts.
@@ -98,7 +135,7 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
     let record = wire_lines(&ran.out);
     let seen = record.lines().filter(|line| line.contains("\"event\":\"seen\"")).count() as u64;
     assert_eq!(wire["coverage"]["messages"].as_u64(), Some(seen), "each message has its line");
-    assert!(record.starts_with(r#"{"raftq_wire":2,"#));
+    assert!(record.starts_with(r#"{"raftq_wire":3,"#));
     let totals = &ran.summary()["network"]["totals"];
     let [judged, all] = ["judged", "packets"].map(|it| totals[it].as_u64().expect("a number"));
     assert!(0 < judged && judged < all, "the link between the followers is not queued: {totals}");

@@ -344,9 +344,18 @@ impl Adapter {
         let needs = || faults.iter().map(|fault| fault.get().properties().needs);
         let needed = needs().any(|needs| needs != Needs::Nothing).then(FileSystem::default);
         let layer = needs().any(|needs| needs == Needs::Layer);
-        self.disk =
-            asked.or(self.inner.file.node.disk).or(needed).map(|kind| DiskPlan { kind, layer });
+        self.disk = asked.or(self.inner.file.node.disk).or(needed).map(|kind| DiskPlan {
+            kind,
+            layer,
+            sync_after_start: false,
+        });
         self
+    }
+
+    /// Sets whether such a disk is synced after the first start of its node.
+    #[must_use]
+    pub fn with_sync_after_start(self, sync_after_start: bool) -> Self {
+        Self { disk: self.disk.map(|plan| DiskPlan { sync_after_start, ..plan }), ..self }
     }
 
     /// The disk of each node, if it has its own.

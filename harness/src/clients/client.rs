@@ -139,6 +139,8 @@ impl<'s> Client<'s> {
         let Outcome { kind, value, done, error, promise } = outcome;
         if kind == Kind::Ok {
             self.generator.answered(&shared.keys, call, &value, done);
+        } else if kind == Kind::Fail {
+            shared.keys.give_back(&call.key);
         }
         let t = nanos(end.saturating_sub(plan.epoch));
         self.record(Event { t, kind, value, done, error, promise, ..line });

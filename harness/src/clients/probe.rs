@@ -188,6 +188,11 @@ impl Probe {
         format!("probe/{node}")
     }
 
+    /// Writes to each node at most this often, for a system that takes much longer to fail over.
+    pub fn slow_down(&self, every: Duration) {
+        self.pace.every.fetch_max(nanos(every), Ordering::Relaxed);
+    }
+
     /// Lets one write at a time to each node take this much longer, so that slow commits are seen.
     pub fn allow_latency(&self, latency: Duration) {
         self.pace.long.store(nanos((ANSWER_MAX + latency).min(LONG_MAX)), Ordering::Relaxed);
@@ -231,7 +236,7 @@ impl Probe {
         let took = |it: &Sample| it.known.saturating_sub(it.sent);
         let usual = median(&|it| took(it).saturating_sub(starved(it.sent, it.known)));
         // The system may have been slow without the starvation, and more writes would pile up.
-        let every = median(&took).min(3 * usual).max(nanos(EVERY));
+        let every = median(&took).min(3 * usual).max(self.pace.every.load(Ordering::Relaxed));
         seen.usual = usual.max(nanos(EVERY));
         self.pace.every.store(every, Ordering::Relaxed);
         self.pace.is_open.store(true, Ordering::Relaxed);

@@ -42,6 +42,8 @@ pub enum NodeAction {
     Inject(Activation),
     /// Ends the fault of this rule.
     End(String),
+    /// Syncs its disk, if it has one of its own.
+    Sync,
 }
 
 /// Runs the processes of one node.
@@ -243,6 +245,8 @@ impl Machine for LocalNode {
                 return self.ask(&Request::Inject(fault.clone()));
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
+            NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
+            NodeAction::Sync => {}
         }
         Ok(None)
     }

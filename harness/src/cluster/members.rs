@@ -56,7 +56,13 @@ impl Cluster {
         }
         // From now on, the process may end by itself.
         self.node(i).leaving = true;
-        self.administer(Admin::Remove, i).inspect_err(|_| self.node(i).leaving = false)?;
+        let mut is_in_doubt = false;
+        let removed = self.repeat(Admin::Remove, i, CALL_MAX, &mut || {
+            is_in_doubt = true;
+            Ok(())
+        });
+        // A call without a result may take effect later. Then the node has to be restored.
+        removed.inspect_err(|_| self.node(i).leaving = is_in_doubt)?;
         self.leave(i)
     }
 
@@ -95,7 +101,8 @@ impl Cluster {
         self.node(i).note("added to the cluster")?;
         start()?;
         let since = format!("the start of {}", self.name(i));
-        self.wait_until_agreed(self.adapter.start_within(), &since).map(drop)
+        self.wait_until_agreed(self.adapter.start_within(), &since)?;
+        self.node(i).sync_after_start()
     }
 
     /// Removes a node, deletes its data and adds it again, as when a lost machine is replaced.

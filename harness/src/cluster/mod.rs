@@ -207,7 +207,8 @@ impl Cluster {
     /// Starts every node of a prepared cluster, and waits until all of them follow one leader.
     pub fn start_nodes(&self) -> Result<()> {
         (0..self.size()).try_for_each(|i| self.restart(i))?;
-        self.wait_until_up("the start")
+        self.wait_until_up("the start")?;
+        (0..self.size()).try_for_each(|i| self.node(i).sync_after_start())
     }
 
     /// Waits for a leader. If nothing shows one, waits until the nodes listen.

@@ -199,6 +199,14 @@ impl Node {
         self.note("its data was removed")
     }
 
+    /// Syncs its disk after its first start, if that is wanted.
+    pub(super) fn sync_after_start(&mut self) -> Result<()> {
+        if self.adapter.disk().is_some_and(|plan| plan.sync_after_start) {
+            self.machine.act(&NodeAction::Sync)?;
+        }
+        Ok(())
+    }
+
     /// Begins a fault of its host.
     pub(super) fn inject(&mut self, activation: &Activation) -> Result<Option<String>> {
         let Activation { rule, fault, .. } = activation;

@@ -12,7 +12,7 @@ use crate::system::{Failure, NodeStatus};
 use crate::{Error, Result};
 use crossbeam_channel::bounded;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -70,6 +70,8 @@ pub struct Roles {
     has_followed: bool,
     wire: Wire,
     stop: Arc<AtomicBool>,
+    /// The least pause between two queries that was asked for, in ns.
+    slowed: Arc<AtomicU64>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -86,6 +88,7 @@ impl Roles {
             has_followed: adapter.reports_followed(),
             wire: Wire::default(),
             stop: Arc::default(),
+            slowed: Arc::default(),
             threads: Vec::new(),
         };
         for i in 0..places.len() {
@@ -97,7 +100,7 @@ impl Roles {
                 heard: (0, Duration::ZERO),
             };
             let (views, stop) = (Arc::clone(&roles.views), Arc::clone(&roles.stop));
-            let netns = netns.to_owned();
+            let (netns, slowed) = (netns.to_owned(), Arc::clone(&roles.slowed));
             let (ready, started) = bounded(1);
             let work = move || {
                 leave_signals_to_others();
@@ -105,7 +108,7 @@ impl Roles {
                 let usable = entered.is_ok();
                 let _ = ready.send(entered);
                 if usable {
-                    ask(query, &views[i], &stop);
+                    ask(query, &views[i], &stop, &slowed);
                 }
             };
             let thread = std::thread::Builder::new().name(format!("roles {i}"));
@@ -114,6 +117,12 @@ impl Roles {
             started.recv().unwrap_or_else(|_| Err(Error::new("a status thread ended at once")))?;
         }
         Ok(roles)
+    }
+
+    /// Asks each node at most this often, as far as its status stays valid in between.
+    pub fn slow_down(&self, every: Duration) {
+        let every = every.min(self.valid_for / 4).as_nanos();
+        self.slowed.store(u64::try_from(every).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Sets where the messages of a node are looked up.
@@ -279,7 +288,7 @@ impl Query {
     }
 }
 
-fn ask(mut query: Query, view: &Mutex<View>, stop: &AtomicBool) {
+fn ask(mut query: Query, view: &Mutex<View>, stop: &AtomicBool, slowed: &AtomicU64) {
     while !stop.load(Ordering::Relaxed) {
         let (mut at, mut interval) = (now(), EVERY);
         let answer = query.status(&mut at, &mut interval);
@@ -292,7 +301,7 @@ fn ask(mut query: Query, view: &Mutex<View>, stop: &AtomicBool) {
         let member = reported.or_else(|| view.member.take());
         *view = View { status, at, why, member };
         drop(view);
-        pause(interval);
+        pause(interval.max(Duration::from_nanos(slowed.load(Ordering::Relaxed))));
     }
 }
 
@@ -320,6 +329,7 @@ mod tests {
             has_followed: true,
             wire: Wire::default(),
             stop: Arc::default(),
+            slowed: Arc::default(),
             threads: Vec::new(),
         }
     }

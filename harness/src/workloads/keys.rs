@@ -59,6 +59,23 @@ impl Keys {
         self.key(place, before / self.per_key)
     }
 
+    /// A call on this key has had no effect, and does not count. So a key outlasts an outage, and
+    /// clients then read what they have written before it.
+    pub fn give_back(&self, key: &str) {
+        let numbers = key.strip_prefix(&self.name).and_then(|rest| rest.split_once('.'));
+        let Some((Ok(place), Ok(life))) = numbers.map(|it| (it.0.parse(), it.1.parse::<u64>()))
+        else {
+            return;
+        };
+        // Its first call stays, so that the key is among those that were used.
+        let one_less = |calls: u64| {
+            calls.checked_sub(1).filter(|it| it / self.per_key == life && it % self.per_key > 0)
+        };
+        if let Some(calls) = self.calls.get::<usize>(place) {
+            let _ = calls.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+        }
+    }
+
     /// Every key that was chosen so far.
     #[must_use]
     pub fn used(&self) -> Vec<String> {
@@ -85,6 +102,13 @@ mod tests {
         let chosen: Vec<String> = (0..7).map(|_| keys.choose(&mut rng)).collect();
         assert_eq!(chosen, ["k0.0", "k0.0", "k0.0", "k0.1", "k0.1", "k0.1", "k0.2"]);
         assert_eq!(keys.used(), ["k0.0", "k0.1", "k0.2"]);
+    }
+
+    #[test]
+    fn calls_without_an_effect_do_not_use_up_a_key() {
+        let (keys, mut rng) = (Keys::new("k", 1, Skew(0.0), 3), Rng::with_seed(1));
+        (0..50).for_each(|_| keys.give_back(&keys.choose(&mut rng)));
+        assert_eq!([(); 3].map(|()| keys.choose(&mut rng)), ["k0.0", "k0.0", "k0.1"]);
     }
 
     #[test]

@@ -66,8 +66,9 @@ impl Sequence {
 
     /// When to look again, on the rules' clock.
     pub(super) fn poll_at(&self, t: Nanos) -> Option<Nanos> {
-        let soon = t + waits::POLL;
-        (!self.is_done).then(|| self.waiting.as_ref().map_or(soon, |it| it.until.min(soon)))
+        let (soon, waiting) = (t + waits::POLL, self.waiting.as_ref());
+        let next = waiting.map_or(soon, |it| it.poll_at(t));
+        (!self.is_done).then(|| if self.ending.is_empty() { next } else { next.min(soon) })
     }
 
     /// The share of the steps that was taken.

@@ -18,13 +18,16 @@ use std::thread::JoinHandle;
 /// How often conditions are checked that send no event.
 pub(super) const POLL: Nanos = Nanos::from_millis(4);
 
+/// The same for a commit, which the probe notices only every 50 ms.
+const COMMIT_POLL: Nanos = Nanos::from_millis(12);
+
 /// A step that waits.
 pub(super) struct Waiting {
     /// Its index; `None` for the healing after the last one.
     step: Option<usize>,
     wait: Wait,
     since: Nanos,
-    pub(super) until: Nanos,
+    until: Nanos,
     /// The sender and the receiver of the packet that has ended it.
     reached: Option<[NodeBits; 2]>,
     /// When that came.
@@ -70,6 +73,15 @@ impl Waiting {
 
     pub(super) fn for_healing(t: Nanos) -> Self {
         Self::new(t, None, Wait::Healed, Nanos::MAX)
+    }
+
+    /// When to look again. Packets and events wake the thread themselves.
+    pub(super) fn poll_at(&self, t: Nanos) -> Nanos {
+        match (&self.wait, self.in_force_at) {
+            (Wait::Packet(..) | Wait::Event(..), _) | (Wait::Time, Some(_)) => self.until,
+            (Wait::Commit { .. }, Some(_)) => self.until.min(t + COMMIT_POLL),
+            _ => t + POLL,
+        }
     }
 
     fn breakpoint(&self) -> Option<usize> {
@@ -209,6 +221,10 @@ impl Control<'_> {
             nodes,
             ..Happened::rule(t, &step.name, &what).with(Some(fact))
         });
+        let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
+        if waiting.wait == Wait::Healed && judge.is_some_and(|judge| judge.is_over()) {
+            self.sequence.next = file.steps.all.len();
+        }
         if !came && (expected || step.within.is_none()) {
             self.stop_steps(&what);
         }

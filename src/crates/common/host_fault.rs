@@ -117,4 +117,6 @@ pub struct DiskPlan {
     pub kind: FileSystem,
     /// Whether it has the FUSE layer.
     pub layer: bool,
+    /// Whether it is synced once its node has started for the first time.
+    pub sync_after_start: bool,
 }

@@ -63,6 +63,7 @@ impl Helper {
                 return injected;
             }
             Request::End(rule) => return self.end(&rule),
+            Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
         }
         Ok(None)
     }

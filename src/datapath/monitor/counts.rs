@@ -201,6 +201,7 @@ mod tests {
     fn said(from: u16, kind: Kind, term: u64) -> Event {
         let message = Message { term: Some(term), ..Message::new(kind) };
         Event::Seen(Seen {
+            is_withheld: false,
             at: Nanos(1),
             flow: 1,
             way: Way::There,

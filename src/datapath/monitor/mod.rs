@@ -8,23 +8,25 @@
 //! itself.
 
 pub mod counts;
+mod deliveries;
+mod message_reader;
 pub mod record;
 mod retention;
 mod ring;
 mod sink;
 mod time_origin;
 pub mod wire_check;
-use super::decoder_program;
 use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::observe::file::Header;
 use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
-use crate::packet::{LinkId, NodeId, PacketView};
+use crate::packet::NodeId;
 use crate::results::wire_outcome::WireOutcome;
 use crate::rules::Table;
 use crate::time::Nanos;
-use crate::wire::{Balance, Coverage, Entry, Listener, Message, Origin, Protocol, Reader};
+use crate::wire::{Balance, Coverage, Entry, Origin, Protocol};
 use counts::{Tally, TallyWriter};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
+pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
 use retention::Cause;
 use ring::{Note, RING};
@@ -36,10 +38,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 pub use time_origin::TimeOrigin;
-
-/// How often late secrets of TLS are looked for, and for how long after a connection's last packet.
-const SECRETS_EVERY: Nanos = Nanos::from_millis(10);
-const SECRETS_FOR: Nanos = Nanos::from_secs(3);
 
 /// How long the watcher sleeps when there is nothing to read.
 const IDLE: Duration = Duration::from_millis(5);
@@ -75,118 +73,19 @@ impl RestartNotifier {
         let _ = self.0.send(Event::Replaced { at, node });
     }
 
+    /// Reports that raftq begins to change the members, or that they are as it has left them.
+    pub fn members(&self, are_changing: bool) {
+        let _ = self.0.send(Event::Members { at: clock::now_ns(), are_changing });
+    }
+
+    /// Reports that a fault is about to change the data of a node.
+    pub fn damaged(&self, node: NodeId) {
+        let _ = self.0.send(Event::Damaged { at: clock::now_ns(), node });
+    }
+
     /// Reports that a node has left its address. What is sent from there is no evidence.
     pub fn gone(&self, at: Nanos, node: NodeId) {
         let _ = self.0.send(Event::Ended { at, node });
-    }
-}
-
-/// The verdict loop's end.
-#[derive(Debug)]
-pub struct MessageReader {
-    listener: Listener,
-    program: decoder_program::Running,
-    nodes: usize,
-    ring: ring::Writer,
-    /// When late secrets were last looked for.
-    caught_up: Nanos,
-    end: Sender<(Balance, Coverage)>,
-    origin: Arc<TimeOrigin>,
-}
-
-impl MessageReader {
-    /// An end that only returns messages. Another one reads them for the watcher.
-    #[must_use]
-    pub fn alone(table: &Table, protocol: Protocol) -> Self {
-        Self {
-            listener: listener(table, protocol),
-            program: decoder_program::Running::default(),
-            nodes: table.nodes.len(),
-            ring: ring::Writer { notes: bounded(1).0, missed: 0 },
-            caught_up: Nanos::ZERO,
-            end: bounded(1).0,
-            origin: Arc::default(),
-        }
-    }
-
-    /// Starts the decoder program, if the protocol has one. No packet may wait for this reader.
-    pub fn start_program(&mut self, table: &Table) -> Result<(), raftq_common::Error> {
-        if let Some(protocol) = table.protocol.filter(|it| it.quirks.has_program) {
-            let (protocol, program) = decoder_program::start(protocol, true)?;
-            (self.listener, self.program) = (listener(table, protocol), program);
-        }
-        Ok(())
-    }
-
-    /// Sets the start of the rules' clock.
-    pub fn start(&self, at: Nanos) {
-        self.origin.start_rules(at);
-    }
-
-    /// Records that packets have passed unread, so that missing data will not come.
-    pub fn mark_gap(&mut self, now: Nanos) {
-        self.listener.reader().mark_gap(now);
-    }
-
-    /// Reads a packet. Returns the messages that it completes, and their entries.
-    #[inline]
-    pub fn listen(
-        &mut self,
-        now: Nanos,
-        view: &PacketView,
-        bytes: &[u8],
-    ) -> (&[Message], &[Entry]) {
-        self.listener.listen(now, view, bytes)
-    }
-
-    /// Reads a packet whose messages another host reports. They explain what comes back.
-    pub fn read_outgoing(&mut self, now: Nanos, view: &PacketView, bytes: &[u8]) {
-        self.listener.listen(now, view, bytes);
-        self.listener.reader().exclude();
-        self.listener.take_missed();
-        self.listener.forget();
-    }
-
-    /// Sends the messages of the last packet to the watcher, now that their link is known. Never
-    /// waits.
-    #[inline]
-    pub fn pass_on(&mut self, now: Nanos, link: Option<LinkId>) {
-        let link = link.map(|link| <[NodeId; 2]>::from(link.ends(self.nodes)));
-        if let Some([from, to]) = link {
-            self.listener.reader().attribute(from, to);
-        }
-        self.ring.send_fit(self.listener.reader().fit(), link.is_some());
-        self.ring.missed += self.listener.take_missed();
-        self.listener.decoded().for_each(|decoded| self.ring.send(now, link, decoded));
-        self.listener.forget();
-        if now.saturating_sub(self.caught_up) >= SECRETS_EVERY {
-            self.catch_up(self.caught_up.saturating_sub(SECRETS_FOR), now);
-        }
-    }
-
-    /// Sends the messages whose secrets came late. No rule applies to them: their packets are gone.
-    fn catch_up(&mut self, since: Nanos, now: Nanos) {
-        self.caught_up = now;
-        let reader = self.listener.reader();
-        reader.set_start(self.origin.zero().unwrap_or_default(), self.origin.reset());
-        reader.catch_up(since, now, &mut |link, origin, message, entries| {
-            self.ring.send(now, link, (*origin, *message, entries));
-        });
-        self.ring.send_fit(reader.fit(), true);
-    }
-
-    /// The reader of all connections.
-    pub fn reader(&mut self) -> &mut Reader {
-        self.listener.reader()
-    }
-
-    /// Ends reading, and reports how much could be read.
-    pub fn finish(&mut self, now: Nanos) {
-        self.catch_up(Nanos::ZERO, now);
-        self.ring.missed += u64::from(self.listener.reader().fit().has_notes());
-        self.ring.report_missed(now);
-        let reader = self.listener.reader();
-        let _ = self.end.try_send((reader.balance(), reader.coverage(now)));
     }
 }
 
@@ -268,6 +167,7 @@ pub fn follow(
 ) -> io::Result<Option<(MessageReader, Sender<Event>, Watcher)>> {
     let Some((message_reader, watch, watcher)) = prepare(table, copy)? else { return Ok(None) };
     let (sender, heard) = bounded(RING);
+    let _ = sender.send(Event::ClockError(Nanos::ZERO));
     Ok(Some((message_reader, sender, watcher.start(move || watch.follow(&heard))?)))
 }
 
@@ -314,22 +214,13 @@ fn prepare(
         writer: TallyWriter::new(table),
     };
     let tally = watch.writer.tally();
-    let message_reader = MessageReader {
-        ring: ring::Writer { notes: ring, missed: 0 },
-        end,
-        origin: Arc::clone(&origin),
-        ..MessageReader::alone(table, protocol)
-    };
+    let message_reader =
+        MessageReader::alone(table, protocol).connected(ring, end, Arc::clone(&origin));
     Ok(Some((
         message_reader,
         watch,
         Watcher { finished, has_event, thread: None, births, alarms, tally, origin },
     )))
-}
-
-fn listener(table: &Table, protocol: Protocol) -> Listener {
-    let peers: Vec<_> = table.members().iter().flat_map(|node| node.endpoints.clone()).collect();
-    Listener::new(protocol, &peers).without(table.clients().map(|(_, address)| address))
 }
 
 impl Watcher {
@@ -475,12 +366,22 @@ impl Watch {
         // message.
         self.receive_births();
         match *note {
-            Note::Message { at, origin, link, message, entries } => {
+            Note::Message { at, origin, link, message, entries, is_withheld } => {
                 let (from, to) = link.map(|[from, to]| (from, to)).unzip();
                 let entries = self.entries(entries);
                 let (at, opened) = (self.since(at), origin.opened.map(|at| self.since(at)));
                 let Origin { flow, way, .. } = origin;
-                self.see(&Event::Seen(Seen { at, flow, way, opened, from, to, message, entries }));
+                let seen = Seen { at, flow, way, opened, from, to, message, entries, is_withheld };
+                self.see(&Event::Seen(seen));
+            }
+            // They are about the order of this host alone.
+            Note::Delivered { .. } | Note::ReadAll { .. }
+                if matches!(self.sink, Some(Sink::Host(_))) => {}
+            Note::Delivered { at, flow, way } => {
+                self.see(&Event::Delivered { at: self.since(at), flow, way });
+            }
+            Note::ReadAll { since, at } => {
+                self.see(&Event::ReadAll { since: self.since(since), at: self.since(at) });
             }
             Note::Missed { at, messages } => {
                 let at = self.since(at);
@@ -511,6 +412,10 @@ impl Watch {
                 Event::Ended { at, node } => Event::Ended { at: since(at), node },
                 Event::Wiped { at, node } => Event::Wiped { at: since(at), node },
                 Event::Replaced { at, node } => Event::Replaced { at: since(at), node },
+                Event::Damaged { at, node } => Event::Damaged { at: since(at), node },
+                Event::Members { at, are_changing } => {
+                    Event::Members { at: since(at), are_changing }
+                }
                 other => other,
             };
             self.see(&event);

@@ -66,10 +66,9 @@ impl Record {
         Self::begin(file, path, header)
     }
 
-    fn begin(file: File, path: &Path, mut header: Header) -> io::Result<Self> {
+    fn begin(file: File, path: &Path, header: Header) -> io::Result<Self> {
         let file = Counting(file, 0);
         let output = if path.extension().is_some_and(|it| it == "gz") {
-            header.raftq_wire = file::COMPRESSED;
             let file = BufWriter::with_capacity(BUFFER, GzEncoder::new(file, LEVEL));
             Output::Compressed(Box::new(file))
         } else {

@@ -97,6 +97,8 @@ impl Retention {
             self.weight -= weight(&oldest);
             match oldest {
                 Event::Seen(seen) => self.left_out = (self.left_out.0 + 1, seen.at),
+                Event::Delivered { at, .. } => self.left_out = (self.left_out.0.max(1), at),
+                Event::ReadAll { .. } => {}
                 // Without the restarts of nodes, later messages would be misjudged.
                 other => self.write(&other, record),
             }
@@ -144,7 +146,8 @@ mod tests {
             let at = Nanos::from_millis(2 * n);
             let message = Message { commit: Some(dice.u64(..)), ..Message::new(Kind::Heartbeat) };
             let (way, opened, from, to, entries) = (Way::There, None, None, None, Vec::new());
-            let seen = Seen { at, flow: n, way, opened, from, to, message, entries };
+            let (flow, is_withheld) = (n, false);
+            let seen = Seen { at, flow, way, opened, from, to, message, entries, is_withheld };
             retention.put(&Event::Seen(seen), &mut record);
             if n == MESSAGES / 3 {
                 retention.put(&Event::Wiped { at, node: NodeId(0) }, &mut record);

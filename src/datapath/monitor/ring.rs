@@ -3,7 +3,7 @@
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::fit::{self, Tracker};
-use crate::wire::{Entry, Message, Origin};
+use crate::wire::{Entry, Message, Origin, Way};
 use crossbeam_channel::Sender;
 
 /// Largest number of notes in the ring.
@@ -22,10 +22,20 @@ pub(super) enum Note {
         link: Option<[NodeId; 2]>,
         message: Message,
         entries: usize,
+        is_withheld: bool,
     },
     /// The last such note of a message is padded.
     Entries([Entry; PACKED]),
     Fit(fit::Note),
+    Delivered {
+        at: Nanos,
+        flow: u64,
+        way: Way,
+    },
+    ReadAll {
+        since: Nanos,
+        at: Nanos,
+    },
     Missed {
         at: Nanos,
         messages: u64,
@@ -48,6 +58,7 @@ impl Writer {
         at: Nanos,
         link: Option<[NodeId; 2]>,
         (origin, message, entries): (Origin, Message, &[Entry]),
+        is_withheld: bool,
     ) {
         // One place is kept for the final count of missed messages.
         let needed = entries.len().div_ceil(PACKED) + 2 + usize::from(self.missed > 0);
@@ -62,12 +73,23 @@ impl Writer {
             link,
             message,
             entries: entries.len(),
+            is_withheld,
         });
         for some in entries.chunks(PACKED) {
             let mut packed = [some[0]; PACKED];
             packed[..some.len()].copy_from_slice(some);
             let _ = self.notes.try_send(Note::Entries(packed));
         }
+    }
+
+    /// Sends a note about the messages so far. Without room, at least one counts as missed.
+    pub(super) fn send_note(&mut self, at: Nanos, note: &Note) {
+        if RING - self.notes.len() < 3 {
+            self.missed = self.missed.max(1);
+            return;
+        }
+        self.report_missed(at);
+        let _ = self.notes.try_send(*note);
     }
 
     /// Sends what messages have shown about the description. What has no room waits.

@@ -180,7 +180,7 @@ impl Allowed {
             },
             // Only a fault that was allowed can be in force.
             NodeAction::End(_) => return Ok(()),
-            NodeAction::Wipe => return self.program(),
+            NodeAction::Wipe | NodeAction::Sync => return self.program(),
         })
     }
 

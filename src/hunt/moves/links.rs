@@ -23,7 +23,16 @@ pub(super) fn cut_off_leader(script: &mut Script<'_>) {
 pub(super) fn cut_off_followers(script: &mut Script<'_>) {
     let (_, side) = script.side("random follower");
     let (_, rule) = separation(script, &side);
-    script.lasting(rule, 0.3, 2.5);
+    script.lasting(rule, 0.3, 1.5);
+}
+
+/// A cluster with an even number of nodes is split, so that no side has a majority.
+pub(super) fn split_in_halves(script: &mut Script<'_>) {
+    script.require(script.stage.nodes.is_multiple_of(2));
+    let mut half = vec![script.name("leader")];
+    half.extend((1..script.stage.nodes / 2).map(|_| script.name("random")));
+    let fault = script.any_of(&["cut", "hold"]);
+    script.until_elected(fault, json!({ "between": [half, "rest"], "do": fault }), 1.5);
 }
 
 /// Any set of links.
@@ -39,15 +48,15 @@ pub(super) fn cut_some(script: &mut Script<'_>) {
         }
     }
     script.require(!cuts.is_empty());
-    script.pause(1.2, 3.0);
+    script.may_wait_for("leader_elected", 1.5);
+    script.linger();
     script.end(cuts);
 }
 
 pub(super) fn one_way(script: &mut Script<'_>) {
     script.require(script.stage.nodes > 2);
-    script.uses("one_way");
     let (side, node) = (script.pick(&["from", "to"]), script.pick(&["leader", "leader", "random"]));
-    script.lasting(json!({ side: node, "do": "cut" }), 1.2, 2.5);
+    script.until_elected("one_way", json!({ side: node, "do": "cut" }), 1.5);
 }
 
 /// A deposed leader reaches some nodes again, but not its successor.
@@ -144,7 +153,7 @@ pub(super) fn expect_progress(script: &mut Script<'_>) {
     script.require(script.can_expect());
     // The majority may need a node that has to catch up first.
     if script.allows("cut") && script.chance(0.5) {
-        leave_behind(script);
+        leave_behind(script, |_| ());
     }
     let step = match script.any_of(&["cut", "kill", "pause", "crash"]) {
         "cut" => script.isolation("minority"),

@@ -40,7 +40,7 @@ pub(super) fn let_removed_run(script: &mut Script<'_>) {
     script.step(json!({ "node": node, "do": "remove", "via": "leader" }));
     script.pause(0.0, 0.3);
     let rule = script.isolation("minority");
-    script.lasting(rule, 1.2, 2.0);
+    script.until_elected("cut", rule, 1.5);
 }
 
 /// A node is replaced by an empty one, while the cluster is undisturbed or changes its leader.
@@ -51,7 +51,7 @@ pub(super) fn replace(script: &mut Script<'_>) {
     if script.chance(0.3) {
         script.pause(0.0, 0.5);
         let rule = script.isolation("leader");
-        script.lasting(rule, 1.2, 2.0);
+        script.until_elected("cut", rule, 1.5);
     }
 }
 
@@ -66,5 +66,5 @@ pub(super) fn add_learner(script: &mut Script<'_>) {
     script.pause(0.0, 2.0);
     let away = script.pick(&["leader", "random"]);
     let rule = script.isolation(away);
-    script.lasting(rule, 1.2, 2.0);
+    script.until_elected("cut", rule, 1.5);
 }

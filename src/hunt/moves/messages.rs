@@ -2,7 +2,7 @@
 
 use super::super::script::{Open, Script};
 use super::super::target_messages::{Aim, Stopped, hand_over};
-use super::{Move, nodes};
+use super::{Move, audits};
 use crate::wire::Kind;
 use serde_json::json;
 
@@ -28,11 +28,9 @@ pub(super) fn aimed_at(aim: Aim) -> Vec<Move> {
         ("crash at", 1.5, crash),
     ];
     let one = |(name, share, write): Aimed| Move {
-        name: format!("{name} {}", aim.word()),
-        weight: weight * share,
-        is_for_many: false,
-        is_alone: false,
+        needs_snapshot: matches!(aim, Aim::Of(Snapshot | Kind::SnapshotResponse)),
         write: Box::new(move |script| write(script, aim)),
+        ..Move::new(&format!("{name} {}", aim.word()), weight * share, |_| ())
     };
     all.map(one).into()
 }
@@ -47,6 +45,7 @@ pub(super) fn make_late(script: &mut Script<'_>, stopped: &Stopped) -> Open {
 /// The message arrives after newer ones, in the same term or a later one.
 fn come_late(script: &mut Script<'_>, aim: Aim) {
     let stopped = aim.stop_at(script);
+    let receiver = script.name("receiver");
     let leader = script.name("leader");
     let late = make_late(script, &stopped);
     script.wait_for("commit");
@@ -68,7 +67,14 @@ fn come_late(script: &mut Script<'_>, aim: Aim) {
     }
     script.end([late]);
     // Otherwise the leader may repair the damage before it shows.
-    if script.chance(0.3) { script.change_leader() } else { script.pause(0.1, 0.2) }
+    let is_to_follower = matches!(aim, Aim::Of(kind) if kind.is_leaders());
+    if !(is_to_follower && audits::perhaps(script, &receiver, 0.7)) {
+        if script.chance(0.3) { script.change_leader() } else { script.pause(0.1, 0.2) }
+    }
+}
+
+pub(super) fn late_append(script: &mut Script<'_>) {
+    come_late(script, Aim::Of(Kind::Append));
 }
 
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.
@@ -126,9 +132,15 @@ fn crash(script: &mut Script<'_>, aim: Aim) {
         script.pause(0.0, 0.01);
     }
     script.end(stopped.cause);
+    if audits::is_possible(script) && script.chance(0.3) {
+        let victim = &victim.into();
+        let deaf = audits::deafen(script, victim);
+        script.restart(victim);
+        return audits::listen(script, victim, deaf);
+    }
     let away = script.chance(0.7).then(|| script.isolate(other));
     let victims = if script.chance(0.2) { "any" } else { &victim };
-    nodes::restart(script, &victims.into());
+    script.restart(&victims.into());
     script.wait_for_restart();
     script.end(away);
 }
@@ -167,7 +179,7 @@ pub(super) fn restart_voter_after(script: &mut Script<'_>, kills: bool) {
     script.pause(0.01, 0.01);
     let away = script.isolate(candidate);
     // The voters are back before the old leader stands, but their own timers end later.
-    nodes::restart_after(script, &voters, if kills && script.spare() < 2 { 0.5 } else { 0.05 });
+    script.restart_after(&voters, if kills && script.spare() < 2 { 0.5 } else { 0.05 });
     script.wait_for_restart();
     script.end([unasked, won, away]);
 }

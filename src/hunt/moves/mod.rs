@@ -2,6 +2,7 @@
 //! them, so lost and damaged disks are not among them.
 //!
 //! ```text
+//! audits.rs    steps that make a node show its state
 //! links.rs     cuts and delays
 //! messages.rs  faults that aim at a message
 //! rotation.rs  one minority after the other
@@ -10,6 +11,7 @@
 //! openings.rs  the first episodes of a hunt
 //! ```
 
+mod audits;
 mod links;
 mod members;
 mod messages;
@@ -17,7 +19,8 @@ mod nodes;
 pub(super) mod openings;
 mod rotation;
 
-use super::script::Script;
+use super::reach::SNAPSHOT;
+use super::script::{FIRST_START, STRICT_DISK, Script};
 use super::target_messages::Aim;
 use crate::wire::Kind;
 use raftq_harness::adapter::Admin;
@@ -45,6 +48,7 @@ pub(super) const FAULTS: &[(&str, Needs)] = &[
     ("split_vote", Needs::Nothing),
     ("progress", Needs::Nothing),
     ("idle", Needs::Nothing),
+    ("audit", Needs::Nothing),
     ("kill", Needs::Nothing),
     ("crash", Needs::Nothing),
     ("stop", Needs::Nothing),
@@ -52,6 +56,8 @@ pub(super) const FAULTS: &[(&str, Needs)] = &[
     ("kill_after_write", Needs::Nothing),
     ("kill_often", Needs::Nothing),
     ("power_failure", Needs::Root),
+    (FIRST_START, Needs::Root),
+    (STRICT_DISK, Needs::Root),
     ("failed_sync", Needs::Root),
     ("slow_disk", Needs::Root),
     ("hanging_disk", Needs::Root),
@@ -71,6 +77,11 @@ pub fn names() -> Vec<&'static str> {
     FAULTS.iter().map(|(name, _)| *name).collect()
 }
 
+/// Moves that are also openings.
+const HALVES: &str = "split in halves";
+const RETURN: &str = "let a leader return later";
+const CATCH_UP: &str = "send a snapshot of an earlier term";
+
 /// One kind of move.
 pub(super) struct Move {
     pub(super) name: String,
@@ -80,6 +91,8 @@ pub(super) struct Move {
     is_for_many: bool,
     /// Whether it needs a healthy cluster, and so an episode of its own.
     pub(super) is_alone: bool,
+    /// Whether it waits for a snapshot to be sent.
+    needs_snapshot: bool,
     write: Box<dyn Fn(&mut Script<'_>)>,
 }
 
@@ -90,6 +103,7 @@ impl Move {
             weight,
             is_for_many: false,
             is_alone: false,
+            needs_snapshot: false,
             write: Box::new(write),
         }
     }
@@ -113,8 +127,17 @@ impl Move {
         self.name.contains(&part.trim().to_lowercase())
     }
 
+    /// What it has to reach.
+    pub(super) fn situation(&self) -> &str {
+        if self.needs_snapshot { SNAPSHOT } else { &self.name }
+    }
+
     /// Adds its steps.
     pub(super) fn write(&self, script: &mut Script<'_>) {
+        let stretch = script.stage.stretch(self.situation());
+        script.require(stretch > 0);
+        // Only the time in which a node falls behind leads to a snapshot.
+        script.stretch = if self.needs_snapshot { 1 } else { stretch };
         (self.write)(script);
     }
 }
@@ -127,6 +150,11 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("cut some links", 1.0, links::cut_some).for_many(),
         Move::new("cut one direction", 1.0, links::one_way),
         Move::new("heal some links", 2.0, links::heal_some).for_many(),
+        Move::new(HALVES, 12.0, links::split_in_halves),
+        Move::new(RETURN, 6.0, audits::return_later),
+        Move { needs_snapshot: true, ..Move::new(CATCH_UP, 6.0, audits::catch_up_later) },
+        Move::new("let only a node stand that is behind", 3.0, audits::stand_alone),
+        Move::new("audit a follower", 1.0, audits::any_follower),
         Move::new("lose packets", 0.5, links::lose_packets),
         Move::new("slow down an election", 3.0, links::slow_election).for_many(),
         Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),
@@ -142,7 +170,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("end all nodes", 2.0, nodes::end_all),
         Move::new("end nodes after a write", 0.5, nodes::end_after_write),
         Move::new("end nodes at a sync or rename", 2.0, nodes::end_at_disk),
-        Move::new("kill often", 0.5, nodes::kill_often),
+        Move::new("kill often", 1.0, nodes::kill_often),
         Move::new("pause the leader", 1.5, nodes::pause_leader),
         Move::new("change a clock", 1.5, nodes::change_clock),
         Move::new("fail syncs", 1.5, nodes::fail_syncs),

@@ -1,24 +1,20 @@
 //! Moves that act on processes and hosts.
 
-use super::super::script::Script;
+use super::super::script::{FIRST_START, Script};
 use super::super::target_messages;
-use serde_json::{Value, json};
-
-/// Ends nodes abruptly, and starts them again at once.
-pub(super) fn restart(script: &mut Script<'_>, nodes: &Value) {
-    restart_after(script, nodes, 0.05);
-}
-
-/// The same after so many elections.
-pub(super) fn restart_after(script: &mut Script<'_>, nodes: &Value, down: f64) {
-    let fault = script.any_of(&["kill", "power_failure", "power_failure"]);
-    script.lasting(json!({ "node": nodes, "do": fault }), down, down);
-    script.is_starting = true;
-}
+use super::audits;
+use serde_json::json;
 
 pub(super) fn end_some(script: &mut Script<'_>) {
     let fault = script.any_of(&["kill", "crash", "stop", "power_failure"]);
     let node = script.pick(&["leader", "minority", "random"]);
+    if audits::is_possible(script) && script.chance(0.5) {
+        let node = &script.name(node).into();
+        script.lasting(json!({ "node": node, "do": fault }), 0.0, 0.0);
+        let deaf = audits::deafen(script, node);
+        script.is_starting = true;
+        return audits::listen(script, node, deaf);
+    }
     script.lasting(json!({ "node": node, "do": fault }), 0.1, 1.5);
     // It may still be reading its log.
     if script.allows("stop") && script.chance(0.2) {
@@ -31,7 +27,7 @@ pub(super) fn end_some(script: &mut Script<'_>) {
 pub(super) fn end_all(script: &mut Script<'_>) {
     let is_slow = script.stage.nodes > 2 && script.allows("cut") && script.chance(0.5);
     let away = is_slow.then(|| script.isolate("minority"));
-    restart(script, &"any".into());
+    script.restart(&"any".into());
     script.wait_for_next_leader();
     script.end(away);
 }
@@ -52,7 +48,7 @@ pub(super) fn end_at_disk(script: &mut Script<'_>) {
     let hang = json!({ "disk": { "hang": { "after": after, "count": script.rng.u8(1..=most) } } });
     let (cause, can_cut) = (script.rng.u8(0..3), script.stage.nodes > 2 && script.allows("cut"));
     let nodes = match cause {
-        0 if can_cut => target_messages::leave_behind(script),
+        0 if can_cut => target_messages::leave_behind(script, |_| ()),
         _ => {
             let nodes = script.pick(&["leader", "random", "majority", "any"]);
             script.name(nodes)
@@ -80,9 +76,25 @@ pub(super) fn kill_often(script: &mut Script<'_>) {
     script.uses("kill");
     for left in (0..script.rng.u8(4..8)).rev() {
         let node = if left > 0 && script.stage.nodes > 2 { "random 1 followers" } else { "random" };
+        let node = script.name(node);
         script.lasting(json!({ "node": node, "do": "kill" }), 0.05, 0.05);
-        script.pause(0.5, 1.0);
+        if script.stage.kinds.is_some() && left > 0 && script.stage.nodes > 2 {
+            // It is killed again as soon as it stores entries.
+            script.is_starting = true;
+            script.wait_for(json!({ "from": node, "message": "append_answer", "granted": true }));
+            script.pause(0.0, 0.1);
+        } else {
+            script.pause(0.5, 1.0);
+        }
     }
+}
+
+/// The power fails before the kernel has written what the nodes have set up in their first start.
+pub(super) fn end_after_first_start(script: &mut Script<'_>) {
+    script.uses(FIRST_START);
+    script.uses("power_failure");
+    script.lasting(json!({ "node": "any", "do": "power_failure" }), 0.05, 0.05);
+    script.wait_for_restart();
 }
 
 /// The leader goes on as if nothing had happened, and may not hear of its successor at once.
@@ -175,8 +187,8 @@ pub(super) fn tidy(script: &mut Script<'_>) {
     let (action, node) = (script.any_of(&["compact", "defragment"]), script.name("random"));
     script.step(json!({ "node": node, "do": action }));
     script.pause(0.0, 0.2);
-    if script.allows("kill") {
-        restart(script, &node.into());
+    if !audits::perhaps(script, &node, 0.4) && script.allows("kill") {
+        script.restart(&node.into());
     }
 }
 

@@ -2,21 +2,37 @@
 //! moves take several times as long to do.
 
 use super::super::script::Script;
-use super::{Move, messages, nodes};
+use super::{CATCH_UP, HALVES, Move, RETURN, audits, links, members, messages, nodes};
 use serde_json::json;
 
-/// The moves of the first episodes of a hunt's n-th run, from 0.
+/// The name of the move that has to be the first of its run.
+const POWER_AT_START: &str = "cut the power after the first start";
+
+/// The move for a run whose first start is not synced.
+pub(in super::super) fn at_start() -> Move {
+    Move::new(POWER_AT_START, 0.0, nodes::end_after_first_start)
+}
+
+/// The moves of the first episodes of a hunt's n-th run, from 0. The first runs are under way at
+/// the same time, and each has its own cluster (`space.rs`).
 pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
+    let new = |name, write| Move::new(name, 0.0, write);
     match run {
-        0 => vec![
-            Move::new("depose the leader", 0.0, depose),
-            Move::new("lose all that is not synced", 0.0, lose_unsynced),
-            Move::new(messages::RESTART_VOTER, 0.0, |it| messages::restart_voter_after(it, true)),
-            Move::new("let a node stand that is behind", 0.0, stand_behind),
-            Move::new(messages::RESTART_VOTER, 0.0, |it| messages::restart_voter_after(it, false)),
-        ],
+        // It ends soon, and has measured an election then.
+        0 => vec![new("depose the leader", depose)],
         // This run has the most writes.
-        1 => (0..2).map(|_| Move::new("kill often", 0.0, nodes::kill_often)).collect(),
+        1 => (0..2).map(|_| new("kill often", nodes::kill_often)).collect(),
+        2 => vec![new("remove members during a cut", members::remove_during_cut)],
+        3 => vec![
+            new("lose all that is not synced", lose_unsynced),
+            new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, true)),
+            new("let a node stand that is behind", stand_behind),
+            new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
+        ],
+        4 => vec![new(HALVES, links::split_in_halves), new(RETURN, audits::return_later)],
+        5 => vec![Move { needs_snapshot: true, ..new(CATCH_UP, audits::catch_up_later) }],
+        6 => (0..2).map(|_| new("late append_entries", messages::late_append)).collect(),
+        7 => (0..2).map(|_| new(RETURN, audits::return_later)).collect(),
         _ => Vec::new(),
     }
 }
@@ -36,7 +52,7 @@ fn lose_unsynced(script: &mut Script<'_>) {
     if script.allows("failed_sync") && script.allows("power_failure") {
         return nodes::fail_syncs_of(script, "any");
     }
-    nodes::restart(script, &"any".into());
+    script.restart(&"any".into());
     script.wait_for_restart();
 }
 

@@ -6,7 +6,7 @@
 
 use super::super::script::{Open, Script};
 use super::super::target_messages::Aim;
-use super::{messages, nodes};
+use super::messages;
 use crate::wire::Kind;
 use serde_json::{Value, json};
 
@@ -45,7 +45,7 @@ pub(super) fn rotate(script: &mut Script<'_>) {
             4..8 if script.allows("compact") => compact(script),
             8..11 if script.allows("kill") => {
                 let nodes = script.pick(&["followers", "followers", "any"]);
-                nodes::restart(script, &nodes.into());
+                script.restart(&nodes.into());
                 has_deposed = false;
             }
             _ => {}

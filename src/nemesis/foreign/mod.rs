@@ -206,7 +206,9 @@ impl Foreign {
                 if is_kill { self.kill(&processes).map(|()| None) } else { self.stop(&processes) }
             }
             NodeAction::Start(_) if is_container => self.start(&site, node),
-            NodeAction::Start(_) | NodeAction::Wipe => Err("raftq did not start it".into()),
+            NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
+                Err("raftq did not start it".into())
+            }
             NodeAction::Pause => self.pause(&site, &paused, node),
             NodeAction::Resume => self.ended(&(node, None), resume(&paused, node)),
             NodeAction::Inject(fault) => {

@@ -283,6 +283,7 @@ mod tests {
                     to,
                     message,
                     entries: Vec::new(),
+                    is_withheld: false,
                 })
             })
         };

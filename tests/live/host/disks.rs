@@ -13,7 +13,7 @@ const BYTE: &str = "append('a.wal', b'x')";
 
 pub(super) fn each_disk() -> impl Iterator<Item = Host> {
     let plans = [FileSystem::Ext4, FileSystem::Xfs]
-        .map(|kind| [false, true].map(|layer| DiskPlan { kind, layer }));
+        .map(|kind| [false, true].map(|layer| DiskPlan { kind, layer, sync_after_start: false }));
     plans.into_iter().flatten().map(|plan| Host::new(Some(plan)))
 }
 
@@ -135,7 +135,8 @@ fn a_second_sync_succeeds_without_writing_what_the_first_did_not() {
 
 #[test]
 fn damage_changes_as_much_as_is_asked() {
-    let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: false }));
+    let mut host =
+        Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: false, sync_after_start: false }));
     host.node.ask("os.mkdir('d'), [append('d/' + name, b'x' * 40960) for name in 'abcd']");
     let said = host.begin("{ disk: { damage: { how: flip, count: 3, files: a } } }");
     assert_eq!(said.matches("d/a at byte").count(), 3, "{said}");
@@ -167,7 +168,8 @@ fn the_layer_behaves_like_the_file_system_below() {
         "os.rename('a', 'c'), os.listdir('c')",
     ];
     let [plain, layered] = [false, true].map(|layer| {
-        let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Own, layer }));
+        let mut host =
+            Host::new(Some(DiskPlan { kind: FileSystem::Own, layer, sync_after_start: false }));
         host.node.ask(
             "append('m', b'old'), (m := mmap.mmap(os.open('m', 2), 0)).write(b'new'), m.flush()",
         );
@@ -207,7 +209,7 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", script, RAFTQ]).arg(directory.path());
     let mut helper = Dialogue::start(&mut command);
-    let plan = DiskPlan { kind: FileSystem::Own, layer: true };
+    let plan = DiskPlan { kind: FileSystem::Own, layer: true, sync_after_start: false };
     request(&mut helper, &Request::Format(directory.path().join("data"), plan)).expect("a disk");
     let fault = HostFault::PowerFailure(raftq::rules::host_faults::power_failure::PowerFailure {
         torn: false,

@@ -78,7 +78,7 @@ impl Host {
     }
 
     fn with_layer() -> Self {
-        Self::new(Some(DiskPlan { kind: FileSystem::Ext4, layer: true }))
+        Self::new(Some(DiskPlan { kind: FileSystem::Ext4, layer: true, sync_after_start: false }))
     }
 
     /// Begins the fault that a rule with this `do` has.

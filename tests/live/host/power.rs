@@ -2,6 +2,7 @@
 
 use super::Host;
 use super::disks::{each_disk, memory};
+use raftq::rules::host_faults::Request;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_testkit::experiment::run_text;
 use serde_json::{Value, json};
@@ -11,7 +12,8 @@ const TORN: &str = "{ power_failure: { torn: true } }";
 
 /// A disk as a scenario with a power failure has it, on which a directory was synced before.
 fn own() -> Host {
-    let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: true }));
+    let mut host =
+        Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: true, sync_after_start: false }));
     shell(&mut host, "sync .");
     host
 }
@@ -44,6 +46,17 @@ fn a_power_failure_keeps_exactly_what_was_synced() {
 }
 
 #[test]
+fn a_sync_by_raftq_saves_what_was_written_before_it() {
+    for mut host in each_disk() {
+        shell(&mut host, "mkdir a; echo kept >a/b");
+        super::request(&mut host.helper, &Request::Sync).expect("it syncs");
+        shell(&mut host, "echo lost >>a/b");
+        host.restart(POWER);
+        assert_eq!(shell(&mut host, "cat a/b"), "kept");
+    }
+}
+
+#[test]
 fn only_a_sync_saves_a_write() {
     let write = |flags| format!("os.write(f := os.open(name, 2 | {flags}), page)");
     let (plain, direct) = (write("0"), write("os.O_DIRECT"));
@@ -62,7 +75,7 @@ fn only_a_sync_saves_a_write() {
         (plain, "o"),
     ];
     for kind in [FileSystem::Own, FileSystem::Xfs] {
-        let mut host = Host::new(Some(DiskPlan { kind, layer: true }));
+        let mut host = Host::new(Some(DiskPlan { kind, layer: true, sync_after_start: false }));
         host.node.ask("[append(str(n), b'o' * 4096) for n in range(11)]");
         host.node
             .ask("os.fsync(os.open('.', 0)), (page := mmap.mmap(-1, 4096)).write(b'n' * 4096)");
@@ -160,7 +173,8 @@ fn a_name_is_saved_by_a_sync_of_its_directory() {
 
 #[test]
 fn the_first_sync_of_a_directory_saves_all_names() {
-    let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: true }));
+    let mut host =
+        Host::new(Some(DiskPlan { kind: FileSystem::Own, layer: true, sync_after_start: false }));
     let made = ["touch a; sync a", "mkdir b; touch b/c; sync b", "mkdir d; sync d"].map(|script| {
         shell(&mut host, script);
         host.restart(POWER);
@@ -184,7 +198,8 @@ fn removed_files_that_are_kept_for_a_power_failure_do_not_fill_the_disk() {
 #[test]
 fn a_torn_write_keeps_sectors_that_the_seed_chooses_in_any_order() {
     for layer in [false, true] {
-        let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Ext4, layer }));
+        let mut host =
+            Host::new(Some(DiskPlan { kind: FileSystem::Ext4, layer, sync_after_start: false }));
         let kept = [1, 1, 2, 3, 4, 5].map(|seed| {
             host.seed = seed;
             shell(&mut host, "rm -f log; sync .");
@@ -216,7 +231,8 @@ fn a_torn_write_never_brings_back_what_was_replaced_or_cut_off() {
 #[test]
 fn a_torn_write_does_not_copy_the_disk_into_memory() {
     for layer in [false, true] {
-        let mut host = Host::new(Some(DiskPlan { kind: FileSystem::Ext4, layer }));
+        let mut host =
+            Host::new(Some(DiskPlan { kind: FileSystem::Ext4, layer, sync_after_start: false }));
         let before = memory(&mut host, "VmHWM");
         host.node.ask("[append('big', b'x' * 2**20) for _ in range(150)]");
         host.node.ask("append('big', b'y' * 5120, False)");

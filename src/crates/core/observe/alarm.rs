@@ -4,101 +4,12 @@ use super::Seen;
 use super::alarm_text::Names;
 use super::incarnations::Incarnations;
 use crate::time::Nanos;
+pub use crate::wire::Invariant;
 use crate::wire::{Group, Invariants, Quirks};
 use rustc_hash::FxHashSet;
 
 /// The most alarms that are kept for each invariant. More are only counted.
 pub const ALARMS_MAX: u64 = 100;
-
-/// Raft's guarantees, as far as messages on the wire can disprove them ("In Search of an
-/// Understandable Consensus Algorithm", figure 3 and section 5).
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    serde::Serialize,
-    serde::Deserialize,
-    schemars::JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum Invariant {
-    /// At most one member of a group is leader in a term.
-    ElectionSafety,
-    /// A member votes for at most one candidate in a term.
-    OneVote,
-    /// A member that kept its data does not return with a lower term.
-    TermsHold,
-    /// All members have the same entry at an index in a term.
-    LogMatching,
-    /// A leader only appends to its own log, and never changes it.
-    LeaderAppendOnly,
-    /// Entries committed in a term are in the log of every later leader.
-    LeaderCompleteness,
-    /// A leader commits only entries of its own term by counting copies (figure 8).
-    CommitsOwnTerm,
-}
-
-impl Invariant {
-    /// All invariants.
-    pub const ALL: [Self; 7] = [
-        Self::ElectionSafety,
-        Self::OneVote,
-        Self::TermsHold,
-        Self::LogMatching,
-        Self::LeaderAppendOnly,
-        Self::LeaderCompleteness,
-        Self::CommitsOwnTerm,
-    ];
-
-    /// Its word in files and in output.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::ElectionSafety => "election_safety",
-            Self::OneVote => "one_vote",
-            Self::TermsHold => "terms_hold",
-            Self::LogMatching => "log_matching",
-            Self::LeaderAppendOnly => "leader_append_only",
-            Self::LeaderCompleteness => "leader_completeness",
-            Self::CommitsOwnTerm => "commits_own_term",
-        }
-    }
-
-    /// What the invariant means, for users.
-    #[must_use]
-    pub const fn meaning(self) -> &'static str {
-        match self {
-            Self::ElectionSafety => "one leader per term",
-            Self::OneVote => "one vote per member and term",
-            Self::TermsHold => "terms survive a restart",
-            Self::LogMatching => "one entry per index and term",
-            Self::LeaderAppendOnly => "a leader only appends to its log",
-            Self::LeaderCompleteness => "committed entries stay",
-            Self::CommitsOwnTerm => {
-                "only entries of the leader's own term are committed by counting copies"
-            }
-        }
-    }
-
-    /// The reason to report if the invariant was not tested.
-    #[must_use]
-    pub const fn unmet(self) -> &'static str {
-        match self {
-            Self::ElectionSafety => "no leader was seen",
-            Self::OneVote => "no vote was seen",
-            Self::TermsHold => "no restarted member was seen before and after",
-            Self::LogMatching => "no entry was seen twice",
-            Self::LeaderAppendOnly => "no leader named the same index twice",
-            Self::LeaderCompleteness => "no leader was seen after another one had committed",
-            Self::CommitsOwnTerm => "no leader was seen to raise its commit while it was ahead",
-        }
-    }
-}
 
 /// A violation, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,7 +91,7 @@ impl Alarms {
     ) -> bool {
         let group = evidence.last().map_or(Group::ONLY, |seen| seen.message.group);
         let (kept, beyond) = &mut self.counts[invariant as usize];
-        if self.unchecked.has(invariant.word()) || self.known.contains(&(invariant, group, key)) {
+        if self.unchecked.covers(invariant) || self.known.contains(&(invariant, group, key)) {
             return false;
         }
         if *kept >= ALARMS_MAX {

@@ -68,11 +68,17 @@ impl Doubts {
         self.withheld.extend(list.extract_if(from.., |alarm| is_explained(alarm)));
     }
 
+    /// The same, if there are any from this index on.
+    pub(super) fn sort_new(&mut self, list: &mut Vec<Alarm>, from: usize) {
+        if list.len() > from {
+            self.sort(list, from);
+        }
+    }
+
     /// The state of an invariant, given the one that the messages lead to.
     pub(super) fn state(&self, invariant: Invariant, state: InvariantState) -> InvariantState {
         let hides = |fit: &Fit| {
-            self.hides(fit)
-                && (fit.affects == Invariants::NONE || fit.affects.has(invariant.word()))
+            self.hides(fit) && (fit.affects == Invariants::NONE || fit.affects.covers(invariant))
         };
         let only = Invariants::of(|word| word == Invariant::LogMatching.word());
         let content = self.subjects.values().filter(|fit| fit.affects == only).map(|fit| fit.state);
@@ -117,6 +123,6 @@ impl Doubts {
 fn explains(fit: &Fit, alarm: &Alarm) -> bool {
     let is_evidence = |word: &str| alarm.evidence.iter().any(|it| it.message.kind.word() == word);
     matches!(fit.state, State::Unsure | State::Wrong)
-        && fit.affects.has(alarm.invariant.word())
-        && fit.kind.as_deref().is_none_or(is_evidence)
+        && fit.affects.covers(alarm.invariant)
+        && (alarm.invariant.needs_all_messages() || fit.kind.as_deref().is_none_or(is_evidence))
 }

@@ -24,13 +24,15 @@ pub struct Seen {
     pub message: Message,
     /// The entries whose hash is known.
     pub entries: Vec<Entry>,
+    /// Whether raftq has held or dropped it. It arrives with [`Event::Delivered`] at the earliest.
+    pub is_withheld: bool,
 }
 
 impl Seen {
     /// The same message without its entries, which take most of its memory.
     pub(super) fn without_entries(&self) -> Self {
-        let Self { at, flow, way, opened, from, to, message, .. } = *self;
-        Self { at, flow, way, opened, from, to, message, entries: Vec::new() }
+        let Self { at, flow, way, opened, from, to, message, is_withheld, .. } = *self;
+        Self { at, flow, way, opened, from, to, message, entries: Vec::new(), is_withheld }
     }
 }
 
@@ -44,6 +46,10 @@ impl Event {
             | Self::Ended { at, .. }
             | Self::Wiped { at, .. }
             | Self::Replaced { at, .. }
+            | Self::Delivered { at, .. }
+            | Self::ReadAll { at, .. }
+            | Self::Members { at, .. }
+            | Self::Damaged { at, .. }
             | Self::Missed { at, .. } => Some(*at),
             Self::ClockError(_) | Self::Fit(_) | Self::Balance(_) | Self::Coverage(_) => None,
         }
@@ -83,6 +89,36 @@ pub enum Event {
     /// but it may have lost its data.
     Replaced {
         /// At the earliest when the process was known to be gone.
+        at: Nanos,
+        /// The node.
+        node: NodeId,
+    },
+    /// The messages of one direction that were withheld may have arrived from now on.
+    Delivered {
+        /// When a packet was let through.
+        at: Nanos,
+        /// The connection.
+        flow: u64,
+        /// The direction.
+        way: Way,
+    },
+    /// All messages between two times were read, and passed on in the order of their arrival.
+    ReadAll {
+        /// The last time at which that was not so; 0 if there was none.
+        since: Nanos,
+        /// The present time.
+        at: Nanos,
+    },
+    /// raftq controls the members. It begins to change them, or no change of its own is under way.
+    Members {
+        /// Before a change begins, or after it has reached all nodes.
+        at: Nanos,
+        /// Which of the two.
+        are_changing: bool,
+    },
+    /// A fault may change the stored data of a node.
+    Damaged {
+        /// Before it does.
         at: Nanos,
         /// The node.
         node: NodeId,

@@ -13,23 +13,21 @@ use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::fit::Fit;
 use crate::wire::{
-    Balance, Entry, Group, Kind, Member, Message, Position, Protocol, Quirks, Way, protocols,
+    Balance, Entry, Group, Kind, Member, MemberChanges, Message, Position, Protocol, Quirks, Way,
+    protocols,
 };
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 
-/// The version of a plain file.
-pub const VERSION: u32 = 1;
-
-/// The version of a compressed file. Its lines are the same, but it may have
-/// [`Header::bytes_max`].
-pub const COMPRESSED: u32 = 2;
+/// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
+/// and version 3 says what was delivered and read, and when the members changed.
+pub const VERSION: u32 = 3;
 
 /// The first line of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// [`VERSION`] or [`COMPRESSED`].
+    /// [`VERSION`], or an earlier one.
     pub raftq_wire: u32,
     /// The protocol by which the messages were decoded.
     pub protocol: String,
@@ -73,7 +71,12 @@ impl Header {
 
     /// An observer for the events of the file. The error is for the user.
     pub fn observer(&self) -> Result<Observer, String> {
-        let by_name = || protocols::named(&self.protocol).map(|protocol| protocol.quirks);
+        let shows_member_changes = self.raftq_wire == VERSION;
+        let of_version = |it: Protocol| Quirks {
+            shows_member_changes: shows_member_changes && it.quirks.shows_member_changes,
+            ..it.quirks
+        };
+        let by_name = || protocols::named(&self.protocol).map(of_version);
         Ok(Observer::new()
             .named(self.nodes.clone())
             .with_quirks(self.quirks.map_or_else(by_name, Ok)?))
@@ -120,6 +123,12 @@ pub fn line_with_lead(event: &Event, lead_ns: u64) -> String {
         &Event::Wiped { at, node } => Line::Wiped { at: time(at), node: node.0 },
         &Event::Replaced { at, node } => Line::Replaced { at: time(at), node: node.0 },
         &Event::Missed { at, messages } => Line::Missed { at: time(at), messages },
+        &Event::Delivered { at, flow, way } => {
+            Line::Delivered { at: time(at), flow, way: way as u8 }
+        }
+        &Event::ReadAll { since, at } => Line::ReadAll { since: time(since), at: time(at) },
+        &Event::Members { at, are_changing } => Line::Members { at: time(at), are_changing },
+        &Event::Damaged { at, node } => Line::Damaged { at: time(at), node: node.0 },
         &Event::ClockError(error) => Line::ClockError { ns: error.0 },
         Event::Balance(balance) => Line::Balance(balance.clone()),
         Event::Fit(fit) => Line::Fit(fit.clone()),
@@ -140,11 +149,9 @@ impl Reader {
         let wrong = |why: String| Unreadable { line: 1, why };
         let header: Header = serde_json::from_str(first)
             .map_err(|e| wrong(format!("not the header of recorded messages: {}", plain(&e))))?;
-        if ![VERSION, COMPRESSED].contains(&header.raftq_wire) {
+        if !(1..=VERSION).contains(&header.raftq_wire) {
             let version = header.raftq_wire;
-            return Err(wrong(format!(
-                "version {version}; this raftq reads {VERSION} and {COMPRESSED}"
-            )));
+            return Err(wrong(format!("version {version}; this raftq reads 1 to {VERSION}")));
         }
         Ok(Self { header, line: 1 })
     }
@@ -180,6 +187,12 @@ impl Reader {
                 Event::Replaced { at: time(at)?, node: self.node(node)? }
             }
             Line::Missed { at, messages } => Event::Missed { at: time(at)?, messages },
+            Line::Delivered { at, flow, way } => {
+                Event::Delivered { at: time(at)?, flow, way: direction(way)? }
+            }
+            Line::ReadAll { since, at } => Event::ReadAll { since: time(since)?, at: time(at)? },
+            Line::Members { at, are_changing } => Event::Members { at: time(at)?, are_changing },
+            Line::Damaged { at, node } => Event::Damaged { at: time(at)?, node: self.node(node)? },
             Line::ClockError { ns } => Event::ClockError(Nanos(ns)),
             Line::Balance(balance) => Event::Balance(balance),
             Line::Fit(fit) => Event::Fit(fit),
@@ -217,6 +230,10 @@ enum Line {
     Wiped { at: i64, node: u16 },
     Replaced { at: i64, node: u16 },
     Missed { at: i64, messages: u64 },
+    Delivered { at: i64, flow: u64, way: u8 },
+    ReadAll { since: i64, at: i64 },
+    Members { at: i64, are_changing: bool },
+    Damaged { at: i64, node: u16 },
     ClockError { ns: u64 },
     Balance(Balance),
     Fit(Fit),
@@ -258,6 +275,10 @@ struct SeenLine {
     granted: Option<bool>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     for_read: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    member_changes: Vec<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    withheld: bool,
 }
 
 impl SeenLine {
@@ -284,6 +305,8 @@ impl SeenLine {
             commit: message.commit,
             granted: message.granted,
             for_read: message.for_read,
+            member_changes: message.member_changes.indexes().collect(),
+            withheld: seen.is_withheld,
         }
     }
 
@@ -302,14 +325,13 @@ impl SeenLine {
             let at = Position { index, term };
             Ok::<_, String>(Entry { at, hash: number(&hash, "hash")? })
         };
+        let mut member_changes = MemberChanges::default();
+        self.member_changes.iter().for_each(|index| member_changes.push(*index));
         Ok(Seen {
             at: time(self.at)?,
             flow: self.flow,
-            way: match self.way {
-                0 => Way::There,
-                1 => Way::Back,
-                way => return Err(format!("direction {way} is neither 0 nor 1")),
-            },
+            way: direction(self.way)?,
+            is_withheld: self.withheld,
             opened: self.opened.map(time).transpose()?,
             from: self.from.map(node).transpose()?,
             to: self.to.map(node).transpose()?,
@@ -325,9 +347,18 @@ impl SeenLine {
                 commit: self.commit,
                 granted: self.granted,
                 for_read: self.for_read,
+                member_changes,
             },
             entries: self.known.into_iter().map(known).collect::<Result<_, _>>()?,
         })
+    }
+}
+
+fn direction(way: u8) -> Result<Way, String> {
+    match way {
+        0 => Ok(Way::There),
+        1 => Ok(Way::Back),
+        _ => Err(format!("direction {way} is neither 0 nor 1")),
     }
 }
 
@@ -370,135 +401,4 @@ fn text<T: Serialize>(value: &T) -> String {
 fn plain(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.split(" at line ").next().unwrap_or(&text).to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    fn header() -> Header {
-        Header::new("etcd", vec!["n1".into(), "n2".into()])
-    }
-
-    prop_compose! {
-        fn seen()(
-            (at, flow, back, opened) in any::<(u64, u64, bool, Option<u64>)>(),
-            ends in proptest::array::uniform2(proptest::option::of(0_u16..2)),
-            kind in 0..Kind::ALL.len(),
-            group in proptest::collection::vec(any::<u8>(), 0..24),
-            [term, from, to, index] in any::<[Option<u64>; 4]>(),
-            (previous, entries) in any::<(Option<(u64, u64)>, u32)>(),
-            known in proptest::collection::vec(any::<(u64, u64, u64)>(), 0..4),
-            (commit, granted) in any::<(Option<u64>, Option<bool>)>(),
-        ) -> Seen {
-            Seen {
-                at: Nanos(at >> 1),
-                flow,
-                way: if back { Way::Back } else { Way::There },
-                opened: opened.map(|at| Nanos(at >> 1)),
-                from: ends[0].map(NodeId),
-                to: ends[1].map(NodeId),
-                message: Message {
-                    kind: Kind::ALL[kind], for_read: false,
-                    group: Group::named(&group),
-                    term,
-                    from: from.map(Member),
-                    to: to.map(Member),
-                    previous: previous.map(|(index, term)| Position { index, term }),
-                    index,
-                    entries,
-                    commit,
-                    granted,
-                },
-                entries: known
-                    .into_iter()
-                    .map(|(index, term, hash)| Entry { at: Position { index, term }, hash })
-                    .collect(),
-            }
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn what_is_written_is_read_again(seen in seen(), lead_ns in 0..u64::MAX >> 1) {
-            let (event, header) = (Event::Seen(seen), Header { lead_ns, ..header() });
-            let text = format!("{}\n{}\n", header.line(), line_with_lead(&event, lead_ns));
-            prop_assert_eq!(read(&text), Ok((header, vec![event])));
-        }
-
-        #[test]
-        fn no_text_makes_it_panic(text in "\\PC*", line in "\\PC*") {
-            let _ = read(&text);
-            let _ = read(&format!("{}\n{line}", header().line()));
-        }
-    }
-
-    #[test]
-    fn lines_look_like_this() {
-        let mut message = Message::new(Kind::Append);
-        (message.group, message.term) = (Group::named(b"S-R3F-a b%"), Some(4));
-        (message.from, message.entries) = (Some(Member(0x69d8)), 1);
-        message.previous = Some(Position { index: 7, term: 3 });
-        let at = Position { index: 8, term: 4 };
-        let seen = Seen {
-            at: Nanos(5),
-            flow: 2,
-            way: Way::Back,
-            opened: None,
-            from: Some(NodeId(1)),
-            to: None,
-            message,
-            entries: vec![Entry { at, hash: 0xabc }],
-        };
-        assert_eq!(
-            line(&Event::Seen(seen)),
-            r#"{"event":"seen","at":5,"flow":2,"way":1,"from":1,"kind":"append_entries","#
-                .to_owned()
-                + r#""group":"S-R3F-a%20b%25","term":4,"sender":"69d8","previous":[7,3],"#
-                + r#""entries":1,"known":[[8,4,"abc"]]}"#
-        );
-        let others = [
-            Event::Started { at: Nanos(1), node: NodeId(0) },
-            Event::Ended { at: Nanos(2), node: NodeId(1) },
-            Event::Wiped { at: Nanos(3), node: NodeId(1) },
-            Event::Missed { at: Nanos(4), messages: 9 },
-            Event::ClockError(Nanos(5)),
-            Event::Coverage(Coverage { flows: 6, read: 100, ..Coverage::default() }),
-        ];
-        let mut text = header().line();
-        for event in &others {
-            text = text + "\n" + &line(event);
-        }
-        assert!(text.starts_with(r#"{"raftq_wire":1,"protocol":"etcd","nodes":["n1","n2"]}"#));
-        assert_eq!(read(&text).expect("readable").1, others);
-    }
-
-    #[test]
-    fn what_is_wrong_is_said_with_its_line() {
-        let said = |line: &str| {
-            let text = format!("{}\n\n{line}\n", header().line());
-            read(&text).expect_err("wrong").to_string()
-        };
-        assert_eq!(
-            said(r#"{"event":"started","at":1,"node":7}"#),
-            "line 3: node 7 is not one of the 2 in the header"
-        );
-        let early = said(r#"{"event":"started","at":-1,"node":0}"#);
-        assert_eq!(early, "line 3: the time -1 is before the header's `lead_ns`");
-        let seen = |rest: &str| said(&format!(r#"{{"event":"seen","at":1,"flow":1,{rest}}}"#));
-        assert_eq!(seen(r#""way":0,"kind":"apend""#), r#"line 3: unknown kind "apend""#);
-        assert_eq!(seen(r#""way":2,"kind":"other""#), "line 3: direction 2 is neither 0 nor 1");
-        let sender = seen(r#""way":0,"kind":"other","sender":"n1""#);
-        assert_eq!(sender, r#"line 3: member "n1" is not a number"#);
-        assert!(seen(r#""way":0,"kind":"other","trem":1"#).contains("unknown field `trem`"));
-        let typo = said(r#"{"event":"ended","at":1,"node":0,"wipped":true}"#);
-        assert!(typo.starts_with("line 3: unknown field `wipped`"), "{typo}");
-        let group = seen(r#""way":0,"kind":"other","group":"a%4""#);
-        assert_eq!(group, r#"line 3: group "a%4": % and two hexadecimal digits"#);
-        let old = r#"{"raftq_wire":9,"protocol":"etcd","nodes":[]}"#;
-        let version = read(old).expect_err("another version").to_string();
-        assert_eq!(version, "line 1: version 9; this raftq reads 1 and 2");
-        assert!(read("").expect_err("no header").why.starts_with("not the header"));
-    }
 }

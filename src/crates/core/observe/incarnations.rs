@@ -66,7 +66,7 @@ impl Incarnations {
         let borders = self.nodes.entry(node).or_default();
         match borders.list.last_mut() {
             // The end is the border already: there was no process between the two events.
-            Some(last) if !last.is_started => last.is_started = true,
+            Some(last) if last.awaits_start(at) => last.is_started = true,
             _ => borders.push(Border { at, is_started: true, is_wiped: false }),
         }
     }
@@ -85,7 +85,7 @@ impl Incarnations {
         self.any_wiped = true;
         let borders = self.nodes.entry(node).or_default();
         match borders.list.last_mut() {
-            Some(last) if !last.is_started => last.is_wiped = true,
+            Some(last) if last.awaits_start(at) => last.is_wiped = true,
             last => {
                 // Reported after the start, against the rule: the last process had no data either.
                 if let Some(last) = last {
@@ -170,6 +170,14 @@ impl Incarnations {
     }
 }
 
+impl Border {
+    /// Whether no process can have started between it and this time. A wipe may be all that is
+    /// reported of a start.
+    fn awaits_start(&self, at: Nanos) -> bool {
+        !(self.is_started || (self.is_wiped && self.at < at))
+    }
+}
+
 impl Borders {
     /// Whether the limit had been exceeded at this time.
     fn is_full_at(&self, at: Nanos) -> bool {
@@ -204,6 +212,7 @@ mod tests {
             to: None,
             message: Message::new(Kind::Heartbeat),
             entries: Vec::new(),
+            is_withheld: false,
         }
     }
 
@@ -274,6 +283,20 @@ mod tests {
         assert!(lives.wiped(Nanos(30), NodeId(2)), "nobody is left");
         assert_eq!(lives.place(&seen(25, Some(21))).life, None);
         assert_eq!(lives.place(&seen(35, Some(31))).life, Some(1));
+    }
+
+    #[test]
+    fn a_start_that_is_reported_only_as_a_wipe_is_distinct_from_the_next() {
+        let mut lives = Incarnations::default();
+        lives.receive(Some(NodeId(2)));
+        lives.wiped(Nanos(10), NODE);
+        lives.started(Nanos(20), NODE);
+        lives.ended(Nanos(28), NODE);
+        lives.wiped(Nanos(28), NODE);
+        lives.wiped(Nanos(40), NODE);
+        let places = [15, 25, 35, 45].map(|at| lives.place(&seen(at, Some(at))));
+        let wanted = [(1, 1), (1, 2), (2, 3), (3, 4)];
+        assert_eq!(places.map(|it| it.life.zip(it.incarnation)), wanted.map(Some));
     }
 
     #[test]

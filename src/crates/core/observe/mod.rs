@@ -10,19 +10,22 @@
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
-//! alarm.rs    the invariants, and violations with their evidence; alarm_text.rs has their text
+//! conformance/  whether each message is justified by what its sender has received
+//! alarm.rs    violations with their evidence; alarm_text.rs has their text
 //! results.rs  the results
 //! leaders.rs  the current leader, for the verdict loop
 //! file.rs     all events as text, to be judged again
 //! ```
 //!
-//! A false alarm is the worst possible error here. So nothing is concluded from what was *not*
-//! events, and order is trusted only within one direction of one connection, and between the
-//! processes of a node if `incarnations.rs` is certain. Messages may be missing anywhere.
+//! A false alarm is the worst possible error here. So only `conformance/` concludes anything from
+//! what was *not* seen. Elsewhere messages may be missing anywhere, and order is trusted only
+//! within one direction of one connection, and between the processes of a node if `incarnations.rs`
+//! is certain.
 
 mod alarm;
 mod alarm_text;
 mod ballots;
+mod conformance;
 mod deposed;
 mod doubts;
 mod events;
@@ -53,6 +56,7 @@ use crate::time::Nanos;
 use crate::wire::{Balance, Group, Kind, Quirks};
 use alarm::{Alarms, Context};
 use alarm_text::Names;
+use conformance::Conformance;
 use group::GroupState;
 use incarnations::Incarnations;
 use logs::{Logs, Sender};
@@ -88,6 +92,7 @@ pub struct Observer {
     quirks: Quirks,
     members: Members,
     doubts: Doubts,
+    conformance: Conformance,
     /// How often all nodes have lost their data.
     wipes: u64,
 }
@@ -144,7 +149,15 @@ impl Observer {
         {
             self.members.end(node, !matches!(event, Event::Wiped { .. }));
         }
+        let Self { names, lives, alarms: all, .. } = self;
+        self.conformance
+            .event(event, &mut Context { names, lives, alarms: all, quirks: self.quirks });
+        self.doubts.sort_new(&mut self.alarms.list, alarms);
         match *event {
+            Event::Delivered { .. }
+            | Event::ReadAll { .. }
+            | Event::Members { .. }
+            | Event::Damaged { .. } => {}
             Event::Fit(ref fit) => {
                 self.doubts.see(fit);
                 self.doubts.sort(&mut self.alarms.list, 0);
@@ -152,10 +165,9 @@ impl Observer {
             Event::Seen(ref seen) => {
                 let named = self.members.complete(seen, self.quirks);
                 self.message(named.as_ref().unwrap_or(seen));
+                self.justify(seen);
                 self.replaced.excuse(&mut self.alarms, alarms, &self.lives);
-                if self.alarms.list.len() > alarms {
-                    self.doubts.sort(&mut self.alarms.list, alarms);
-                }
+                self.doubts.sort_new(&mut self.alarms.list, alarms);
             }
             Event::Replaced { at, node } => self.moment(at, What::Ended(node)),
             Event::Started { at, node } => {
@@ -169,6 +181,7 @@ impl Observer {
             Event::Wiped { at, node } => {
                 if self.lives.wiped(at, node) {
                     self.forget();
+                    self.conformance.begin_again(at);
                 }
                 self.moment(at, What::Wiped(node));
             }
@@ -253,8 +266,11 @@ impl Observer {
     }
 
     fn state(&self, invariant: Invariant) -> InvariantState {
-        if self.quirks.unchecked.has(invariant.word()) {
+        if self.quirks.unchecked.covers(invariant) {
             return InvariantState::NotMade("the description leaves it out, or its fields");
+        }
+        if let Some(why) = self.conformance.obstacle(invariant, self.quirks) {
+            return InvariantState::NotMade(why);
         }
         let open = self.alarms.open[invariant as usize].or_else(|| match invariant {
             Invariant::LeaderCompleteness => {
@@ -351,6 +367,18 @@ impl Observer {
         for what in moments.into_iter().flatten() {
             self.moment(seen.at, what);
         }
+    }
+
+    fn justify(&mut self, seen: &Seen) {
+        let Self { names, lives, alarms, quirks, index, groups, conformance, .. } = self;
+        let group = index.get(&seen.message.group).map(|id| &groups[*id as usize].0);
+        let has_old_votes =
+            quirks.vote_may_have_old_term() || group.is_some_and(|it| it.ballots.has_old_terms);
+        conformance.see(
+            seen,
+            has_old_votes,
+            &mut Context { names, lives, alarms, quirks: *quirks },
+        );
     }
 
     fn group(&mut self, group: Group) -> Option<u32> {

@@ -1,6 +1,6 @@
 //! One connection: the layers of its two directions, and which of their bytes are accounted for.
 
-use super::balance::{self, Balance, Unread};
+use super::balance::{self, Unread};
 use super::coverage::Coverage;
 use super::decoder::{Decoder, Shared, Way};
 use super::framing::{Framing, Reading};
@@ -224,7 +224,12 @@ impl Flow {
 
     /// Adds the bytes that are not accounted for. `reset` is when raftq has reset all connections.
     /// With `only_raft`, the nodes are not known to have other connections at this port.
-    pub(super) fn account(&self, reset: Option<Nanos>, only_raft: bool, balance: &mut Balance) {
+    pub(super) fn account(
+        &self,
+        reset: Option<Nanos>,
+        only_raft: bool,
+        add: &mut dyn FnMut(Unread),
+    ) {
         let is_other = self.is_other();
         let has_survived = self.directions.iter().all(|it| it.after_end.0) && !self.is_closed();
         // Reading begins before the probes for TLS are in place, and those before the reset.
@@ -235,7 +240,7 @@ impl Flow {
         if is_unlisted && of_raft >= UNLISTED_MIN {
             let (first, last) = (self.opened.unwrap_or(self.seen), self.seen);
             let (cause, bytes) = (balance::UNLISTED.into(), self.coverage.read);
-            balance.add(Unread { link: None, cause, bytes, first, last });
+            add(Unread { link: None, cause, bytes, first, last });
         }
         let both = self.directions.iter().zip([Way::There, Way::Back]);
         for (direction, way) in both.filter(|it| !it.0.is_excluded) {
@@ -248,16 +253,16 @@ impl Flow {
                 None if self.decoder.stuck(way) > 0 => balance::PROGRAM_WAITS,
                 None => balance::MISSING,
             };
-            let mut add = |cause: &'static str, bytes, (first, last)| {
+            let mut count = |cause: &'static str, bytes, (first, last)| {
                 if bytes > 0 {
-                    balance.add(Unread { link, cause: cause.into(), bytes, first, last });
+                    add(Unread { link, cause: cause.into(), bytes, first, last });
                 }
             };
             if reset.is_none_or(|at| direction.span.1.saturating_sub(at) > DRAINING) {
-                add(cause, direction.unread, direction.span);
+                count(cause, direction.unread, direction.span);
             }
             if has_survived {
-                add(balance::AFTER_RESET, direction.after_end.1, (self.seen, self.seen));
+                count(balance::AFTER_RESET, direction.after_end.1, (self.seen, self.seen));
             }
         }
     }

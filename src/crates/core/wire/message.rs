@@ -260,6 +260,22 @@ pub struct Entry {
     pub hash: u64,
 }
 
+/// The indexes of the last two entries of an append that change the members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberChanges([u64; 2]);
+
+impl MemberChanges {
+    /// Adds the index of the next such entry.
+    pub const fn push(&mut self, index: u64) {
+        self.0 = [self.0[1], index];
+    }
+
+    /// The indexes, in order.
+    pub fn indexes(self) -> impl Iterator<Item = u64> {
+        self.0.into_iter().filter(|index| *index > 0)
+    }
+}
+
 /// One message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
@@ -293,6 +309,8 @@ pub struct Message {
     /// Whether it asks for a read index, returns one, or is a heartbeat or answer that confirms
     /// one.
     pub for_read: bool,
+    /// Its entries that change the members, if the protocol shows them.
+    pub member_changes: MemberChanges,
 }
 
 impl Message {
@@ -311,6 +329,7 @@ impl Message {
             commit: None,
             granted: None,
             for_read: false,
+            member_changes: MemberChanges([0; 2]),
         }
     }
 }

@@ -82,6 +82,9 @@ pub struct Quirks {
     /// A program decodes its messages, after their packets have passed.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_program: bool,
+    /// Its messages show which entries change the members.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub shows_member_changes: bool,
     /// The invariants that are not checked.
     #[serde(skip_serializing_if = "is_zero")]
     pub unchecked: Invariants,
@@ -111,6 +114,7 @@ impl Quirks {
         hashes_show_order: false,
         has_datagrams: false,
         has_program: false,
+        shows_member_changes: false,
         unchecked: Invariants::NONE,
     };
 
@@ -119,6 +123,33 @@ impl Quirks {
     #[must_use]
     pub const fn vote_may_have_old_term(self) -> bool {
         self.append_response_has_entry_term
+    }
+
+    /// Whether followers get missing entries by messages that are not appends, as in NATS.
+    #[must_use]
+    pub const fn hides_catch_up(self) -> bool {
+        self.append_response_has_entry_term
+    }
+
+    /// Whether each request gets one response on its connection, in order. That is so in
+    /// hashicorp/raft, which records identify by its `timeout_now`.
+    #[must_use]
+    pub const fn responds_in_order(self) -> bool {
+        self.timeout_now_has_no_term && !self.is_described
+    }
+
+    /// Whether the index in the response to an append is the end of its sender's log, before or
+    /// after that append. Otherwise an accepted append has the last index that matches.
+    #[must_use]
+    pub const fn index_is_last(self) -> bool {
+        self.has_last_index || self.responds_in_order()
+    }
+
+    /// Whether an append is refused only if it does not match, and with its own previous index.
+    /// That is so in the libraries of etcd and tikv.
+    #[must_use]
+    pub const fn refusal_names_previous(self) -> bool {
+        !self.is_described && !self.responds_in_order() && !self.hides_catch_up()
     }
 }
 

@@ -266,13 +266,30 @@ impl Reader {
     pub fn balance(&self) -> Balance {
         let mut balance = self.balance.clone();
         for flow in &self.flows {
-            flow.account(self.reset, self.has_only_raft(flow), &mut balance);
+            flow.account(self.reset, self.has_only_raft(flow), &mut |it| balance.add(it));
         }
         for Unread { first, last, .. } in &mut balance.unread {
             (*first, *last) = (first.saturating_sub(self.start), last.saturating_sub(self.start));
         }
         balance.unread.sort_by_key(|it| it.first);
         balance
+    }
+
+    /// When the last byte was seen that is not accounted for so far, and how many messages did not
+    /// fit their description.
+    #[must_use]
+    pub fn last_gap(&self) -> (Nanos, u64) {
+        let mut last = self.balance.unread.iter().map(|it| it.last).max().unwrap_or_default();
+        for flow in &self.flows {
+            flow.account(self.reset, self.has_only_raft(flow), &mut |it| last = last.max(it.last));
+        }
+        (last, self.known.misread)
+    }
+
+    /// The connection and the direction of the last segment.
+    #[must_use]
+    pub fn last_direction(&self) -> Option<(u64, Way)> {
+        self.last.map(|(index, way)| (self.flows[index].id, way))
     }
 
     /// The sender and the receiver of each direction that has been unreadable for long. Of its
@@ -371,7 +388,7 @@ impl Reader {
 
     /// Keeps the numbers of a connection that is forgotten.
     fn retire(&mut self, flow: &Flow, now: Nanos) {
-        flow.account(self.reset, self.has_only_raft(flow), &mut self.balance);
+        flow.account(self.reset, self.has_only_raft(flow), &mut |it| self.balance.add(it));
         self.coverage.add_connection(&Coverage { lost_now: 0, ..flow.coverage(now) });
     }
 

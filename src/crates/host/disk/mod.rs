@@ -154,6 +154,14 @@ impl Disk {
         Ok(())
     }
 
+    /// Saves all that the node has written so far.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        match (&self.layer, &self.root) {
+            (Some(layer), _) => layer.cache.sync_all(false),
+            (None, root) => root.iter().try_for_each(|root| Ok(syncfs(root)?)),
+        }
+    }
+
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
     pub(crate) fn lose_power(&mut self, torn: Option<u64>) -> Result<Option<String>> {
         let (root, failed) = (self.root()?, || "cutting the power".to_owned());

@@ -15,19 +15,26 @@
 //! end n2   start n2   wipe n2  what happens to a node
 //! replace n2                   a restart that raftq did not make
 //! miss 3                       messages that the observer did not receive
+//! members   members change     raftq has left the members as they are, or changes them
+//! read   read 4                all messages were read, or all after second 4
+//! n1>n2 arrives                what was withheld, which `!` marks, is delivered
 //! ```
 //!
 //! `@k` at the end of a message names another connection of the pair, and `~` one whose beginning
 //! was not seen. A connection is opened by its first message, and again after `start`.
 
 mod bounds;
+mod conformance;
 mod deposed;
 mod leaders;
 mod logs;
 mod parts;
+mod record;
 mod replaced;
 mod scripts;
 mod sim;
+mod sim_network;
+mod sim_receive;
 mod simulated;
 
 use super::{Event, Invariant, Observer, Seen, file};
@@ -115,6 +122,14 @@ impl Flows {
             if first == "miss" {
                 return Event::Missed { at, messages: number(words.next().expect("a number")) };
             }
+            match first {
+                "members" => return Event::Members { at, are_changing: words.next().is_some() },
+                "read" => {
+                    let since = Nanos::from_secs(words.next().map_or(0, number));
+                    return Event::ReadAll { since, at };
+                }
+                _ => {}
+            }
             let node = node(words.next().expect("a node"));
             let name = format!("n{}", node.0);
             if first != "end" {
@@ -124,28 +139,36 @@ impl Flows {
                 "end" => Event::Ended { at, node },
                 "start" => Event::Started { at, node },
                 "replace" => Event::Replaced { at, node },
+                "damage" => Event::Damaged { at, node },
                 "wipe" => Event::Wiped { at, node },
                 _ => panic!("{line}"),
             };
         };
         let words: Vec<&str> = words.collect();
         let (tags, words): (Vec<&str>, Vec<&str>) =
-            words.into_iter().partition(|word| word.starts_with('@') || *word == "~");
+            words.into_iter().partition(|word| word.starts_with(['@', '~', '!']));
         let pair = if from < to { format!("{from}{to}") } else { format!("{to}{from}") };
         let opened = (!tags.contains(&"~")).then_some(at);
+        let is_withheld = tags.contains(&"!");
+        let tags: Vec<&str> = tags.into_iter().filter(|tag| *tag != "!").collect();
         let next = self.next;
         let (flow, opened) = *self.known.entry(format!("{pair}{tags:?}")).or_insert((next, opened));
         self.next += u64::from(flow == next);
+        let way = if from < to { Way::There } else { Way::Back };
+        if words == ["arrives"] {
+            return Event::Delivered { at, flow, way };
+        }
         let (message, entries) = message(&words, member(from), member(to), group);
         Event::Seen(Seen {
             at,
             flow,
-            way: if from < to { Way::There } else { Way::Back },
+            way,
             opened,
             from: Some(node(from)),
             to: Some(node(to)),
             message,
             entries,
+            is_withheld,
         })
     }
 }
@@ -206,5 +229,8 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
         })
         .collect();
     message.entries = entries.len() as u32;
+    if let Some(index) = behind("changes") {
+        message.member_changes.push(number(index));
+    }
     (message, entries)
 }

@@ -1,7 +1,7 @@
 //! The parts of a simulated cluster, and a record of what it really did.
 
 use crate::time::Nanos;
-use crate::wire::{Entry, Message, Position};
+use crate::wire::{Entry, Invariant, Message, Position};
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// A bug that is simulated on purpose.
@@ -19,6 +19,16 @@ pub(super) enum Bug {
     AlterEntries,
     /// Sometimes a node is started without its data, which Raft does not allow.
     Wipe,
+    /// A follower accepts appends of earlier terms.
+    AcceptOldLeader,
+    /// A follower does not compare the term of the previous entry.
+    SkipMatch,
+    /// A follower removes the entries after those of each append.
+    AlwaysTruncate,
+    /// A leader does not go back after a refusal.
+    IgnoreRefusals,
+    /// A leader changes the members before its last change is committed.
+    OverlapChanges,
 }
 
 /// How messages look to the observer. Their meaning for the receivers stays the same.
@@ -35,6 +45,11 @@ pub(super) enum Look {
     LogTerm,
     /// Answers do not contain their sender.
     Nameless,
+    /// A response comes on the connection of its request, and has the end of its sender's log.
+    Calls,
+    /// The protocol comes from a description, which shows no changes of members. With `Calls`,
+    /// responses have no index.
+    Described,
 }
 
 /// What the cluster really did, to judge alarms by.
@@ -54,7 +69,12 @@ pub(super) struct Truth {
     pub(super) elected: HashMap<u64, Vec<Vec<Entry>>>,
     /// Terms whose leader raised its commit to an earlier term's entry.
     pub(super) counted_old: HashSet<u64>,
+    /// The rules that a node has broken.
+    pub(super) broken: HashSet<(usize, Invariant)>,
 }
+
+/// The bit in the hash of an entry that changes the members. The lowest bits are the members.
+pub(super) const MEMBERS: u64 = 1 << 60;
 
 /// Splitmix64: small, and the same on every platform.
 pub(super) struct Dice(pub(super) u64);
@@ -106,6 +126,13 @@ impl Node {
         self.log.last().map_or(Position { index: 0, term: 0 }, |entry| entry.at)
     }
 
+    /// The index of the last entry that changes the members, and these.
+    pub(super) fn members(&self) -> (u64, Vec<usize>) {
+        let change = self.log.iter().rfind(|entry| entry.hash & MEMBERS != 0);
+        let (index, bits) = change.map_or((0, u64::MAX), |entry| (entry.at.index, entry.hash));
+        (index, (0..self.next.len()).filter(|node| bits >> node & 1 == 1).collect())
+    }
+
     pub(super) fn at(&self, index: u64) -> Position {
         let entry = index.checked_sub(1).and_then(|i| self.log.get(i as usize));
         entry.map_or(Position { index, term: 0 }, |entry| entry.at)
@@ -120,6 +147,14 @@ pub(super) struct Packet {
     pub(super) state: Vec<Entry>,
     /// The message as the observer sees it.
     pub(super) shown: Message,
+    /// The connection on which it is answered or answers, with [`Look::Calls`].
+    pub(super) call: Option<u64>,
+}
+
+impl Packet {
+    pub(super) const fn of(message: Message, shown: Message) -> Self {
+        Self { message, entries: Vec::new(), state: Vec::new(), shown, call: None }
+    }
 }
 
 pub(super) struct Flow {
@@ -129,6 +164,8 @@ pub(super) struct Flow {
     pub(super) lane: u64,
     pub(super) is_open: bool,
     pub(super) queue: VecDeque<Packet>,
+    /// What was seen, and is held by raftq.
+    pub(super) held: Vec<Packet>,
     /// When the last event of the connection is reported.
     pub(super) delivered: u64,
 }

@@ -18,7 +18,7 @@ use crate::wire::protocol::{Protocol, Quirks};
 pub const PROTOCOL: Protocol = Protocol {
     name: "embedded",
     decoder: &|connection| Box::new(Embedded::new(connection)),
-    quirks: Quirks::NONE,
+    quirks: Quirks { shows_member_changes: true, ..Quirks::NONE },
     usual_ports: None,
     description: None,
 };

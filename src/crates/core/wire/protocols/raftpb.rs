@@ -10,7 +10,7 @@
 //! tikv omits zeros, etcd writes them: zero and absent mean the same.
 
 use super::protobuf::{Broken, Fields, Value, varint};
-use crate::wire::message::{Entry, Kind, Member, Message, Position};
+use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Limit of entries whose hash is returned for one message; further ones are only counted.
@@ -72,6 +72,7 @@ struct Raw {
     reject: bool,
     strange: bool,
     has_context: bool,
+    member_changes: MemberChanges,
 }
 
 /// Reads a whole message; its entries are put into `entries`, which is cleared first.
@@ -128,8 +129,11 @@ pub(crate) fn begins_entry(bytes: &[u8], length: u64) -> bool {
     size.checked_add((bytes.len() - rest.len()) as u64) == Some(length)
 }
 
-/// Reads an entry; also returns whether it has unknown fields.
-pub(crate) fn read_entry(bytes: &[u8]) -> Result<(Entry, bool), Broken> {
+/// Reads an entry, and notes if it changes the members. Also returns whether it has unknown fields.
+pub(crate) fn read_entry(
+    bytes: &[u8],
+    member_changes: &mut MemberChanges,
+) -> Result<(Entry, bool), Broken> {
     let (mut kind, mut term, mut index, mut strange) = (0, 0, 0, false);
     let (mut data, mut context): (&[u8], &[u8]) = (&[], &[]);
     for field in Fields::new(bytes) {
@@ -143,6 +147,9 @@ pub(crate) fn read_entry(bytes: &[u8]) -> Result<(Entry, bool), Broken> {
             (1..=6, _) => return Err(Broken::Wrong),
             _ => strange = true,
         }
+    }
+    if kind != 0 {
+        member_changes.push(index);
     }
     let mut hash = xxh3_64_with_seed(data, kind);
     if !context.is_empty() {
@@ -166,7 +173,7 @@ impl Raw {
             (5, Value::Varint(v)) => self.log_term = v,
             (6, Value::Varint(v)) => self.index = v,
             (7, Value::Bytes(v)) => {
-                let (entry, strange) = read_entry(v)?;
+                let (entry, strange) = read_entry(v, &mut self.member_changes)?;
                 self.entries = self.entries.saturating_add(1);
                 self.strange |= strange;
                 if entries.len() < ENTRIES_MAX {
@@ -210,6 +217,7 @@ impl Raw {
                 message.previous = Some(position);
                 message.commit = Some(self.commit);
                 message.entries = self.entries;
+                message.member_changes = self.member_changes;
             }
             Kind::Heartbeat => message.commit = Some(self.commit),
             Kind::VoteRequest | Kind::PreVoteRequest => {

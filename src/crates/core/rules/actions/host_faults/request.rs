@@ -44,6 +44,8 @@ pub enum Request {
     /// For a rule that has ended, it fails if a wait was left uncorrected since then: the monotonic
     /// clock stays wrong.
     End(String),
+    /// Write all that is on the disk through, as `sync` does.
+    Sync,
 }
 
 /// A remark on what was done, or why it was not.

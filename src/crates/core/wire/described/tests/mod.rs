@@ -87,6 +87,7 @@ fn observe(description: &str, messages: &[Sent]) -> Observer {
             mapper.read(&frame, &mut shared, &mut |&message, entries| {
                 let (from, to, entries) = (Some(NodeId(*from)), Some(NodeId(*to)), entries.into());
                 seen.push(Seen {
+                    is_withheld: false,
                     at: Nanos(flow),
                     flow,
                     way,

@@ -17,7 +17,7 @@
 
 use super::super::raftpb::{self, ENTRIES_MAX};
 use crate::wire::decoder::{Emit, KEPT_MAX, Step};
-use crate::wire::message::{Entry, Kind, Member, Message, Position};
+use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
 use raftq_common::number::to_usize;
 
 const LENGTH: usize = 8;
@@ -213,7 +213,7 @@ impl Frames {
         }
         let end = LENGTH + to_usize(length);
         let Some(frame) = bytes.get(LENGTH..end) else { return Step::Need(end) };
-        let Ok((entry, _)) = raftpb::read_entry(frame) else {
+        let Ok((entry, _)) = raftpb::read_entry(frame, &mut open.message.member_changes) else {
             return Step::Lost("an entry that is none");
         };
         if self.entries.len() < ENTRIES_MAX {
@@ -353,7 +353,7 @@ fn certain_append(bytes: &[u8], entries: &mut Vec<Entry>) -> Frame {
                         index.is_some() || raftpb::begins_entry(&bytes[at + LENGTH..], length),
                     );
                 };
-                match raftpb::read_entry(entry) {
+                match raftpb::read_entry(entry, &mut MemberChanges::default()) {
                     Ok((entry, false)) if entry.at.term > 0 && entry.at.index > 0 => {
                         if index.is_some_and(|index| entry.at.index != index + 1) {
                             return Frame::No;

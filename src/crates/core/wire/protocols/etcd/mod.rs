@@ -32,7 +32,7 @@ use std::collections::VecDeque;
 pub const PROTOCOL: Protocol = Protocol {
     name: "etcd",
     decoder: &|connection| Box::new(Etcd::new(connection)),
-    quirks: Quirks::NONE,
+    quirks: Quirks { shows_member_changes: true, ..Quirks::NONE },
     usual_ports: Some(UsualPorts { clients: 2379, peers: 2380 }),
     description: None,
 };

@@ -2,7 +2,7 @@
 
 use crate::packet::Endpoint;
 use crate::wire::decoder::KEPT_MAX;
-use crate::wire::message::{Entry, Member, Position};
+use crate::wire::message::{Entry, Member, MemberChanges, Position};
 use crate::wire::protocols::msgpack::{Stop, Values};
 use std::net::SocketAddr;
 use xxhash_rust::xxh3::xxh3_64;
@@ -15,6 +15,9 @@ const ENTRIES_MAX: u64 = 1 << 16;
 const LISTED_MAX: usize = 1_024;
 /// Limit of an entry's data that is hashed.
 const DATA_MAX: u64 = (KEPT_MAX / 2) as u64;
+
+/// The types of entries that change the members: two of old versions, and a configuration.
+const MEMBER_CHANGES: [u64; 3] = [2, 3, 5];
 
 /// How far a map was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +105,7 @@ pub(super) struct Body {
     pub(super) fields: Fields,
     /// Its entries.
     pub(super) listed: Vec<Entry>,
+    pub(super) member_changes: MemberChanges,
 }
 
 impl Body {
@@ -113,6 +117,7 @@ impl Body {
             entry: None,
             fields: Fields::default(),
             listed: place,
+            member_changes: MemberChanges::default(),
         })
     }
 
@@ -177,6 +182,11 @@ impl Body {
             && self.listed.len() < LISTED_MAX
         {
             self.listed.push(entry);
+        }
+        if let Some((index, _)) =
+            parts.index.zip(parts.kind.filter(|it| MEMBER_CHANGES.contains(it)))
+        {
+            self.member_changes.push(index);
         }
         self.entry = None;
         Ok(())

@@ -35,6 +35,7 @@ pub const PROTOCOL: Protocol = Protocol {
     quirks: Quirks {
         response_may_have_term_0: true,
         timeout_now_has_no_term: true,
+        shows_member_changes: true,
         ..Quirks::NONE
     },
     usual_ports: None,
@@ -211,6 +212,7 @@ impl Hashicorp {
                 self.dialler = Some(way);
                 let mut message = request(head, fields);
                 message.to = Some(self.ends[way.other().index()]);
+                message.member_changes = open.body.member_changes;
                 self.asked = Some(LastRequest { kind: message.kind, from: message.from });
                 message
             }

@@ -1,0 +1,216 @@
+//! Checks each message against figure 2 of the Raft paper, given what its sender has received and
+//! promised.
+//!
+//! ```text
+//! model.rs      what is known of each node and each term, as bounds
+//! calls.rs      which requests a response can answer
+//! voters.rs     who is known to have a vote
+//! verdicts.rs   accusations wait here until no message can be missing before them
+//! elections.rs  the rules for candidates and voters
+//! leaders.rs    those for leaders
+//! followers.rs  those for followers, and for what a log has to keep
+//! ```
+//!
+//! These rules conclude from what was *not* sent. So the model begins again wherever a message may
+//! be missing or out of order, and judges only what began after that.
+
+mod calls;
+mod elections;
+mod followers;
+mod leaders;
+mod model;
+mod verdicts;
+mod voters;
+
+use super::alarm::Context;
+use super::{Event, Invariant, Seen, adopted_term};
+use crate::packet::NodeId;
+use crate::time::Nanos;
+use crate::wire::{Group, Kind, Quirks, Way};
+use calls::Calls;
+use model::{Cluster, Credit, NODES_MAX};
+use rustc_hash::{FxHashMap, FxHashSet};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use verdicts::Verdicts;
+
+/// Limit of the messages that wait for their delivery. The oldest then counts as delivered.
+const WITHHELD_MAX: usize = 4_096;
+
+/// Limit of the groups that are judged.
+const GROUPS_MAX: usize = 64;
+
+/// How long after a gap the terms that are seen may have begun before its end.
+const SETTLING: Nanos = Nanos::from_secs(1);
+
+/// A message between two known nodes.
+#[derive(Clone, Debug)]
+struct Sent {
+    /// Without its entries.
+    seen: Arc<Seen>,
+    from: NodeId,
+    to: NodeId,
+    /// The term that its sender has adopted.
+    term: Option<u64>,
+}
+
+/// What the rules need besides the cluster.
+struct Judge<'j, 'c> {
+    context: &'j mut Context<'c>,
+    verdicts: &'j mut Verdicts,
+    /// Whether a granted vote may have the term that the voter had before.
+    has_old_votes: bool,
+    /// Whether the members change only where the messages show it.
+    knows_members: bool,
+    /// Nodes whose data a fault has changed.
+    damaged: &'j FxHashSet<NodeId>,
+}
+
+/// The model of all groups.
+#[derive(Debug, Default)]
+pub(super) struct Conformance {
+    clusters: FxHashMap<Group, Cluster>,
+    calls: Calls,
+    verdicts: Verdicts,
+    /// Messages that raftq has held or dropped, with what they will do for their receiver.
+    withheld: VecDeque<(Sent, Credit)>,
+    /// The end of the last gap, and the time of the first message since then.
+    began: Nanos,
+    first: Option<Nanos>,
+    /// Whether reading began before the nodes did, and has had no gap.
+    is_from_start: bool,
+    has_message: bool,
+    /// Whether raftq is known to be changing the members, or known not to.
+    is_changing: Option<bool>,
+    damaged: FxHashSet<NodeId>,
+    is_on_several_hosts: bool,
+}
+
+impl Conformance {
+    /// Receives an event that is no message.
+    pub(super) fn event(&mut self, event: &Event, context: &mut Context<'_>) {
+        match *event {
+            Event::Delivered { flow, way, .. } => self.deliver(flow, way),
+            Event::ReadAll { since, at } => {
+                if since > Nanos::ZERO && since >= self.began {
+                    self.begin_again(at);
+                }
+                self.verdicts.confirm(at, context);
+            }
+            Event::Coverage(coverage) => {
+                let is_whole = coverage.lost + coverage.unread + coverage.misread == 0;
+                self.verdicts.finish(is_whole, context);
+            }
+            // A node that raftq did not restart may have any data.
+            Event::Missed { at, .. } | Event::Replaced { at, .. } => self.begin_again(at),
+            Event::Members { are_changing, .. } => {
+                self.is_from_start |= !self.has_message;
+                self.is_changing = Some(are_changing);
+                if are_changing {
+                    self.clusters.values_mut().for_each(Cluster::forget_voters);
+                }
+            }
+            Event::Damaged { node, .. } => drop(self.damaged.insert(node)),
+            Event::ClockError(_) => self.is_on_several_hosts = true,
+            _ => {}
+        }
+    }
+
+    /// Forgets all messages so far, and the accusations that are not confirmed.
+    pub(super) fn begin_again(&mut self, at: Nanos) {
+        self.clusters.clear();
+        self.calls.begin_again(at);
+        self.verdicts.withdraw();
+        self.withheld.clear();
+        self.is_from_start &= !self.has_message;
+        (self.began, self.first) = (at, None);
+    }
+
+    /// Why an invariant cannot be checked on these messages.
+    pub(super) fn obstacle(&self, invariant: Invariant, quirks: Quirks) -> Option<&'static str> {
+        match () {
+            () if !invariant.needs_all_messages() => None,
+            () if self.is_on_several_hosts => Some("the order between hosts is unknown"),
+            () if quirks.has_program => Some("a decoder program keeps no order"),
+            () if quirks.hides_catch_up() && invariant != Invariant::MajorityElects => {
+                Some("followers catch up by other messages")
+            }
+            () => self.verdicts.obstacle(invariant),
+        }
+    }
+
+    /// Receives a message.
+    pub(super) fn see(&mut self, seen: &Seen, has_old_votes: bool, context: &mut Context<'_>) {
+        let (message, quirks) = (&seen.message, context.quirks);
+        if self.is_on_several_hosts || quirks.has_program {
+            return;
+        }
+        let is_node = |node: &NodeId| usize::from(node.0) < NODES_MAX;
+        let ends = seen.from.filter(is_node).zip(seen.to.filter(is_node));
+        if message.kind == Kind::Other {
+            // A description may call anything so, also a snapshot.
+            if let Some((from, to)) = ends.filter(|_| quirks.is_described) {
+                self.clusters.values_mut().for_each(|it| it.sent_unknown(from, to));
+            }
+            return;
+        }
+        let is_of_election = matches!(message.kind, Kind::VoteRequest | Kind::VoteResponse);
+        if quirks.hides_catch_up() && !is_of_election && !message.kind.is_leaders() {
+            return;
+        }
+        self.has_message = true;
+        let Some((from, to)) = ends.filter(|_| message.group != Group::UNKNOWN) else {
+            return self.begin_again(seen.at);
+        };
+        if self.clusters.len() == GROUPS_MAX && !self.clusters.contains_key(&message.group) {
+            return;
+        }
+        let first = *self.first.get_or_insert(seen.at);
+        let cluster = self.clusters.entry(message.group).or_default();
+        let term = adopted_term(message);
+        if !self.is_from_start && seen.at.saturating_sub(first) < SETTLING {
+            cluster.unwatched = cluster.unwatched.max(term.unwrap_or(0));
+        }
+        let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, term };
+        self.verdicts.note(message, quirks);
+        let judge = &mut Judge {
+            context,
+            verdicts: &mut self.verdicts,
+            has_old_votes,
+            knows_members: self.is_changing.map_or(quirks.shows_member_changes, |it| !it),
+            damaged: &self.damaged,
+        };
+        let credit = match message.kind {
+            Kind::VoteRequest | Kind::PreVoteRequest => elections::request(cluster, &sent, judge),
+            Kind::VoteResponse => elections::response(cluster, &sent, judge),
+            kind if kind.is_leaders() => {
+                let end = calls::end_of(seen, quirks);
+                self.calls.ask(&sent, end, quirks);
+                leaders::request(cluster, &sent, (end, &seen.entries), judge)
+            }
+            Kind::PreVoteResponse => Credit::None,
+            _ => followers::response(cluster, &sent, &self.calls.answer(&sent, quirks), judge),
+        };
+        cluster.adopt(&sent);
+        if !seen.is_withheld {
+            return cluster.deliver(&sent, credit);
+        }
+        self.withheld.push_back((sent, credit));
+        if self.withheld.len() > WITHHELD_MAX
+            && let Some((oldest, credit)) = self.withheld.pop_front()
+            && let Some(cluster) = self.clusters.get_mut(&oldest.seen.message.group)
+        {
+            cluster.deliver(&oldest, credit);
+        }
+    }
+
+    fn deliver(&mut self, flow: u64, way: Way) {
+        self.withheld.retain(|(sent, credit)| {
+            let is_delivered = (sent.seen.flow, sent.seen.way) == (flow, way);
+            if is_delivered && let Some(it) = self.clusters.get_mut(&sent.seen.message.group) {
+                it.deliver(sent, *credit);
+            }
+            !is_delivered
+        });
+    }
+}

@@ -1,0 +1,314 @@
+//! What is known of each node and each term of one group.
+//!
+//! Everything is a bound. What a node has promised is a lower one, and counts when the message is
+//! sent. What a node may know is an upper one, and counts when the message is delivered.
+
+use super::Sent;
+use super::voters::{Nodes, Voters};
+use crate::observe::Seen;
+use crate::packet::NodeId;
+use crate::time::Nanos;
+use crate::wire::{Kind, Position};
+use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Limit of the nodes that are followed.
+pub(super) const NODES_MAX: usize = Nodes::MAX;
+
+/// Limit of the terms that are remembered.
+const TERMS_MAX: usize = 256;
+
+/// The end of an empty log.
+pub(super) const EMPTY: Position = Position { index: 0, term: 0 };
+
+/// One group.
+#[derive(Debug, Default)]
+pub(super) struct Cluster {
+    pub(super) nodes: FxHashMap<NodeId, Node>,
+    pub(super) terms: BTreeMap<u64, Term>,
+    /// Messages of the terms up to this one may be missing.
+    pub(super) unwatched: u64,
+    pub(super) voters: Voters,
+    /// Whether the indexes in responses have turned out to be no match indexes.
+    pub(super) has_other_indexes: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    /// The highest term that it has adopted, and the first message in it.
+    pub(super) term: Option<(u64, Arc<Seen>)>,
+    /// What it has acknowledged last. That survives a restart.
+    pub(super) stored: Option<Promise>,
+    /// What it has shown of its log as a candidate or a leader. That need not be stored.
+    pub(super) shown: Option<Promise>,
+}
+
+/// A node had an entry, and all before it.
+#[derive(Clone, Debug)]
+pub(super) struct Promise {
+    /// Its term is 0 if that is unknown.
+    pub(super) entry: Position,
+    /// The term in which the node was.
+    pub(super) term: u64,
+    pub(super) seen: Arc<Seen>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Term {
+    pub(super) candidates: FxHashMap<NodeId, Candidate>,
+    pub(super) leader: Option<Leader>,
+}
+
+#[derive(Debug)]
+pub(super) struct Candidate {
+    /// Its first request, which has the end of its log.
+    pub(super) request: Arc<Seen>,
+    /// Itself and those that it has asked. `None` while the members change.
+    pub(super) asked: Option<Nodes>,
+    /// The votes that were delivered to it, and its own.
+    pub(super) votes: Nodes,
+    pub(super) was_refused: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Leader {
+    pub(super) node: NodeId,
+    /// The end of its log at its election.
+    pub(super) elected_with: Option<Position>,
+    /// The lowest index at which it has shown an entry of its own term.
+    pub(super) own_from: Option<u64>,
+    /// The highest index that it has sent, and the highest that it has declared committed.
+    pub(super) end: u64,
+    pub(super) commit: u64,
+    /// Nodes that certainly have a vote. `None` while the members change.
+    pub(super) voters: Option<Nodes>,
+    /// When it first committed with only half of them, and how far it had sent its log.
+    pub(super) half_since: Option<(Nanos, u64)>,
+    /// Its last entry that changes the members.
+    pub(super) change: Option<(u64, Arc<Seen>)>,
+    pub(super) followers: FxHashMap<NodeId, Progress>,
+}
+
+/// One follower of one leader.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The lowest entry behind which an append was delivered to it, and that append.
+    pub(super) base: Option<(Position, Arc<Seen>)>,
+    /// The highest index that was delivered to it.
+    pub(super) end: u64,
+    /// Whether it may have got entries in a snapshot, or in another message that does not list
+    /// them.
+    pub(super) has_unlisted: bool,
+    /// Whether it has acknowledged anything.
+    pub(super) has_accepted: bool,
+    /// The highest index that the leader may take as acknowledged, and the response.
+    pub(super) acknowledged: Option<(u64, Arc<Seen>)>,
+    /// A request that was delivered after it had left the leader's term, and its message that shows
+    /// that.
+    pub(super) outdated: Option<[Arc<Seen>; 2]>,
+    /// A refusal that the leader has not yet responded to.
+    pub(super) refusal: Option<Arc<Seen>>,
+    /// An append, and how often the leader has responded to a refusal with it.
+    pub(super) repeated: Option<(Arc<Seen>, u32)>,
+    /// A snapshot that it has just accepted.
+    pub(super) snapshot: Option<Promise>,
+    /// The end of a snapshot, and how often it has accepted that and then refused what follows.
+    pub(super) snapshots_in_vain: (u64, u32),
+}
+
+/// What a message does for its receiver, once it is delivered.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Credit {
+    None,
+    /// A vote in this term, or in any.
+    Vote(Option<u64>),
+    /// A request of the leader of a term, which reaches up to this index.
+    Request {
+        term: u64,
+        end: Option<u64>,
+    },
+    /// An acknowledgement to the leader of a term, up to this index at most.
+    Copy {
+        term: u64,
+        index: u64,
+    },
+    /// A refusal to the leader of this term.
+    Refusal(u64),
+}
+
+impl Progress {
+    pub(super) fn copy(&self) -> u64 {
+        self.acknowledged.as_ref().map_or(0, |(index, _)| *index)
+    }
+}
+
+impl Cluster {
+    pub(super) fn leader(&self, term: u64) -> Option<&Leader> {
+        self.terms.get(&term)?.leader.as_ref()
+    }
+
+    pub(super) fn leader_mut(&mut self, term: u64) -> Option<&mut Leader> {
+        self.terms.get_mut(&term)?.leader.as_mut()
+    }
+
+    /// All leaders with their terms, the latest last.
+    pub(super) fn leaders(&self) -> impl DoubleEndedIterator<Item = (u64, &Leader)> {
+        self.terms.iter().filter_map(|(number, term)| Some((*number, term.leader.as_ref()?)))
+    }
+
+    /// The last term in which a node has led.
+    pub(super) fn last_led(&self, node: NodeId) -> Option<u64> {
+        self.leaders().rev().find(|(_, leader)| leader.node == node).map(|(term, _)| term)
+    }
+
+    pub(super) fn progress(&mut self, term: u64, node: NodeId) -> Option<&mut Progress> {
+        Some(self.leader_mut(term)?.followers.entry(node).or_default())
+    }
+
+    /// A term. The oldest one makes room for a new one.
+    pub(super) fn term(&mut self, number: u64) -> &mut Term {
+        if self.terms.len() >= TERMS_MAX
+            && !self.terms.contains_key(&number)
+            && let Some((oldest, _)) = self.terms.pop_first()
+        {
+            self.unwatched = self.unwatched.max(oldest);
+        }
+        self.terms.entry(number).or_default()
+    }
+
+    /// A leader sends an entry that changes the members.
+    pub(super) fn change_members(&mut self, entry: Position) {
+        if self.voters.change(entry) {
+            self.forget_voters();
+        }
+    }
+
+    /// The members may be others from now on.
+    pub(super) fn forget_voters(&mut self) {
+        self.voters.known = Nodes::default();
+        for term in self.terms.values_mut() {
+            term.candidates.values_mut().for_each(|candidate| candidate.asked = None);
+            term.leader.iter_mut().for_each(|leader| leader.voters = None);
+        }
+    }
+
+    /// Notes the term of a message's sender.
+    pub(super) fn adopt(&mut self, sent: &Sent) {
+        let known = &mut self.nodes.entry(sent.from).or_default().term;
+        if let Some(term) = sent.term.filter(|term| known.as_ref().is_none_or(|it| it.0 < *term)) {
+            *known = Some((term, Arc::clone(&sent.seen)));
+        }
+    }
+
+    /// The entry at an index in the log of a term's leader. Its term is 0 if that is unknown.
+    pub(super) fn entry(&self, leader_term: u64, index: u64) -> Position {
+        let mut term = leader_term;
+        while let Some(leader) = self.leader(term) {
+            match leader.elected_with {
+                _ if leader.own_from.is_some_and(|from| index >= from) => {
+                    return Position { index, term };
+                }
+                Some(last) if index > last.index => return Position { index, term },
+                Some(last) if index == last.index => return last,
+                Some(last) if last.term < term => term = last.term,
+                _ => break,
+            }
+        }
+        Position { index, term: 0 }
+    }
+
+    /// The last entry that two logs have in common, by their last entries.
+    fn common(&self, mut one: Position, mut other: Position) -> Option<Position> {
+        while one.term != other.term {
+            let later = if one.term > other.term { &mut one } else { &mut other };
+            *later = self.leader(later.term)?.elected_with.filter(|it| it.term < later.term)?;
+        }
+        (one.term > 0).then_some(Position { index: one.index.min(other.index), term: one.term })
+    }
+
+    /// Whether the log with this last entry may have one that no message has shown.
+    pub(super) fn may_have_unsent(&self, mut last: Option<Position>) -> bool {
+        while let Some(Position { index, term }) = last
+            && let Some(leader) = self.leader(term).filter(|leader| index <= leader.end)
+        {
+            last = leader.elected_with.filter(|before| before.term < term);
+            if last.is_some_and(|before| leader.commit > before.index) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// What is left of a promise. Each later leader that has reached the node may have removed the
+    /// entries that it does not have itself, but no committed ones unless a node has lost its data.
+    pub(super) fn kept(&self, node: NodeId, promise: &Promise, has_loss: bool) -> Position {
+        let commit = self.leader(promise.term).filter(|_| !has_loss).map_or(0, |it| it.commit);
+        let committed = Position { index: commit.min(promise.entry.index), term: 0 };
+        let has_reached = |leader: &Leader| {
+            leader.followers.get(&node).is_some_and(|it| it.base.is_some() || it.has_unlisted)
+        };
+        // The leader of a candidate's own term comes after its request.
+        let first =
+            promise.term.saturating_add((promise.seen.message.kind != Kind::VoteRequest).into());
+        let later = self.terms.range(first..).filter_map(|(_, term)| term.leader.as_ref());
+        let start = if promise.term >= self.unwatched { promise.entry } else { EMPTY };
+        later.filter(|leader| has_reached(leader)).fold(start, |kept, leader| {
+            let common = leader.elected_with.and_then(|last| self.common(kept, last));
+            common.unwrap_or(Position { index: committed.index.min(kept.index), term: 0 })
+        })
+    }
+
+    /// A node has sent another one a message of which nothing is known.
+    pub(super) fn sent_unknown(&mut self, from: NodeId, to: NodeId) {
+        if let Some(progress) = self.last_led(from).and_then(|term| self.progress(term, to)) {
+            progress.has_unlisted = true;
+        }
+    }
+
+    /// Lets a message have its effect on its receiver.
+    pub(super) fn deliver(&mut self, sent: &Sent, credit: Credit) {
+        let seen = || Arc::clone(&sent.seen);
+        match credit {
+            Credit::None => {}
+            Credit::Vote(term) => {
+                let terms = self.terms.range_mut(term.map_or(0..=u64::MAX, |term| term..=term));
+                let candidates = terms.filter_map(|(_, it)| it.candidates.get_mut(&sent.to));
+                candidates.for_each(|candidate| candidate.votes.add(sent.from));
+            }
+            Credit::Request { term, end } => self.deliver_request(sent, term, end),
+            Credit::Copy { term, index } => {
+                if let Some(progress) = self.progress(term, sent.from) {
+                    (progress.refusal, progress.repeated) = (None, None);
+                    if index > progress.copy() {
+                        progress.acknowledged = Some((index, seen()));
+                    }
+                }
+            }
+            Credit::Refusal(term) => {
+                if let Some(progress) = self.progress(term, sent.from) {
+                    progress.refusal = Some(seen());
+                }
+            }
+        }
+    }
+
+    fn deliver_request(&mut self, sent: &Sent, term: u64, end: Option<u64>) {
+        let left = self.nodes.get(&sent.to).and_then(|node| node.term.clone());
+        let Some(progress) = self.progress(term, sent.to) else { return };
+        if let Some((_, left)) = left.filter(|(later, _)| *later > term) {
+            progress.outdated = Some([left, Arc::clone(&sent.seen)]);
+        }
+        let message = &sent.seen.message;
+        progress.end = progress.end.max(end.unwrap_or(0));
+        match (message.kind, message.previous) {
+            (Kind::Append | Kind::Heartbeat, Some(previous)) => {
+                progress.base.take_if(|(base, _)| previous.index < base.index);
+                progress.base.get_or_insert_with(|| (previous, Arc::clone(&sent.seen)));
+            }
+            (Kind::Append, None) => (progress.has_unlisted, progress.end) = (true, u64::MAX),
+            (Kind::Snapshot, _) => progress.has_unlisted = true,
+            _ => {}
+        }
+    }
+}

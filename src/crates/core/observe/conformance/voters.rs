@@ -1,0 +1,87 @@
+//! Who is known to have a vote: a lower bound of the members, so that a majority is at least as
+//! large as it says.
+//!
+//! A candidate shows its members by whom it asks. Those of a leader that has committed an entry are
+//! also those of all later ones, until the members change. While they do, a majority may be joint,
+//! or of a configuration that a node has not applied yet, and none is demanded.
+
+use crate::packet::NodeId;
+use crate::wire::Position;
+
+/// A set of nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Nodes(u128);
+
+impl Nodes {
+    /// Limit of the nodes in a set.
+    pub(super) const MAX: usize = u128::BITS as usize;
+
+    pub(super) fn only(node: NodeId) -> Self {
+        Self(1 << node.0)
+    }
+
+    pub(super) fn add(&mut self, node: NodeId) {
+        self.0 |= Self::only(node).0;
+    }
+
+    pub(super) fn and(self, others: Self) -> Self {
+        Self(self.0 | others.0)
+    }
+
+    pub(super) fn count(self) -> usize {
+        self.0.count_ones() as usize
+    }
+
+    pub(super) fn majority(self) -> usize {
+        self.count() / 2 + 1
+    }
+
+    /// A majority after one of them is removed, which may count before any message shows it.
+    pub(super) fn least_majority(self) -> usize {
+        self.count().div_ceil(2).max(1)
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = NodeId> {
+        (0..Self::MAX).filter(move |i| self.0 >> i & 1 == 1).map(NodeId::at)
+    }
+}
+
+/// The voters of a group.
+#[derive(Debug, Default)]
+pub(super) struct Voters {
+    pub(super) known: Nodes,
+    /// The last entry that changes the members.
+    change: Option<Position>,
+    /// The end of a leader's log when it first declared that entry committed. A node that has a
+    /// later entry has heard of that.
+    committed_by: Option<Position>,
+}
+
+/// The order in which Raft compares logs.
+pub(super) fn rank(last: Position) -> (u64, u64) {
+    (last.term, last.index)
+}
+
+impl Voters {
+    /// Whether a node whose log ends here has left all changes behind.
+    pub(super) fn are_settled_for(&self, last: Option<Position>) -> bool {
+        self.change.is_none()
+            || self.committed_by.zip(last).is_some_and(|(by, last)| rank(last) > rank(by))
+    }
+
+    /// Notes an entry that changes the members. Returns whether it is a new one.
+    pub(super) fn change(&mut self, entry: Position) -> bool {
+        let is_new = self.change.is_none_or(|last| rank(entry) > rank(last));
+        if is_new {
+            (self.change, self.committed_by) = (Some(entry), None);
+        }
+        is_new
+    }
+
+    /// A leader whose log has this end declares an index committed.
+    pub(super) fn commit(&mut self, end: Position, commit: u64) {
+        if self.change.is_some_and(|change| change.index <= commit && change.term <= end.term) {
+            self.committed_by.get_or_insert(end);
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The smallest message that is not justified, for each rule, and what makes it legal.
+
+use super::super::{Invariant, InvariantState};
+use super::{healthy, violates, watch, watch_with};
+use crate::wire::Quirks;
+use crate::wire::protocols::hashicorp;
+
+/// Seconds 1 to 7: n1 is elected by n2, which acknowledges entry 2. n3 has nothing.
+const ELECTED: &str = "members
+    n1>n2 vote 2 last 1/1
+    n1>n3 vote 2 last 1/1
+    n2>n1 granted 2
+    n1>n2 append 2 at 1/1 + 2/2a commit 1
+    n2>n1 took 2 2
+    n1>n2 append 2 at 2/2 + 3/2b commit 2
+";
+
+fn after(rest: &str) -> String {
+    format!("{ELECTED}{}\nread", rest.replace("; ", "\n"))
+}
+
+#[test]
+fn a_leader_needs_votes_of_its_term_that_were_delivered() {
+    let election = |vote: &str| after(&format!("n2>n3 vote 4 last 3/2; {vote}; n2>n3 beat 4"));
+    let said = "n2 led in term 4 at 10.000 s with only its own vote, of 3 voters";
+    for vote in ["n3>n2 refused 4", "n3>n2 granted 3", "n3>n2 granted 4 !"] {
+        violates(&election(vote), Invariant::MajorityElects, &[8, 10], said);
+    }
+    healthy(&election("n3>n2 granted 4"));
+    healthy(&election("n3>n2 granted 4 !; n3>n2 arrives"));
+    healthy(&after("members change; n2>n3 vote 4 last 3/2; n2>n3 beat 4"));
+}
+
+#[test]
+fn a_commit_needs_acknowledgements_that_were_delivered() {
+    let said = "n1, leader of term 2, declared index 3 committed at 9.000 s, although no majority \
+                had acknowledged it in that term: n2 up to 2, n3 nothing";
+    let script = after("n2>n1 took 2 3 !; n1>n2 beat 2 commit 3");
+    violates(&script, Invariant::MajorityCommits, &[6, 9], said);
+    healthy(&after("n2>n1 took 2 3; n1>n2 beat 2 commit 3"));
+}
+
+#[test]
+fn a_vote_goes_only_to_a_log_that_is_up_to_date() {
+    let said = "n2 acknowledged index 2 (term 2) at 6.000 s, and voted in term 3 at 9.000 s for \
+                n3, whose log ends at 1 (term 1)";
+    let script = after("n3>n2 vote 3 last 1/1; n2>n3 granted 3");
+    violates(&script, Invariant::VotesUpToDate, &[6, 8, 9], said);
+    healthy(&after("wipe n2; start n2; n3>n2 vote 3 last 1/1; n2>n3 granted 3"));
+}
+
+#[test]
+fn a_follower_accepts_nothing_from_a_term_that_it_has_left() {
+    let script = |response| {
+        after(&format!("n2>n3 vote 3 last 3/2; n1>n2 append 2 at 3/2 + 4/2c commit 2; {response}"))
+    };
+    let said = "n2 was in term 3 at 8.000 s, and accepted at 10.000 s what n1 sent as the \
+                leader of term 2";
+    violates(&script("n2>n1 took 3 4"), Invariant::AcceptsLeader, &[8, 9, 10], said);
+    // etcd announces its term like this.
+    healthy(&script("n2>n1 took 3 0"));
+}
+
+#[test]
+fn a_follower_accepts_nothing_behind_an_entry_that_it_never_got() {
+    let script = |first| {
+        after(&format!(
+            "{first}; n2>n1 vote 3 last 3/2; n1>n2 granted 3; \
+             n2>n3 append 3 at 3/2 + 4/3c commit 2; n3>n2 took 3 4"
+        ))
+    };
+    let said = "n3 accepted at 12.000 s what n2 sent behind index 3 (term 2), although no leader \
+                had sent it that entry";
+    let append = "n1>n3 append 2 at 1/1 + 2/2a 3/2b commit 2";
+    violates(&script(format!("{append} !")), Invariant::AcceptsMatch, &[11, 12], said);
+    healthy(&script(append.into()));
+    healthy(&script("n1>n3 snap 2 at 3/2".into()));
+}
+
+#[test]
+fn a_log_keeps_what_was_acknowledged() {
+    let said = "n2 acknowledged index 2 (term 2) at 6.000 s, and at 9.000 s, after a restart, \
+                stood for election with a log that ends at 1 (term 1)";
+    let script = after("start n2; n2>n3 prevote 3 last 1/1");
+    violates(&script, Invariant::KeepsEntries, &[6, 9], said);
+    // It may have waited in its sender since before the acknowledgement.
+    healthy(&after("n2>n3 prevote 3 last 1/1"));
+    for excuse in ["damage n2", "replace n2", "miss 1", "read 7"] {
+        healthy(&after(&format!("{excuse}; n2>n3 vote 3 last 1/1")));
+    }
+    // A leader that has counted itself has promised the same.
+    let said = "n1 had index 2 (term 2) at 7.000 s, and at 9.000 s, after a restart, stood for \
+                election with a log that ends at 1 (term 1)";
+    violates(&after("start n1; n1>n3 vote 3 last 1/1"), Invariant::KeepsEntries, &[7, 9], said);
+}
+
+#[test]
+fn a_node_does_not_stand_in_a_term_in_which_it_has_followed() {
+    let said = "n2 followed the leader of term 2 at 6.000 s, and after its restart stood for \
+                election in that term at 9.000 s";
+    violates(&after("start n2; n2>n3 prevote 2 last 3/2"), Invariant::TermsHold, &[6, 9], said);
+    healthy(&after("n2>n3 prevote 2 last 3/2"));
+}
+
+#[test]
+fn a_snapshot_has_the_term_of_its_last_entry() {
+    let said = "n3 stood for election with a log that ends at 1 (term 2) at 8.000 s, although the \
+                entries of that term begin after index 1";
+    violates(&after("n3>n2 vote 3 last 1/2"), Invariant::KeepsEntries, &[2, 8], said);
+    let round = "n1>n3 snap 2 at 2/2; n3>n1 took 2 2; n1>n3 append 2 at 2/2; n3>n1 declined 2 2; ";
+    let alarms = [2, 3].map(|rounds| {
+        watch_with(&after(&round.repeat(rounds)), hashicorp::PROTOCOL.quirks).alarms().len()
+    });
+    assert_eq!(alarms, [0, 1]);
+}
+
+#[test]
+fn a_leader_reacts_to_refusals_that_were_delivered() {
+    let rounds = |refusal: &str| after(&format!("n1>n3 append 2 at 3/2; {refusal}; ").repeat(301));
+    let said = "n1, leader of term 2, sent from 10.000 s to 608.000 s 300 appends behind index 3, \
+                which n3 refused";
+    violates(&rounds("n3>n1 declined 2 3"), Invariant::LeaderReacts, &[10, 607, 608], said);
+    let said = "n1, leader of term 2, sent from 10.000 s to 608.000 s 300 appends, although n3 \
+                refused each in term 5";
+    violates(&rounds("n3>n1 declined 5 3"), Invariant::LeaderReacts, &[10, 607, 608], said);
+    healthy(&rounds("n3>n1 declined 2 3 !"));
+}
+
+#[test]
+fn members_change_one_at_a_time() {
+    let script = |commit| {
+        after(&format!(
+            "n1>n2 append 2 at 3/2 + 4/2c changes 4 commit 2; \
+             n1>n2 append 2 at 4/2 + 5/2d changes 5 commit {commit}"
+        ))
+    };
+    let said = "n1, leader of term 2, changed the members at index 5 at 9.000 s, while its change \
+                at index 4 was not committed";
+    violates(&script(3), Invariant::OneChange, &[8, 9], said);
+    healthy(&script(4));
+}
+
+#[test]
+fn a_description_that_takes_refusals_for_the_opposite_accuses_no_node() {
+    let script = ELECTED.replace("granted", "refused").replace("took", "declined")
+        + "n2>n3 vote 3 last 3/2\n n3>n2 granted 3\n n1>n3 append 2 at 3/2\n n3>n1 took 2 3\n read";
+    let described = Quirks { is_described: true, ..Quirks::NONE };
+    let alarms = [Quirks::NONE, described].map(|it| watch_with(&script, it).alarms().len());
+    assert_eq!(alarms, [3, 0]);
+}
+
+#[test]
+fn an_accusation_waits_until_no_message_can_be_missing() {
+    let script = format!("{ELECTED}n2>n3 vote 3 last 1/1\n");
+    healthy(&script);
+    healthy(&format!("{script}read 5"));
+    let state = watch(&format!("{script}read")).finish().state_of(Invariant::KeepsEntries);
+    assert_eq!(state, Some(InvariantState::Violated(1)));
+}

@@ -1,0 +1,220 @@
+//! The violations of a hunt: which move is to blame, which of them are the same bug, and which are
+//! known.
+
+use super::runs::violated;
+use super::script::FIRST_START;
+use super::space::Plan;
+use crate::report::cause::time_of;
+use crate::results::verdict_stored::Summary;
+use raftq_common::Error;
+use raftq_harness::check::Verdict;
+use raftq_harness::{input, text};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The file in which a hunt lists its finds, and the largest size of such a file.
+pub(super) const FILE: &str = "finds.txt";
+const FILE_MAX: u64 = 1 << 20;
+
+/// Faults with bugs of their own, each with those that stand for it. If an episode has several, the
+/// first is blamed.
+const FAMILIES: [(&str, &[&str]); 9] = [
+    (FIRST_START, &[FIRST_START]),
+    ("failed_sync", &["failed_sync"]),
+    ("power_failure", &["power_failure"]),
+    ("replace", &["replace", "learner"]),
+    ("upgrade", &["upgrade"]),
+    ("kill", &["kill", "crash", "stop"]),
+    ("clock", &["clock"]),
+    ("transfer", &["transfer"]),
+    ("late", &["late"]),
+];
+
+/// One run with a violation.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Found {
+    /// The name of its directory, and of its scenario without `.yaml`.
+    pub(super) name: String,
+    pub(super) checks: String,
+    pub(super) detail: String,
+    /// How long the hunt had lasted.
+    pub(super) seconds: f64,
+    /// The moves of the episode that is to blame.
+    #[serde(default)]
+    pub(super) moves: Vec<String>,
+    /// The invariant, if one is violated.
+    #[serde(default)]
+    pub(super) cause: String,
+    /// The family of the faults in that episode.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) after: String,
+    /// Whether the power failed on raftq's strict disk, or on ext4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) is_strict: Option<bool>,
+    /// The first panic of each node in its run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) panics: Vec<String>,
+}
+
+/// Whether a note of a run is from the log of a node.
+pub(super) fn is_panic(note: &str) -> bool {
+    note.contains(".log:")
+}
+
+/// The faults of a family.
+pub(super) fn faults_of(family: &str) -> &'static [&'static str] {
+    FAMILIES.iter().find(|(name, _)| *name == family).map_or(&[], |(_, faults)| faults)
+}
+
+impl Found {
+    /// The violation of a run, if it has one. Its episodes have begun at these times.
+    pub(super) fn of(summary: &Summary, plan: &Plan, begun: &[u64], number: u64) -> Option<Self> {
+        let first = violated(summary).next()?;
+        let checks: BTreeSet<&str> = violated(summary).map(|it| it.check.as_str()).collect();
+        let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
+        let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
+        let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
+        let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
+        let episodes = episode_at(first_evidence(summary, check).unwrap_or(end))..=episode_at(end);
+        let family = |episode: usize| {
+            let has = |fault: &&str| plan.faults.get(episode).is_some_and(|it| it.contains(*fault));
+            FAMILIES.iter().position(|(_, faults)| faults.iter().any(has))
+        };
+        let blamed = episodes.min_by_key(|episode| family(*episode).unwrap_or(usize::MAX));
+        let blamed = blamed.unwrap_or_default();
+        let has_lost_power = plan.faults.get(blamed).is_some_and(|it| it.contains("power_failure"));
+        let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
+        let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        Some(Self {
+            name: format!("{number}-{word}"),
+            checks: Vec::from_iter(checks).join(", "),
+            detail: of_wire.unwrap_or(first).detail.clone(),
+            seconds: 0.0,
+            moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
+            cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
+            after: family(blamed).map(|i| FAMILIES[i].0.to_owned()).unwrap_or_default(),
+            is_strict: has_lost_power.then(|| plan.scenario["cluster"]["disk"].is_null()),
+            panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
+        })
+    }
+
+    /// What was violated: the invariant, which shows a bug before a client does, or the check.
+    fn what(&self) -> &str {
+        let check = self.name.split_once('-').map_or(self.checks.as_str(), |(_, check)| check);
+        if self.cause.is_empty() { check } else { &self.cause }
+    }
+
+    /// The name of its bug.
+    pub(super) fn key(&self) -> String {
+        match self.after.as_str() {
+            "" => self.what().into(),
+            after => format!("{} after {after}", self.what()),
+        }
+    }
+}
+
+/// When the first operation began that proves a violation of a history.
+fn first_evidence(summary: &Summary, check: &str) -> Option<u64> {
+    let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
+    checks.find_map(|it| match &it.verdict {
+        Verdict::Violated { evidence } if it.name.word() == check => {
+            evidence.lines.iter().map(|line| line.begin).min()
+        }
+        _ => None,
+    })
+}
+
+/// The violations by their bugs. What also occurs without a family of faults needs none.
+pub(super) fn by_bug(all: &[Found]) -> BTreeMap<String, Vec<&Found>> {
+    let plain = all.iter().filter(|found| found.after.is_empty());
+    let plain: BTreeSet<&str> = plain.map(Found::what).collect();
+    let mut bugs: BTreeMap<String, Vec<&Found>> = BTreeMap::new();
+    for found in all {
+        let key = if plain.contains(found.what()) { found.what().into() } else { found.key() };
+        bugs.entry(key).or_default().push(found);
+    }
+    bugs
+}
+
+/// The finds that the user knows, by their names.
+#[derive(Debug, Default)]
+pub struct Known(BTreeSet<String>);
+
+impl Known {
+    /// Reads a file with one name on each line. `#` begins a comment.
+    pub fn read(path: &Path) -> Result<Self, Error> {
+        let read = || -> Result<String, Box<dyn std::error::Error>> {
+            Ok(text::decode(input::read(path, FILE_MAX)?)?)
+        };
+        let text = read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?;
+        Self::parse(&text).map_err(|(number, line)| {
+            Error::input_with_hint(
+                format!("{}:{number}: `{}` is no find", path.display(), text::shown(&line)),
+                format!("copy its line from the {FILE} of a hunt, such as `durable after kill`"),
+            )
+        })
+    }
+
+    fn parse(text: &str) -> Result<Self, (usize, String)> {
+        let mut all = BTreeSet::new();
+        for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
+            let line = line.split('#').next().unwrap_or_default().to_lowercase();
+            let words: Vec<&str> = line.split_whitespace().collect();
+            match words[..] {
+                [] => {}
+                [_] => drop(all.insert(words.join(" "))),
+                [_, "after", family] if !faults_of(family).is_empty() => {
+                    all.insert(words.join(" "));
+                }
+                _ => return Err((number, words.join(" "))),
+            }
+        }
+        Ok(Self(all))
+    }
+
+    /// Whether a violation is among them. A name without a fault stands for all faults.
+    pub(super) fn has(&self, found: &Found) -> bool {
+        self.0.contains(found.what()) || self.0.contains(&found.key())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn found(check: &str, cause: &str, after: &str) -> Found {
+        let name = format!("7-{check}");
+        let fields = json!({ "name": name, "checks": check, "detail": "", "seconds": 1.0 });
+        let found = serde_json::from_value(fields).expect("the fields of version 1");
+        Found { cause: cause.into(), after: after.into(), ..found }
+    }
+
+    #[test]
+    fn one_bug_is_one_find() {
+        let all = [
+            found("durable", "keeps_entries", "kill"),
+            found("invariants", "keeps_entries", "kill"),
+            found("invariants", "keeps_entries", "power_failure"),
+            found("linearizable", "", "clock"),
+            found("linearizable", "", ""),
+        ];
+        let bugs: Vec<_> = by_bug(&all).into_iter().map(|(key, all)| (key, all.len())).collect();
+        let wanted = [
+            ("keeps_entries after kill", 2),
+            ("keeps_entries after power_failure", 1),
+            ("linearizable", 2),
+        ];
+        assert_eq!(bugs, wanted.map(|(key, count)| (key.to_owned(), count)));
+    }
+
+    #[test]
+    fn a_known_find_covers_only_its_own_fault() {
+        let known = Known::parse("# ours\r\n Durable  after kill # 12\r\nwatch\r\n").expect("it");
+        let has = |check, after| known.has(&found(check, "", after));
+        assert!(has("durable", "kill") && has("watch", "clock") && has("watch", ""));
+        assert!(!has("durable", "power_failure") && !has("durable", ""));
+        assert_eq!(Known::parse("a\nb after kil").err(), Some((2, "b after kil".into())));
+    }
+}

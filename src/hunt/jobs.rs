@@ -1,0 +1,157 @@
+//! How many clusters a host runs at a time. Most of a cluster's time is waiting, so that follows
+//! from the CPU time that they use, the memory that is left, and whether runs were starved.
+
+use crate::fleet::agent::hunting::default_jobs;
+use raftq_harness::starvation::Starved;
+use std::collections::VecDeque;
+use std::fs;
+use std::time::Duration;
+
+/// The share of the CPUs that is filled. Beyond it, nodes miss their timeouts.
+const BUSY_MAX: f64 = 0.85;
+
+/// The share of the memory that stays free.
+const FREE_MIN: f64 = 0.25;
+
+/// Limit of the clusters for each CPU.
+const PER_CPU: usize = 8;
+
+/// How often the host is measured, and how many measurements count.
+const EVERY: Duration = Duration::from_millis(500);
+const SAMPLES: usize = 6;
+
+/// A run is starved if its threads have waited for more than one part in so many of its time.
+const STARVED: u64 = 3;
+
+/// What the host has done until some moment.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    at: Duration,
+    /// In ticks, over all CPUs.
+    busy: u64,
+    all: u64,
+    cpus: usize,
+    has_memory: bool,
+    running: usize,
+}
+
+/// The number of runs at a time.
+pub(super) struct Jobs {
+    count: usize,
+    /// The fewest and the most.
+    range: (usize, usize),
+    samples: VecDeque<Sample>,
+}
+
+impl Jobs {
+    /// Exactly so many, or as many as fit.
+    pub(super) fn new(given: Option<u8>) -> Self {
+        let cpus = default_jobs();
+        let range = given.map_or((cpus, cpus * PER_CPU), |jobs| (jobs.into(), jobs.into()));
+        Self { count: range.0, range, samples: VecDeque::new() }
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Their number in words.
+    pub(super) fn text(&self) -> String {
+        match self.range {
+            (least, most) if least == most => format!("{least} at a time"),
+            (least, most) => format!("{least} to {most} at a time, as the CPUs allow"),
+        }
+    }
+
+    /// Measures the host if that is due, while so many runs are under way.
+    pub(super) fn measure(&mut self, now: Duration, running: usize) {
+        let is_due = self.samples.back().is_none_or(|last| now >= last.at + EVERY);
+        if let Some(sample) = is_due.then(|| Sample::read(now, running)).flatten() {
+            self.add(sample);
+        }
+    }
+
+    /// Takes in how short of CPU time a run was.
+    pub(super) fn learn(&mut self, host: Option<&Starved>) {
+        if host.is_some_and(|host| host.starved_ns * STARVED > host.of_ns) {
+            self.count = (self.count - 1).max(self.range.0);
+            self.samples.clear();
+        }
+    }
+
+    fn add(&mut self, new: Sample) {
+        self.samples.drain(..self.samples.len().saturating_sub(SAMPLES));
+        self.samples.push_back(new);
+        let first = self.samples[0];
+        let Some(ticks) = new.all.checked_sub(first.all).filter(|ticks| *ticks > 0) else { return };
+        let busy = new.busy.saturating_sub(first.busy) as f64 / ticks as f64 * new.cpus as f64;
+        let running: usize = self.samples.iter().map(|sample| sample.running).sum();
+        let each = busy * self.samples.len() as f64 / running.max(1) as f64;
+        // With a quota, this process may use fewer CPUs than the host has.
+        let fits = |count: usize| count as f64 * each <= BUSY_MAX * self.range.0 as f64;
+        if !new.has_memory || (!fits(self.count) && self.count >= new.running) {
+            self.count = self.count.saturating_sub(1);
+        } else if new.running >= self.count {
+            // A cluster that is starting uses less than it will.
+            let step = self.range.0.div_ceil(2);
+            self.count += (1..=step).take_while(|more| fits(self.count + more)).count();
+        }
+        self.count = self.count.clamp(self.range.0, self.range.1);
+    }
+}
+
+impl Sample {
+    fn read(at: Duration, running: usize) -> Option<Self> {
+        let [stat, memory] =
+            ["stat", "meminfo"].map(|it| fs::read_to_string(format!("/proc/{it}")));
+        let (stat, memory) = (stat.ok()?, memory.ok()?);
+        let numbers = |line: &str| -> Vec<u64> {
+            line.split_whitespace().filter_map(|word| word.parse().ok()).take(8).collect()
+        };
+        let kilobytes = |name: &str| {
+            Some(*numbers(memory.lines().find(|line| line.starts_with(name))?).first()? as f64)
+        };
+        // The fourth and the fifth number are the time without work.
+        let ticks = numbers(stat.lines().next()?);
+        let (all, idle) = (ticks.iter().sum::<u64>(), ticks.get(3..5)?.iter().sum::<u64>());
+        let cpus = stat.lines().skip(1).take_while(|line| line.starts_with("cpu")).count();
+        let has_memory = kilobytes("MemAvailable")? > FREE_MIN * kilobytes("MemTotal")?;
+        Some(Self { at, busy: all - idle, all, cpus, has_memory, running })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of jobs on two CPUs, if each uses so many hundredths of one.
+    fn settled(each: u64, has_memory: bool) -> usize {
+        let mut jobs = Jobs { count: 2, range: (2, 12), samples: VecDeque::new() };
+        let mut busy = 0;
+        for i in 0..60 {
+            let running = jobs.count();
+            busy += (each * running as u64).min(200);
+            jobs.add(Sample {
+                at: EVERY * i,
+                busy,
+                all: 200 * u64::from(i),
+                cpus: 2,
+                has_memory,
+                running,
+            });
+        }
+        jobs.count()
+    }
+
+    #[test]
+    fn the_jobs_fill_the_cpus_and_leave_room() {
+        assert_eq!([5, 30, 50, 150].map(|each| settled(each, true)), [12, 5, 3, 2]);
+        assert_eq!(settled(5, false), 2);
+    }
+
+    #[test]
+    fn this_host_can_be_measured() {
+        let sample = Sample::read(Duration::ZERO, 0).expect("/proc is there");
+        assert!(sample.cpus > 0 && sample.busy > 0 && sample.busy <= sample.all, "{sample:?}");
+    }
+}

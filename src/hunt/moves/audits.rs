@@ -1,0 +1,148 @@
+//! Steps that make a node show its state, before its leader can repair it. A vote request has the
+//! node's term and the end of its log, and a vote says whose log the voter takes for as new.
+
+use super::super::script::{Open, Script};
+use super::super::target_messages::leave_behind;
+use crate::wire::Kind;
+use serde_json::{Value, json};
+
+fn messages(kinds: &[Kind]) -> Value {
+    kinds.iter().map(|kind| kind.word()).collect()
+}
+
+fn vote_requests() -> Value {
+    messages(&[Kind::VoteRequest, Kind::PreVoteRequest])
+}
+
+/// Whether the cluster's messages can show the state of a node.
+pub(super) fn is_possible(script: &Script<'_>) -> bool {
+    script.stage.kinds.is_some() && script.stage.nodes > 1 && script.allows("audit")
+}
+
+/// Keeps nodes from hearing any leader. They can still connect, and ask.
+pub(super) fn deafen(script: &mut Script<'_>, nodes: &Value) -> Open {
+    script.require(is_possible(script));
+    let of_leaders = messages(&[Kind::Append, Kind::Heartbeat, Kind::Snapshot]);
+    script.begin("audit", json!({ "to": nodes, "where": { "message": of_leaders }, "do": "hold" }))
+}
+
+/// Waits until one of these nodes asks for votes, and lets them hear again.
+pub(super) fn listen(script: &mut Script<'_>, nodes: &Value, deaf: Open) {
+    script.wait_for(json!({ "from": nodes, "message": vote_requests() }));
+    // The others respond meanwhile.
+    script.pause(0.02, 0.02);
+    script.end([deaf]);
+}
+
+/// Lets a node show what it has, what it has stored, or what it does as a leader.
+pub(super) fn audit(script: &mut Script<'_>, node: &str) {
+    let node = &node.into();
+    let deaf = deafen(script, node);
+    match script.rng.u8(0..3) {
+        0 if script.allows("kill") => script.restart(node),
+        1 if script.stage.nodes > 2 && script.allows("cut") => return elect(script, node, deaf),
+        _ => {}
+    }
+    listen(script, node, deaf);
+}
+
+/// The same in some episodes, where that is possible. Returns whether it was done.
+pub(super) fn perhaps(script: &mut Script<'_>, node: &str, share: f64) -> bool {
+    let is_done = is_possible(script) && script.chance(share);
+    if is_done {
+        audit(script, node);
+    }
+    is_done
+}
+
+/// Takes the leader away, and lets only this node ask for votes. If it wins, the clients read from
+/// it.
+fn elect(script: &mut Script<'_>, node: &Value, deaf: Open) {
+    script.name(node.clone());
+    let others = script.name("rest");
+    let only = json!({ "from": others, "where": { "message": vote_requests() }, "do": "hold" });
+    let (only, cut) = (script.begin("audit", only), script.isolate("leader"));
+    script.end([deaf]);
+    script.may_wait_for("leader_elected", 1.5);
+    script.end([only]);
+    script.wait_for("commit");
+    script.linger();
+    script.end([cut]);
+}
+
+/// Waits until a node has accepted something from its leader.
+fn await_acceptance(script: &mut Script<'_>, node: &str) {
+    if script.stage.kinds.is_none() {
+        return script.pause(0.3, 0.6);
+    }
+    let responses = messages(&[Kind::AppendResponse, Kind::SnapshotResponse]);
+    script.is_starting = true;
+    script.wait_for(json!({ "from": node, "message": responses, "granted": true }));
+    script.is_starting = false;
+}
+
+/// Ends the present leader's term without the nodes that are away.
+fn next_term(script: &mut Script<'_>) {
+    let fault = script.any_of(&["kill", "pause"]);
+    let step = json!({ "node": "leader", "do": fault });
+    if fault == "pause" {
+        script.lasting(step, 1.0, 1.2);
+    } else {
+        script.lasting(step, 0.05, 0.05);
+    }
+    script.wait_for_restart();
+}
+
+/// A leader is cut off with entries of its own, and returns one or two leaders later. It then
+/// learns its term from an append, and the first entries that it is sent do not fit.
+pub(super) fn return_later(script: &mut Script<'_>) {
+    let old = script.name("leader");
+    let cut = script.isolate(old.as_str());
+    script.wait_for("commit");
+    if script.chance(0.7) {
+        script.linger();
+        next_term(script);
+    }
+    script.end([cut]);
+    await_acceptance(script, &old);
+    if !perhaps(script, &old, 0.8) {
+        script.linger();
+    }
+}
+
+/// A follower needs a snapshot, and gets it from a later leader than the one that has made it.
+pub(super) fn catch_up_later(script: &mut Script<'_>) {
+    let behind = leave_behind(script, |script| {
+        if script.allows("compact") {
+            script.step(json!({ "node": "followers", "do": "compact", "optional": true }));
+        }
+        next_term(script);
+    });
+    if script.stage.kinds.as_ref().is_some_and(|all| all.contains(&Kind::Snapshot)) {
+        script.is_starting = true;
+        script.wait_for(json!({ "to": behind, "message": Kind::Snapshot.word() }));
+    }
+    await_acceptance(script, &behind);
+    if !perhaps(script, &behind, 0.5) {
+        script.linger();
+    }
+}
+
+/// A follower misses entries, and is the only one that may ask for votes.
+pub(super) fn stand_alone(script: &mut Script<'_>) {
+    let behind = &script.name("random follower").into();
+    let deaf = deafen(script, behind);
+    script.pause(0.05, 0.3);
+    if script.allows("compact") && script.chance(0.5) {
+        script.go_idle();
+        script.pause(0.1, 0.1);
+        script.step(json!({ "node": "followers", "do": "compact" }));
+    }
+    elect(script, behind, deaf);
+}
+
+/// Any follower shows its state.
+pub(super) fn any_follower(script: &mut Script<'_>) {
+    let node = script.name("random follower");
+    audit(script, &node);
+}
