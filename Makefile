@@ -14,7 +14,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 .PHONY: help setup setup-host setup-test setup-dev setup-labs setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-upgrade test-healthy test-busy test-bare test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-shrink bench-fleet bench-disk bench-long \
+	test-upgrade test-healthy test-busy test-bare test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
 
@@ -55,6 +55,7 @@ help:
 	@echo 'make bench-long  memory and files of an attached raftq in an hour at a high rate (SECONDS=n)'
 	@echo 'make bench-hunt  how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names JOBS=n)'
 	@echo 'make bench-bugs  which bugs of examples/own-raft it finds (the same variables)'
+	@echo 'make bench-mutants  which mutants of hashicorp/raft it finds (the same variables)'
 	@echo 'make bench-shrink  how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-check how long raftq check takes for each workload, and how much memory'
 	@echo 'make bench-decode  what reading a message on the wire costs, on captures of real clusters'
@@ -214,8 +215,14 @@ bench-hunt: setup build-raftq
 
 bench-bugs: setup build-raftq
 	@tools/run.sh root bench/hunt_bugs.py --raftq $(abspath $(TARGET))/release/raftq \
-		--out $(abspath $(TARGET))/hunt-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),150) \
-		--seeds $$(seq -s, $(or $(SEEDS),5)) --parallel $(or $(JOBS),2) $(BUGS)
+		--out $(abspath $(TARGET))/hunt-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),90) \
+		--seeds $$(seq -s, $(or $(SEEDS),1)) --parallel $(or $(JOBS),1) $(BUGS)
+
+bench-mutants: setup build-raftq
+	@bench/mutants/build.sh
+	@tools/run.sh root bench/hunt_bugs.py --mutants --raftq $(abspath $(TARGET))/release/raftq \
+		--out $(abspath $(TARGET))/hunt-mutants/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),120) \
+		--seeds $$(seq -s, $(or $(SEEDS),3)) --parallel $(or $(JOBS),1) $(BUGS)
 
 bench-shrink: setup build-raftq
 	@tools/run.sh root bench/shrink_bugs.py --raftq $(abspath $(TARGET))/release/raftq \

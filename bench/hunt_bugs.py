@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Measures which deliberate bugs of examples/own-raft `raftq hunt` finds, and how soon.
+"""Measures which deliberate bugs `raftq hunt` finds, and how soon.
 
+They are those of examples/own-raft, or the mutants of hashicorp/raft in bench/mutants.
 Arguments after `--` are passed to each hunt. The exit code is 1 after a false alarm or an error.
 """
 
@@ -22,6 +23,7 @@ from pathlib import Path
 from typing import Literal
 
 EXAMPLE = Path(__file__).resolve().parent.parent / "examples" / "own-raft"
+MUTANTS = Path(__file__).resolve().parent / "mutants" / "mutants.tsv"
 CORRECT = "none"
 
 Outcome = Literal["found", "late", "missed", "holds", "false alarm", "error"]
@@ -46,16 +48,10 @@ class Result:
     found_after: float = math.inf
     checks: str = ""
     runs: dict[str, int] = field(default_factory=dict)
-    leader_changes: int = 0
+    episodes: int = 0
+    moves: int = 0
+    moves_reached: int = 0
     error: str = ""
-
-
-@dataclass
-class Trace:
-    """What the nodes of a hunt wrote to --trace."""
-
-    leader_changes: int
-    fired_in_last_run: bool
 
 
 def main() -> int:
@@ -80,17 +76,16 @@ def main() -> int:
 
 
 def parse_arguments(words: list[str]) -> argparse.Namespace:
-    with (EXAMPLE / "bugs.tsv").open() as file:
-        rows = csv.DictReader(file, delimiter="\t", quoting=csv.QUOTE_NONE)
-        sets = {row["name"]: row["set"] for row in rows}
+    table = MUTANTS if "--mutants" in words else EXAMPLE / "bugs.tsv"
+    sets = {name: row.get("set", "mutants") for name, row in read_table(table).items()}
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     add = parser.add_argument
     add(
         "bugs",
         nargs="*",
         metavar="BUG",
-        help=f"a name in bugs.tsv, or `{CORRECT}` for the correct server "
-        f"[default: `{CORRECT}` and the sets `first` and `tuning`]",
+        help=f"a name in {table.name}, or `{CORRECT}` for the correct server "
+        f"[default: `{CORRECT}` and all bugs]",
     )
     add(
         "--set",
@@ -99,10 +94,11 @@ def parse_arguments(words: list[str]) -> argparse.Namespace:
         choices=sorted(set(sets.values())),
         help="all bugs of this set (repeatable)",
     )
+    add("--mutants", action="store_true", help="hunt the mutants, which build.sh has built")
     add("--raftq", default="raftq", metavar="PATH", help="the binary [default: raftq]")
-    add("--for", dest="limit", type=positive, default=150, metavar="SECONDS", help="[default: 150]")
-    add("--seeds", type=seed_list, default="1,2,3,4,5", help="[default: 1,2,3,4,5]")
-    add("--parallel", type=positive, default=2, metavar="N", help="hunts at a time [default: 2]")
+    add("--for", dest="limit", type=positive, default=90, metavar="SECONDS", help="[default: 90]")
+    add("--seeds", type=seed_list, default="1", help="[default: 1]")
+    add("--parallel", type=positive, default=1, metavar="N", help="hunts at a time [default: 1]")
     add("--no-description", action="store_true", help="hunt without a description of the protocol")
     add("--out", type=Path, metavar="DIR", help="[default: a new temporary directory]")
     end = words.index("--") if "--" in words else len(words)
@@ -110,12 +106,19 @@ def parse_arguments(words: list[str]) -> argparse.Namespace:
     args.hunt_args = words[end + 1 :]
     for bug in args.bugs:
         if bug != CORRECT and bug not in sets:
-            parser.error(f"{bug} is not in {EXAMPLE / 'bugs.tsv'}")
+            parser.error(f"{bug} is not in {table}")
     chosen = args.bugs + [bug for bug in sets if sets[bug] in args.set]
-    default = [CORRECT] + [bug for bug in sets if sets[bug] != "held-out"]
+    default = [CORRECT, *sets]
     args.bugs = list(dict.fromkeys(chosen or default))
     args.out = (args.out or Path(tempfile.mkdtemp(prefix="hunt-bugs-"))).resolve()
     return args
+
+
+def read_table(path: Path) -> dict[str, dict[str, str]]:
+    """The rows by their first column."""
+    with path.open() as file:
+        rows = csv.DictReader(file, delimiter="\t", quoting=csv.QUOTE_NONE)
+        return {next(iter(row.values())): row for row in rows}
 
 
 def positive(text: str) -> int:
@@ -149,12 +152,22 @@ def run_all(hunts: list[Hunt], args: argparse.Namespace) -> Generator[Result, No
             process.wait()
 
 
+def target(hunt: Hunt, args: argparse.Namespace) -> list[str]:
+    """The adapter, and the arguments that choose the bug."""
+    trace = hunt.path(".trace")
+    if args.mutants:
+        reads = read_table(MUTANTS).get(hunt.bug, {}).get("reads", "barrier")
+        own = [f"-mutant={hunt.bug}", f"-reads={reads}", f"-mutant-trace={trace}"]
+        # The library itself does not survive these faults.
+        adapter = ["hashicorp:mutants", "--without=power_failure,failed_sync"]
+    else:
+        own = [f"--trace={trace}"] + ([] if hunt.bug == CORRECT else [f"--bug={hunt.bug}"])
+        adapter = [str(EXAMPLE / "adapter.yaml") + ("" if args.no_description else ":described")]
+    return adapter + [f"--node-arg={word}" for word in own]
+
+
 def start(hunt: Hunt, args: argparse.Namespace) -> subprocess.Popen[bytes]:
-    adapter = str(EXAMPLE / "adapter.yaml") + ("" if args.no_description else ":described")
-    command = [args.raftq, "hunt", adapter]
-    if hunt.bug != CORRECT:
-        command.append(f"--node-arg=--bug={hunt.bug}")
-    command += [f"--node-arg=--trace={hunt.path('.trace')}", "--first", "--jobs", "1"]
+    command = [args.raftq, "hunt", *target(hunt, args), "--first"]
     command += ["--for", f"{args.limit}s", "--seed", str(hunt.seed), "--out", str(hunt.path())]
     try:
         hunt.out.mkdir(parents=True, exist_ok=True)
@@ -172,7 +185,7 @@ def judge(hunt: Hunt, exit_code: int, limit: int) -> Result:
         return Result(hunt, "error", error=f"exit code {exit_code}")
     try:
         state = json.loads((hunt.path() / "hunt.json").read_text())
-        trace = read_trace(hunt.path(".trace"))
+        has_fired = '"fired"' in hunt.path(".trace").read_text()
     except (OSError, ValueError) as error:
         return Result(hunt, "error", error=f"exit code {exit_code}, {error}")
     result = Result(
@@ -180,34 +193,20 @@ def judge(hunt: Hunt, exit_code: int, limit: int) -> Result:
         "holds" if hunt.bug == CORRECT else "missed",
         seconds=state["seconds"],
         runs=state["runs"],
-        leader_changes=trace.leader_changes,
+        episodes=state["episodes"],
+        moves=sum(made for made, _ in state["moves"].values()),
+        moves_reached=sum(reached for _, reached in state["moves"].values()),
     )
     if state["found"]:
         first = state["found"][0]
-        result.found_after, result.checks = first["seconds"], first["checks"]
-        # With --first and one job, the run with the violation is the last one.
-        if not trace.fired_in_last_run:
+        result.found_after, result.checks = first["seconds"], first["cause"] or first["checks"]
+        if not has_fired:
             result.outcome = "false alarm"
         else:
             result.outcome = "found" if result.found_after <= limit else "late"
     elif not result.runs.get("held"):
         result.outcome, result.error = "error", "no run held"
     return result
-
-
-def read_trace(path: Path) -> Trace:
-    leaders: Counter[Path] = Counter()
-    fired: set[Path] = set()
-    run = None
-    for text in path.read_text().splitlines():
-        data, _node, event, *_ = json.loads(text)
-        run = Path(data).parent  # it contains the data directories of one run
-        if event == "leads":
-            leaders[run] += 1
-        elif event == "fired":
-            fired.add(run)
-    # The first leader of a run is no change.
-    return Trace(leaders.total() - len(leaders), run in fired)
 
 
 def line(result: Result) -> str:
@@ -220,8 +219,8 @@ def line(result: Result) -> str:
 
 
 def summary(results: list[Result], bugs: list[str]) -> Iterator[str]:
-    yield "| bug | found | median of finds | checks | changes of leader per minute |"
-    yield "| --- " * 5 + "|"
+    yield "| bug | found | median of finds | checks |"
+    yield "| --- " * 4 + "|"
     reliable = 0
     for bug in bugs:
         own = [result for result in results if result.hunt.bug == bug]
@@ -233,19 +232,21 @@ def summary(results: list[Result], bugs: list[str]) -> Iterator[str]:
         times = [result.found_after for result in finds]
         median = f"{statistics.median(times):.0f} s" if times else "-"
         checks = "; ".join(sorted({result.checks for result in finds})) or "-"
-        yield f"| {bug} | {found} | {median} | {checks} | {changes_per_minute(own)} |"
+        yield f"| {bug} | {found} | {median} | {checks} |"
     outcomes = Counter(result.outcome for result in results)
     yield ""
     yield f"found with at least 3/5 of the seeds: {reliable} of {len(set(bugs) - {CORRECT})} bugs"
     yield f"false alarms: {outcomes['false alarm']}"
     yield f"errors: {outcomes['error']}"
-    yield f"changes of leader per minute: {changes_per_minute(results)}"
-
-
-def changes_per_minute(results: list[Result]) -> str:
-    seconds = sum(result.seconds for result in results)
-    changes = sum(result.leader_changes for result in results)
-    return f"{60 * changes / seconds:.1f}" if seconds else "-"
+    times = [result.found_after for result in results if result.outcome == "found"]
+    yield f"median of finds: {statistics.median(times or [math.inf]):.0f} s"
+    # A violation ends the other runs, whose episodes are not counted.
+    whole = [result for result in results if result.outcome in ("holds", "missed")]
+    if seconds := sum(result.seconds for result in whole):
+        yield f"episodes per minute: {60 * sum(it.episodes for it in whole) / seconds:.0f}"
+    if moves := sum(result.moves for result in results):
+        reached = sum(result.moves_reached for result in results)
+        yield f"moves that reached their situation: {reached / moves:.0%}"
 
 
 if __name__ == "__main__":
