@@ -5,7 +5,7 @@ use crate::datapath::mailbox::Order;
 use crate::engine::Turned;
 use crate::nemesis::Happened;
 use crate::nemesis::host::RoleReport;
-use crate::observe::Turn;
+use crate::observe::{Leaders, NodeState, ReportedRole, Turn};
 use crate::packet::NodeId;
 use crate::results::recorder::ASKED;
 use crate::wire::Group;
@@ -14,30 +14,22 @@ use raftq_common::Error;
 /// What the nodes have reported so far.
 #[derive(Debug, Default)]
 pub(super) struct AskedRoles {
-    /// Whether each node led when it last responded.
-    led: Vec<bool>,
-    /// The highest term, and the highest with a leader. Without terms, each new leader begins one.
-    term: u64,
-    leader_term: u64,
+    nodes: Vec<NodeState>,
+    leaders: Leaders,
 }
 
 impl AskedRoles {
     /// The changes since the last reports. Those of the first leader are `false`: it was found, not
     /// elected.
     fn changes(&mut self, reports: &[Option<RoleReport>]) -> Vec<(Turn, bool)> {
-        let (mut changes, is_watched) = (Vec::new(), self.leader_term > 0);
-        self.led.resize(reports.len(), false);
+        let (mut changes, is_watched) = (Vec::new(), self.leaders.leader().is_some());
+        self.nodes.resize(reports.len().max(1), NodeState::default());
         for (i, report) in reports.iter().enumerate().filter_map(|(i, it)| Some((i, (*it)?))) {
-            let (node, led) = (NodeId::at(i), std::mem::replace(&mut self.led[i], report.leads));
-            let term = report.term.unwrap_or(if report.leads && !led { self.term + 1 } else { 0 });
-            if term > self.term {
-                self.term = term;
-                changes.push((Turn::TermChange { term, by: node }, is_watched));
-            }
-            if report.leads && term > self.leader_term {
-                self.leader_term = term;
-                changes.push((Turn::LeaderElected { node, term }, is_watched));
-            }
+            let (before, node) = (self.nodes[i].role, &mut self.nodes[i]);
+            let role = if report.leads { ReportedRole::Leader } else { ReportedRole::Follower };
+            node.report(role, report.term);
+            let turns = self.leaders.hear(NodeId::at(i), before, node);
+            changes.extend(turns.iter().map(|turn| (turn, is_watched)));
         }
         changes
     }
@@ -52,7 +44,7 @@ impl Control<'_> {
             table.protocol.is_none() && table.needs_messages() && self.run.controller.is_none();
         let Some(hosted) = self.run.host.as_ref().filter(|_| is_needed) else { return Ok(()) };
         let (reports, at) = (hosted.host.reports(), self.t());
-        if self.reported.roles.led.is_empty() {
+        if self.reported.roles.nodes.is_empty() {
             self.warn(ASKING.into());
         }
         for (turn, watched) in self.reported.roles.changes(&reports) {
@@ -67,8 +59,6 @@ impl Control<'_> {
                 self.announce(&happened);
             }
         }
-        // Also without any report, the warning is given only once.
-        self.reported.roles.led.resize(reports.len().max(1), false);
         Ok(())
     }
 }

@@ -100,7 +100,7 @@ impl Control<'_> {
                 Role::Leader => RoleSeen::Leader,
                 Role::Candidate => RoleSeen::Candidate,
                 Role::Follower => RoleSeen::Follower,
-                Role::Unknown => RoleSeen::Unknown,
+                Role::Unknown | Role::Leaderless | Role::Down => RoleSeen::Unknown,
             };
             let faults = Vec::new();
             nodes.push(NodeSeen { name: node.name.clone(), role, term, messages, faults });

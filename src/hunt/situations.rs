@@ -3,8 +3,8 @@
 //! A situation has no names, times or absolute numbers, so runs that differ only in those reach the
 //! same ones.
 
-use crate::observe::Seen;
-use crate::report::cause::cluster_state::{NodeView, Part, Picture};
+use crate::observe::{ClusterState, NodeState, Role, Seen, adopted_term};
+use crate::packet::NodeId;
 use crate::report::cause::records::Happening;
 use crate::report::cause::{Moment, replay};
 use crate::results::facts::Fact;
@@ -71,14 +71,14 @@ pub(super) fn of(run: &Path, scenario: &Value, timeline: &Timeline) -> Shown {
     let optional = optional.map(|(number, _): (usize, _)| format!("step {number}")).collect();
     let names = timeline.nodes.clone();
     let mut follower = Follower { names, optional, is_healed: true, ..Follower::default() };
-    replay(run, timeline, |moment, picture| match moment {
+    replay(run, timeline, |moment, cluster| match moment {
         Moment::Message(at, seen) => {
-            follower.message(seen, picture);
-            follower.look(at, picture);
+            follower.message(seen, cluster);
+            follower.look(at, cluster);
         }
         Moment::Event(event) => {
-            follower.event(event, picture);
-            follower.look(event.run_ns, picture);
+            follower.event(event, cluster);
+            follower.look(event.run_ns, cluster);
         }
     });
     follower.shown
@@ -91,19 +91,19 @@ impl Follower {
         }
     }
 
-    fn message(&mut self, seen: &Seen, picture: &Picture) {
-        let (message, term) = (&seen.message, seen.message.term.unwrap_or(0));
+    fn message(&mut self, seen: &Seen, cluster: &ClusterState) {
+        let (message, term) = (&seen.message, adopted_term(&seen.message));
         let is_refused = message.granted == Some(false);
-        let receiver = seen.to.and_then(|node| picture.nodes.get(usize::from(node.0)));
+        let receiver = seen.to.and_then(|node| cluster.nodes.get(usize::from(node.0)));
         self.shown.kinds.insert(message.kind);
         self.reach(5, is_refused && message.kind == Kind::VoteResponse);
         self.reach(6, is_refused && message.kind == Kind::AppendResponse);
-        self.reach(9, seen.entries.first().is_some_and(|entry| entry.at.term < term));
+        self.reach(9, seen.entries.first().is_some_and(|entry| Some(entry.at.term) < term));
         self.reach(10, message.kind == Kind::Snapshot);
-        self.reach(11, receiver.is_some_and(|node| node.term > term));
+        self.reach(11, receiver.is_some_and(|node| term.is_some() && node.term > term));
     }
 
-    fn event(&mut self, event: &Happening, picture: &Picture) {
+    fn event(&mut self, event: &Happening, cluster: &ClusterState) {
         let (at, rule) = (event.run_ns, event.rule.as_str());
         match &event.fact {
             Fact::Active { does, links, .. } => {
@@ -114,7 +114,7 @@ impl Follower {
                 }
                 let leader = self.names.get(self.leader.0);
                 let lost = links.iter().filter(|link| Some(&link.0) == leader).count();
-                let is_alone = action == "drop" && 2 * lost > picture.nodes.len();
+                let is_alone = action == "drop" && 2 * lost > cluster.nodes.len();
                 self.disturbed = is_alone.then_some(at);
             }
             Fact::Ended { .. } => drop(self.holding.remove(rule)),
@@ -122,7 +122,7 @@ impl Follower {
             Fact::Done { action, undo, .. } if action != "clock" => {
                 let ends = ["kill", "crash", "pause"].contains(&action.as_str()) && !undo;
                 let is_leader = event.nodes.first() == self.names.get(self.leader.0);
-                let down = picture.nodes.iter().filter(|node| node.part == Part::Down).count();
+                let down = cluster.nodes.iter().filter(|node| node.role == Role::Down).count();
                 self.disturbed = (ends && is_leader && down <= 1).then_some(at);
             }
             Fact::Waited { what, came, .. } => {
@@ -135,21 +135,22 @@ impl Follower {
                 self.shown.episodes.last_mut().into_iter().for_each(|all| *all &= came);
                 self.disturbed.take_if(|_| self.is_healed);
                 let held: BTreeSet<&str> = self.holding.values().map(String::as_str).collect();
-                self.shown.situations.insert(state(picture, &held));
+                self.shown.situations.insert(state(cluster, &held));
             }
             _ => {}
         }
     }
 
-    fn look(&mut self, at: u64, picture: &Picture) {
-        let with = |part| picture.nodes.iter().enumerate().filter(move |(_, it)| it.part == part);
-        let leading = with(Part::Leader).map(|(node, _)| node).collect();
+    fn look(&mut self, at: u64, cluster: &ClusterState) {
+        let with = |role| cluster.nodes.iter().enumerate().filter(move |(_, it)| it.role == role);
+        let term = |node: &NodeState| node.term.unwrap_or(0);
+        let leading = with(Role::Leader).map(|(node, _)| node).collect();
         let led: BTreeSet<usize> = std::mem::replace(&mut self.leading, leading);
-        let leader = with(Part::Leader).max_by_key(|(node, it)| (it.term, !led.contains(node)));
+        let leader = with(Role::Leader).max_by_key(|(node, it)| (it.term, !led.contains(node)));
         // Without terms, each new leader begins one. Its predecessor may never report its end.
-        let is_new = |(node, it): &(usize, &NodeView)| {
-            it.term > self.leader.1
-                || (it.term == 0 && *node != self.leader.0 && !led.contains(node))
+        let is_new = |(node, it): &(usize, &NodeState)| {
+            term(it) > self.leader.1
+                || (term(it) == 0 && *node != self.leader.0 && !led.contains(node))
         };
         if let Some((node, it)) = leader.filter(is_new) {
             self.reach(4, self.leader.1 > 0 && self.leader.0 == node);
@@ -157,38 +158,42 @@ impl Follower {
             self.shown
                 .elections_ms
                 .extend(self.disturbed.take().map(|since| (at - since) / 1_000_000));
-            self.leader = (node, it.term);
+            self.leader = (node, term(it));
         }
-        let top = with(Part::Candidate).map(|(_, it)| it.term).max();
-        self.reach(0, with(Part::Leader).count() > 1);
-        self.reach(1, with(Part::Candidate).filter(|(_, it)| Some(it.term) == top).count() > 1);
+        // A pre-vote is no candidacy. Without messages, a node that knows no leader may have one.
+        let unled = with(Role::Leaderless).filter(|_| cluster.group().is_none());
+        let has_own_vote = |(node, it): &(usize, &NodeState)| it.vote == Some(NodeId::at(*node));
+        let candidates = with(Role::Candidate).filter(has_own_vote).chain(unled);
+        let top = candidates.clone().map(|(_, it)| it.term).max();
+        self.reach(0, with(Role::Leader).count() > 1);
+        self.reach(1, candidates.filter(|(_, it)| Some(it.term) == top).count() > 1);
         self.reach(2, leader.zip(top).is_some_and(|((_, it), top)| top > it.term));
-        self.reach(3, 2 * with(Part::Down).count() > picture.nodes.len());
+        self.reach(3, 2 * with(Role::Down).count() > cluster.nodes.len());
         let own = leader.and_then(|(_, it)| it.last);
-        let logs = picture.nodes.iter().filter_map(|node| node.last);
-        let mut odd = logs.filter(|last| own.is_some_and(|own| picture.conflict(own, *last)));
+        let logs = cluster.nodes.iter().filter_map(|node| node.last);
+        let mut odd = logs.filter(|last| own.is_some_and(|own| cluster.conflict(own, *last)));
         let first = odd.next();
         self.reach(7, first.is_some());
-        self.reach(8, first.is_some_and(|first| odd.any(|last| picture.conflict(first, last))));
+        self.reach(8, first.is_some_and(|first| odd.any(|last| cluster.conflict(first, last))));
     }
 }
 
 /// The state of the whole cluster: the roles, how far terms are behind, the shapes of the logs, and
 /// what is held.
-fn state(picture: &Picture, held: &BTreeSet<&str>) -> String {
-    let top = picture.nodes.iter().map(|node| node.term).max().unwrap_or(0);
+fn state(cluster: &ClusterState, held: &BTreeSet<&str>) -> String {
+    let top = cluster.nodes.iter().map(|node| node.term).max().flatten();
     let best =
-        picture.nodes.iter().filter_map(|node| node.last).max_by_key(|it| (it.term, it.index));
-    let one = |node: &NodeView| {
+        cluster.nodes.iter().filter_map(|node| node.last).max_by_key(|it| (it.term, it.index));
+    let one = |node: &NodeState| {
         let log = match node.last.zip(best) {
-            Some((last, best)) if picture.conflict(last, best) => " with a conflicting log",
+            Some((last, best)) if cluster.conflict(last, best) => " with a conflicting log",
             Some((last, best)) if last.term < best.term => " with an old log",
             _ => "",
         };
         let term = if node.term < top { " of an earlier term" } else { "" };
-        format!("{}{term}{log}", node.part.word())
+        format!("{}{term}{log}", node.role.word())
     };
-    let nodes: BTreeSet<String> = picture.nodes.iter().map(one).collect();
+    let nodes: BTreeSet<String> = cluster.nodes.iter().map(one).collect();
     let held = held.iter().map(|action| format!("`{action}` in force"));
     nodes.into_iter().chain(held).collect::<Vec<_>>().join("; ")
 }

@@ -1,8 +1,8 @@
 //! The states of nodes over time: whether their processes ran, and their roles. Pure.
 
-use super::claimed_roles::Role;
 use super::events::Event;
 use super::story::{Micros, NodeLane, RoleSpan, StateSpan};
+use crate::observe::{self, Role};
 use crate::results::facts::{Fact, NodeState, ReportedRole};
 use crate::results::recorder::PROCESSES;
 
@@ -20,7 +20,7 @@ pub(super) struct Sources<'a> {
     /// The nodes' names.
     pub(super) nodes: &'a [String],
     /// The roles of each node according to its own messages; empty if no messages were recorded.
-    pub(super) on_wire: &'a [Vec<(Micros, Role)>],
+    pub(super) on_wire: &'a [Vec<(Micros, observe::NodeState)>],
     /// When the first and the last message were recorded.
     pub(super) span: Option<(Micros, Micros)>,
     /// When each node sent its first message after each of its starts.
@@ -126,7 +126,7 @@ enum Word {
     /// Its process runs again.
     Back,
     /// Its messages show this role.
-    OnWire(Role),
+    OnWire(observe::NodeState),
     /// It reported this role and term when it was asked.
     Asked(ReportedRole, Option<u64>),
 }
@@ -154,38 +154,27 @@ fn roles(sources: &Sources<'_>, node: usize, states: &[StateSpan]) -> Vec<RoleSp
     words.sort_by_key(|(at, _)| *at);
     let is_on_wire = |at| sources.span.is_some_and(|(first, last)| first <= at && at <= last);
     let mut spans = vec![RoleSpan { from: 0, to: 0, role: "unknown", term: None }];
-    let (mut now, mut runs) = (Role::Unknown, true);
+    let (mut now, mut runs) = (observe::NodeState::default(), true);
     for (at, word) in words {
-        now = match word {
-            Word::Gone => Role::Unknown,
-            _ if !runs && !matches!(word, Word::Back) => continue,
-            Word::Back => now,
-            Word::OnWire(role) => role,
-            Word::Asked(role, term) => answered(now, role, term, is_on_wire(at)),
-        };
+        match word {
+            Word::Gone => now = observe::NodeState::default(),
+            Word::Back => {}
+            _ if !runs => continue,
+            Word::OnWire(state) => now = state,
+            Word::Asked(ReportedRole::Silent, _) if !is_on_wire(at) => {
+                now = observe::NodeState::default();
+            }
+            Word::Asked(role, term) => now.report(role, term),
+        }
         runs = !matches!(word, Word::Gone);
-        let (role, term) = now.parts();
+        let is_known = matches!(now.role, Role::Leader | Role::Candidate | Role::Follower);
+        let (role, term) = (if is_known { now.role } else { Role::Unknown }.word(), now.term);
         let is_new = spans.last().is_none_or(|last| (last.role, last.term) != (role, term));
         if is_new && spans.len() < SPANS_MAX {
             spans.push(RoleSpan { from: at, to: 0, role, term });
         }
     }
     closed(spans, sources.length, |span| (&mut span.from, &mut span.to))
-}
-
-/// The role of a node after its response to a request, which may be older than its last message.
-fn answered(now: Role, role: ReportedRole, term: Option<u64>, is_on_wire: bool) -> Role {
-    if term.zip(now.term()).is_some_and(|(term, known)| term < known) {
-        return now;
-    }
-    match (role, now) {
-        (ReportedRole::Leader, _) => Role::Leader(term),
-        (ReportedRole::Follower, _) => Role::Follower(term),
-        (ReportedRole::Leaderless, Role::Candidate(_)) => now,
-        (ReportedRole::Leaderless, _) => Role::Leaderless(term),
-        (ReportedRole::Silent, _) if is_on_wire => now,
-        (ReportedRole::Silent, _) => Role::Unknown,
-    }
 }
 
 /// Ends each span where the next one begins, and the last one at the end. Removes empty spans.
@@ -225,7 +214,12 @@ mod tests {
         event(at, "asked", "", Fact::Role { role, term })
     }
 
-    fn lane(events: &[Event], on_wire: Vec<(Micros, Role)>, alive: Vec<Micros>) -> NodeLane {
+    fn lane(events: &[Event], on_wire: &[(Micros, Role, u64)], alive: Vec<Micros>) -> NodeLane {
+        let state = |&(at, role, term): &(Micros, Role, u64)| {
+            let term = Some(term).filter(|term| *term > 0);
+            (at, observe::NodeState { role, term, ..observe::NodeState::default() })
+        };
+        let on_wire: Vec<_> = on_wire.iter().map(state).collect();
         let span = on_wire.first().map(|(first, _)| (*first, 800));
         let sources = Sources {
             events,
@@ -266,12 +260,8 @@ mod tests {
             role(560, ReportedRole::Follower, Some(3)),
             role(900, ReportedRole::Leader, Some(4)),
         ];
-        let on_wire = vec![
-            (200, Role::Leader(Some(2))),
-            (500, Role::Unknown),
-            (540, Role::Follower(Some(3))),
-        ];
-        let lane = lane(&events, on_wire, vec![530]);
+        let on_wire = [(200, Role::Leader, 2), (500, Role::Unknown, 0), (540, Role::Follower, 3)];
+        let lane = lane(&events, &on_wire, vec![530]);
         let (states, roles) = parts(&lane);
         assert_eq!(
             states,
@@ -300,7 +290,7 @@ mod tests {
             event(300, "still", "n1 pause done", done(false)),
             event(500, "still", "n1 resumed", done(true)),
         ];
-        let lane = lane(&events, Vec::new(), Vec::new());
+        let lane = lane(&events, &[], Vec::new());
         let (states, roles) = parts(&lane);
         assert_eq!(states[1..], [(100, "up"), (300, "paused"), (500, "up")]);
         assert_eq!(roles, [(0, "unknown", None)]);
@@ -315,8 +305,8 @@ mod tests {
             role(450, ReportedRole::Leader, Some(2)),
             role(900, ReportedRole::Silent, None),
         ];
-        let on_wire = vec![(200, Role::Leader(Some(2))), (430, Role::Follower(Some(3)))];
-        let lane = lane(&events, on_wire, Vec::new());
+        let on_wire = [(200, Role::Leader, 2), (430, Role::Follower, 3)];
+        let lane = lane(&events, &on_wire, Vec::new());
         let (_, roles) = parts(&lane);
         let expected = [
             (0, "unknown", None),
@@ -332,7 +322,7 @@ mod tests {
     fn a_node_without_messages_is_up_from_its_start() {
         let events =
             [state(400, NodeState::Down, "killed"), state(500, NodeState::Starting, "again")];
-        let (lane, expected) = (lane(&events, Vec::new(), Vec::new()), (500, "up"));
+        let (lane, expected) = (lane(&events, &[], Vec::new()), (500, "up"));
         let (states, _) = parts(&lane);
         assert_eq!(states.last(), Some(&expected));
     }

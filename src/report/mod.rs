@@ -6,7 +6,7 @@
 //! builder.rs     builds the story from a directory: what exists, what is missing, what is left out
 //! clocks.rs      converts the clocks of the files to one
 //! summary.rs     reads summary.json;  events.rs  reads events.jsonl
-//! wire.rs        reads wire.jsonl;  claimed_roles.rs  nodes' roles according to their own messages
+//! wire.rs        reads wire.jsonl
 //! history.rs     reads clients' operations;  trace.rs  reads packets, and finds the fate of
 //!                messages
 //! logs.rs        excerpts of nodes' logs
@@ -23,7 +23,6 @@
 mod bands;
 mod builder;
 pub mod cause;
-mod claimed_roles;
 mod clocks;
 pub mod compare;
 mod directory;

@@ -1,13 +1,13 @@
 //! Reads `wire.jsonl`: the messages for the page, and the roles, elections and violated invariants
 //! that they show.
 
-use super::claimed_roles::{ClaimedRoles, Role};
 use super::clocks::{Clocks, signed};
 use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::Micros;
 use crate::datapath::monitor;
 use crate::observe::file::{Header, Reader};
+use crate::observe::{ClusterState, NodeState};
 use crate::observe::{Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::results::wire_outcome::WireOutcome;
@@ -19,6 +19,9 @@ use std::path::Path;
 
 /// The most messages of a page.
 pub(super) const MESSAGES_MAX: usize = 1_000_000;
+
+/// The most changes of role that are kept for each node; a storm of elections makes thousands.
+const ROLES_MAX: usize = 5_000;
 
 /// The most terms whose candidates are kept.
 const TERMS_MAX: usize = 20_000;
@@ -65,7 +68,7 @@ pub(super) struct Wire {
     /// Whether those include messages that were left out for the file's size limit.
     pub(super) has_limit: bool,
     /// The roles of each node, according to its own messages.
-    pub(super) roles: Vec<Vec<(Micros, Role)>>,
+    pub(super) roles: Vec<Vec<(Micros, NodeState)>>,
     /// When each node sent its first message after each of its starts.
     pub(super) alive: Vec<Vec<Micros>>,
     /// When the first and the last message were recorded.
@@ -96,7 +99,8 @@ impl Wire {
             near,
             observer: header.observer()?,
             thin: Downsampled::new(MESSAGES_MAX),
-            said: ClaimedRoles::new(header.nodes.len()),
+            cluster: ClusterState::of(&header),
+            roles: vec![Vec::new(); header.nodes.len()],
             waits: vec![false; header.nodes.len()],
             alive: vec![Vec::new(); header.nodes.len()],
             span: None,
@@ -138,7 +142,8 @@ struct Reading<'a> {
     near: &'a SortedTimes,
     observer: Observer,
     thin: Downsampled<Message>,
-    said: ClaimedRoles,
+    cluster: ClusterState,
+    roles: Vec<Vec<(Micros, NodeState)>>,
     /// Nodes that were started, and have sent no message since.
     waits: Vec<bool>,
     alive: Vec<Vec<Micros>>,
@@ -158,19 +163,34 @@ impl Reading<'_> {
     }
 
     fn see(&mut self, event: &Event) {
+        let group = self.cluster.group();
+        if let Some(&Seen { at, from: Some(node), .. }) = self.cluster.see(event) {
+            if self.cluster.group() != group {
+                self.roles.iter_mut().for_each(Vec::clear);
+            }
+            self.set_role(node, at, self.cluster.nodes[usize::from(node.0)]);
+        }
         match *event {
             Event::Seen(ref seen) => self.message(seen),
             Event::Started { at, node } | Event::Wiped { at, node } => {
-                self.said.silent(usize::from(node.0), self.micros(at));
+                self.set_role(node, at, NodeState::default());
                 self.waits[usize::from(node.0)] = true;
             }
             Event::Ended { at, node } | Event::Replaced { at, node } => {
-                self.said.silent(usize::from(node.0), self.micros(at));
+                self.set_role(node, at, NodeState::default());
             }
             Event::Missed { messages, .. } => self.missed += messages,
             _ => {}
         }
         self.observer.see(event);
+    }
+
+    fn set_role(&mut self, node: NodeId, at: Nanos, now: NodeState) {
+        let (at, changes) = (self.micros(at), &mut self.roles[usize::from(node.0)]);
+        let before = changes.last().map(|(_, state)| *state).unwrap_or_default();
+        if (before.role, before.term) != (now.role, now.term) && changes.len() < ROLES_MAX {
+            changes.push((at, now));
+        }
     }
 
     fn message(&mut self, seen: &Seen) {
@@ -182,7 +202,6 @@ impl Reading<'_> {
             if std::mem::take(&mut self.waits[i]) {
                 self.alive[i].push(micros);
             }
-            self.said.receive(i, micros, message);
             if message.kind == Kind::VoteRequest
                 && let Some(term) = message.term
                 && self.candidates.len() < TERMS_MAX
@@ -200,7 +219,7 @@ impl Reading<'_> {
 
     fn finish(self, header: Header, broken: Option<String>) -> Wire {
         let Header { nodes, protocol, bytes_max, .. } = header;
-        let Self { observer, thin, said, lead, .. } = self;
+        let Self { observer, thin, cluster, roles, lead, .. } = self;
         let (mut messages, left_out) = thin.finish();
         messages.sort_by_key(|message| message.ns);
         let outcome = monitor::WatcherResults::of(&observer, &protocol, None).outcome(&nodes);
@@ -218,7 +237,8 @@ impl Reading<'_> {
             }
         });
         let alarms = alarms.collect();
-        let (group, roles) = said.finish();
+        let group =
+            cluster.group().filter(|_| observer.finish().groups.len() > 1).map(|it| it.name());
         Wire {
             nodes,
             messages,

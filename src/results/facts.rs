@@ -1,6 +1,7 @@
 //! The machine-readable part of `events.jsonl`: a line that needs it has a `fact` in addition to
 //! its words. `recorder.rs` writes them, and the report reads them.
 
+pub use crate::observe::ReportedRole;
 use serde::{Deserialize, Serialize};
 
 /// One fact. Its time is that of its line. Values that are not known are left out.
@@ -134,20 +135,6 @@ impl NodeState {
             Self::Removed => "removed",
         }
     }
-}
-
-/// The role that a node reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ReportedRole {
-    /// It leads.
-    Leader,
-    /// It follows a leader.
-    Follower,
-    /// It responds, and knows no leader.
-    Leaderless,
-    /// It does not respond.
-    Silent,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]

@@ -56,9 +56,6 @@ struct NodeTally {
     leading: Count,
 }
 
-/// The roles by their numbers in [`NodeTally::role`]. A node begins with the first.
-const ROLES: [Role; 4] = [Role::Unknown, Role::Follower, Role::Candidate, Role::Leader];
-
 impl Tally {
     /// The nodes that are behind, now and later.
     #[must_use]
@@ -99,7 +96,7 @@ impl Tally {
     #[must_use]
     pub fn node(&self, node: NodeId) -> (Role, Option<u64>, u64) {
         let NodeTally { role, term, messages, .. } = &self.nodes[usize::from(node.0)];
-        let role = ROLES.get(to_usize(role.get())).copied().unwrap_or(Role::Unknown);
+        let role = Role::ALL.get(to_usize(role.get())).copied().unwrap_or_default();
         (role, Some(term.get()).filter(|term| *term > 0), messages.get())
     }
 }
@@ -186,8 +183,7 @@ impl TallyWriter {
             Role::Leader if self.led.is_some_and(|(_, led)| spoke > led) => Role::Follower,
             role => role,
         };
-        let number = ROLES.iter().position(|known| *known == role).unwrap_or_default();
-        self.tally.nodes[usize::from(node.0)].role.set(number as u64);
+        self.tally.nodes[usize::from(node.0)].role.set(role as u64);
     }
 }
 

@@ -55,6 +55,7 @@ enum Output {
 pub(super) struct Record {
     path: PathBuf,
     header: Header,
+    lines: file::Writer,
     output: Output,
     has_new_lines: bool,
     failed: Option<io::Error>,
@@ -74,8 +75,8 @@ impl Record {
         } else {
             Output::Plain(BufWriter::new(file))
         };
-        let (path, line) = (path.to_owned(), header.line());
-        let mut record = Self { path, header, output, has_new_lines: true, failed: None };
+        let (path, line, lines) = (path.to_owned(), header.line(), file::Writer::new(&header));
+        let mut record = Self { path, header, lines, output, has_new_lines: true, failed: None };
         writeln!(record.writer(), "{line}").map(|()| record)
     }
 
@@ -100,7 +101,7 @@ impl Record {
 
     pub(super) fn put(&mut self, event: &Event) {
         if self.failed.is_none() {
-            let line = file::line_with_lead(event, self.header.lead_ns);
+            let line = self.lines.line(event);
             self.failed = writeln!(self.writer(), "{line}").err();
             self.has_new_lines = true;
         }

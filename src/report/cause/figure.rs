@@ -1,10 +1,9 @@
 //! The last steps before a violation as text: after each the terms, roles and logs of all nodes, as
 //! in the figures of the Raft paper.
 
-use super::cluster_state::Picture;
 use super::records::{Happening, happenings};
 use super::{Moment, replay};
-use crate::observe::Seen;
+use crate::observe::{ClusterState, NodeState, Seen};
 use crate::results::facts::Fact;
 use crate::results::verdict_stored::Summary;
 use crate::results::verdicts::CheckVerdict;
@@ -54,10 +53,10 @@ pub fn figure(run: &Path, summary: &Summary, check: Option<&str>) -> Option<Stri
     let mut figure =
         Figure { names: &summary.timeline.nodes, start, has_steps, ..Figure::default() };
     let mut last = None;
-    replay(run, &summary.timeline, |moment, picture| match moment {
+    replay(run, &summary.timeline, |moment, cluster| match moment {
         Moment::Message(at, seen) if at <= end => figure.message(seen),
-        Moment::Event(event) if event.run_ns <= end => figure.event(event, picture),
-        _ => drop(last.get_or_insert_with(|| table(picture, figure.names))),
+        Moment::Event(event) if event.run_ns <= end => figure.event(event, cluster),
+        _ => drop(last.get_or_insert_with(|| table(cluster, figure.names))),
     });
     if figure.panels.is_empty() && figure.lines.is_empty() {
         return None;
@@ -126,7 +125,7 @@ impl Figure<'_> {
         self.last.insert((from, to), text);
     }
 
-    fn event(&mut self, event: &Happening, picture: &Picture) {
+    fn event(&mut self, event: &Happening, cluster: &ClusterState) {
         let Happening { run_ns, rule, what, nodes, fact } = event;
         let line = match fact {
             _ if *run_ns < self.start => return,
@@ -159,7 +158,7 @@ impl Figure<'_> {
                 let message = link.and_then(|link| self.last.get(&link));
                 self.lines
                     .push(message.map_or_else(|| what.clone(), |it| format!("stops at {it}")));
-                self.add(*run_ns, table(picture, self.names));
+                self.add(*run_ns, table(cluster, self.names));
                 self.is_healed = word == "heal" && *came;
                 return;
             }
@@ -168,7 +167,7 @@ impl Figure<'_> {
         // The steps of the same moment share a picture, but rules with times have one each.
         self.lines.push(line);
         if !self.has_steps || self.lines.len() > PANELS_MAX {
-            self.add(*run_ns, table(picture, self.names));
+            self.add(*run_ns, table(cluster, self.names));
         }
     }
 
@@ -210,12 +209,12 @@ fn between(links: &[(String, String)]) -> String {
 }
 
 /// A line for each node. Entries that are alike in every log share a column.
-fn table(picture: &Picture, names: &[String]) -> String {
-    let logs = picture.nodes.iter().filter_map(|node| Some((node.commit, node.last?)));
+fn table(cluster: &ClusterState, names: &[String]) -> String {
+    let logs = cluster.nodes.iter().filter_map(|node| Some((node.commit, node.last?)));
     let mut ends = BTreeSet::new();
     for (commit, last) in logs {
         ends.extend(
-            picture
+            cluster
                 .log(last)
                 .take(COLUMNS_MAX)
                 .flat_map(|it| [it.first.saturating_sub(1), it.last.index]),
@@ -224,14 +223,14 @@ fn table(picture: &Picture, names: &[String]) -> String {
     }
     let ends = Vec::from_iter(ends);
     let mut columns: Vec<(u64, u64)> = ends.windows(2).map(|pair| (pair[0] + 1, pair[1])).collect();
-    let cell = |node: &super::cluster_state::NodeView, (_, index): (u64, u64)| {
+    let cell = |node: &NodeState, (_, index): (u64, u64)| {
         let last = node.last.filter(|last| index <= last.index)?;
-        let term = picture.term_at(last, index).map_or("?".to_owned(), |term| term.to_string());
+        let term = cluster.term_at(last, index).map_or("?".to_owned(), |term| term.to_string());
         Some(term + if index <= node.commit { "*" } else { "" })
     };
     // Of what all nodes agree on, the end is enough.
     let is_common = |column: &&(u64, u64)| {
-        let cells: BTreeSet<_> = picture
+        let cells: BTreeSet<_> = cluster
             .nodes
             .iter()
             .filter(|it| it.last.is_some())
@@ -255,9 +254,10 @@ fn table(picture: &Picture, names: &[String]) -> String {
     } else {
         row(format!("{:>26}", "index"), &mut heads.iter().cloned())
     };
-    for (node, name) in picture.nodes.iter().zip(names) {
-        let term = if node.term > 0 { format!("term {}", node.term) } else { String::new() };
-        let start = format!("{:4} {:10} {term}", shown(name), node.part.word());
+    for (node, name) in cluster.nodes.iter().zip(names) {
+        let term = node.term.filter(|it| *it > 0).map(|it| format!("term {it}"));
+        let term = term.unwrap_or_default();
+        let start = format!("{:4} {:10} {term}", shown(name), node.role.word());
         text += &row(start, &mut columns.iter().map(|it| cell(node, *it).unwrap_or_default()));
     }
     text

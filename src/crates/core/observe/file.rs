@@ -8,6 +8,7 @@
 //!
 //! A whole file ends with `balance`, whose times count from when reading began, and `coverage`.
 
+use super::model::Pairing;
 use super::{Coverage, Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
@@ -21,7 +22,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
-/// and version 3 says what was delivered and read, and when the members changed.
+/// and version 3 says what was delivered and read, which request a response answers, and when the
+/// members changed.
 pub const VERSION: u32 = 3;
 
 /// The first line of a file.
@@ -71,15 +73,16 @@ impl Header {
 
     /// An observer for the events of the file. The error is for the user.
     pub fn observer(&self) -> Result<Observer, String> {
+        Ok(Observer::new().named(self.nodes.clone()).with_quirks(self.quirks()?))
+    }
+
+    pub(super) fn quirks(&self) -> Result<Quirks, String> {
         let shows_member_changes = self.raftq_wire == VERSION;
         let of_version = |it: Protocol| Quirks {
             shows_member_changes: shows_member_changes && it.quirks.shows_member_changes,
             ..it.quirks
         };
-        let by_name = || protocols::named(&self.protocol).map(of_version);
-        Ok(Observer::new()
-            .named(self.nodes.clone())
-            .with_quirks(self.quirks.map_or_else(by_name, Ok)?))
+        self.quirks.map_or_else(|| protocols::named(&self.protocol).map(of_version), Ok)
     }
 
     /// The header as one line, without the line break.
@@ -109,15 +112,33 @@ impl std::error::Error for Unreadable {}
 /// An event as one line, without the line break.
 #[must_use]
 pub fn line(event: &Event) -> String {
-    line_with_lead(event, 0)
+    written(event, 0, None)
 }
 
-/// The same for a file with this [`Header::lead_ns`].
-#[must_use]
-pub fn line_with_lead(event: &Event, lead_ns: u64) -> String {
+/// Writes the lines of a file, in which each response names its request.
+#[derive(Debug)]
+pub struct Writer {
+    lead_ns: u64,
+    pairing: Pairing,
+}
+
+impl Writer {
+    /// For the lines that follow this header.
+    #[must_use]
+    pub fn new(header: &Header) -> Self {
+        Self { lead_ns: header.lead_ns, pairing: Pairing::new(header.quirks().unwrap_or_default()) }
+    }
+
+    /// The next event as one line, without the line break.
+    pub fn line(&mut self, event: &Event) -> String {
+        written(event, self.lead_ns, self.pairing.see(event).map(|request| request.id))
+    }
+}
+
+fn written(event: &Event, lead_ns: u64, request: Option<u64>) -> String {
     let time = |at: Nanos| at.0.wrapping_sub(lead_ns).cast_signed();
     text(&match event {
-        Event::Seen(seen) => Line::Seen(SeenLine::of(seen, &time)),
+        Event::Seen(seen) => Line::Seen(SeenLine::of(seen, &time, request)),
         &Event::Started { at, node } => Line::Started { at: time(at), node: node.0 },
         &Event::Ended { at, node } => Line::Ended { at: time(at), node: node.0 },
         &Event::Wiped { at, node } => Line::Wiped { at: time(at), node: node.0 },
@@ -279,10 +300,15 @@ struct SeenLine {
     member_changes: Vec<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     withheld: bool,
+    /// The number of a request, and that of the request of a response. A reader pairs them again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    answers: Option<u64>,
 }
 
 impl SeenLine {
-    fn of(seen: &Seen, time: &dyn Fn(Nanos) -> i64) -> Self {
+    fn of(seen: &Seen, time: &dyn Fn(Nanos) -> i64, request: Option<u64>) -> Self {
         let Seen { message, .. } = seen;
         let member = |member: Member| format!("{:x}", member.0);
         let known = |entry: &Entry| (entry.at.index, entry.at.term, format!("{:x}", entry.hash));
@@ -307,6 +333,8 @@ impl SeenLine {
             for_read: message.for_read,
             member_changes: message.member_changes.indexes().collect(),
             withheld: seen.is_withheld,
+            id: request.filter(|_| !message.kind.is_response()),
+            answers: request.filter(|_| message.kind.is_response()),
         }
     }
 

@@ -3,6 +3,7 @@
 //! Nothing here allocates. It trusts the highest term in which a member sent as leader, and judges
 //! nothing: [`super::Observer`] detects two leaders in one term.
 
+use super::{NodeState, Role, adopted_term};
 use crate::packet::NodeId;
 use crate::wire::{Entry, Group, Groups, Kind, Message, Position};
 use serde::{Deserialize, Serialize};
@@ -102,31 +103,6 @@ impl Turns {
     }
 }
 
-/// The role of a node in the selected group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// It leads.
-    Leader,
-    /// It requests votes, in a term above the leader's.
-    Candidate,
-    /// Messages of it were seen, and it is neither.
-    Follower,
-    /// No message of it was seen.
-    Unknown,
-}
-
-/// The term of a message, if its sender has adopted that term. `None` for a term that a pre-vote
-/// only asks about, for terms of old entries, and for unknown groups.
-///
-/// A response to a pre-vote proves no term, whether granted or refused: hashicorp/raft refuses with
-/// the term that it was asked about, etcd with its own.
-#[must_use]
-pub fn adopted_term(message: &Message) -> Option<u64> {
-    let adopted =
-        !matches!(message.kind, Kind::PreVoteRequest | Kind::PreVoteResponse | Kind::Other);
-    message.term.filter(|&term| adopted && term > 0 && message.group != Group::UNKNOWN)
-}
-
 /// A set of nodes, one bit for each.
 type Bits = u128;
 
@@ -207,6 +183,15 @@ impl Leaders {
         if self.counts() == Some(place) { turns } else { Turns::default() }
     }
 
+    /// Reads what a node has reported, if there are no messages. Without terms, each node that
+    /// begins to lead begins one.
+    pub fn hear(&mut self, node: NodeId, before: Role, now: &NodeState) -> Turns {
+        let leads = now.role == Role::Leader;
+        let begun = (leads && before != Role::Leader).then(|| self.term() + 1);
+        let kind = if leads { Kind::Heartbeat } else { Kind::HeartbeatResponse };
+        self.receive(Some(node), &Message { term: now.term.or(begun), ..Message::new(kind) }, &[])
+    }
+
     /// Notes that all nodes have lost their data. Terms begin again if a message shows that: the
     /// nodes may also have got their data back from each other.
     pub fn all_wiped(&mut self) {
@@ -242,7 +227,8 @@ impl Leaders {
         self.counts().map(|place| self.groups[place].group)
     }
 
-    /// The role of a node in the selected group.
+    /// The role of a node in the selected group, as the cluster sees it: only the latest leader
+    /// leads, and a candidate has a term above the leader's.
     #[must_use]
     pub fn role(&self, node: NodeId) -> Role {
         let Some(place) = self.counts() else { return Role::Unknown };

@@ -7,6 +7,7 @@
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
 //! members.rs  the members that a message does not name
 //! doubts.rs   what the description of a protocol leaves in doubt
+//! model/      the role, term, vote and log of each node, and the request of each response
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! deposed.rs  leaders that still send in their old term
@@ -35,6 +36,7 @@ mod incarnations;
 mod leaders;
 mod logs;
 mod members;
+mod model;
 mod replaced;
 mod results;
 mod store;
@@ -46,7 +48,8 @@ pub use alarm::{ALARMS_MAX, Alarm, Invariant};
 pub use alarm_text::member_text;
 pub use doubts::Doubts;
 pub use events::{Event, Seen};
-pub use leaders::{GROUPS_MAX, Leaders, Role, Turn, Turns, adopted_term};
+pub use leaders::{GROUPS_MAX, Leaders, Turn, Turns};
+pub use model::{ClusterState, NodeState, ReportedRole, Role, TermRange, adopted_term};
 pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,
 };

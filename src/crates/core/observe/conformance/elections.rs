@@ -1,7 +1,7 @@
 //! The rules for candidates and voters.
 
+use super::bounds::{Candidate, Cluster, Credit, Leader, Promise};
 use super::followers::{self, log_text};
-use super::model::{Candidate, Cluster, Credit, Leader, Promise};
 use super::voters::{Nodes, rank};
 use super::{Judge, Sent};
 use crate::observe::{Invariant, Seen};
@@ -112,7 +112,7 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
         None => (known != Nodes::default()).then(|| known.and(own)),
     };
     let voters = voters.filter(|_| is_watched);
-    judge.verdicts.has_votes |= candidate.is_some_and(|it| !it.was_refused && it.votes != own);
+    judge.accusations.has_votes |= candidate.is_some_and(|it| !it.was_refused && it.votes != own);
     if let Some(voters) = voters {
         judge.test(Invariant::MajorityElects);
         let granted = candidate.map_or(own, |it| it.votes);

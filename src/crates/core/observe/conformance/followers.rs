@@ -1,9 +1,9 @@
 //! The rules for followers: what they may accept, and what their logs have to keep.
 
-use super::calls::Request;
-use super::model::{Cluster, Credit, Leader, Promise};
+use super::bounds::{Cluster, Credit, Leader, Promise};
 use super::{Judge, Sent};
 use crate::observe::alarm_text::Names;
+use crate::observe::model::{Request, adopted_term};
 use crate::observe::{Invariant, Seen};
 use crate::packet::NodeId;
 use crate::wire::{Kind, Position};
@@ -40,7 +40,7 @@ fn is_before(promise: &Promise, sent: &Sent, requests: &[Request], judge: &Judge
     let is_in_order = !judge.context.quirks.is_described;
     term.is_some_and(|term| term > promise.term)
         || before.zip(after).is_some_and(|(before, after)| before < after)
-        || requests.first().is_some_and(|request| then.at < request.sent.seen.at)
+        || requests.first().is_some_and(|request| then.at < request.seen.at)
         || (is_in_order && (then.flow, then.way) == (now.flow, now.way))
 }
 
@@ -165,7 +165,7 @@ pub(super) fn response(
 }
 
 fn has_content(request: &Request) -> bool {
-    let message = &request.sent.seen.message;
+    let message = &request.seen.message;
     message.entries > 0 || message.kind == Kind::Snapshot
 }
 
@@ -177,7 +177,7 @@ fn term_answered(
     judge: &Judge<'_, '_>,
 ) -> Option<u64> {
     if let [only] = requests {
-        return only.sent.term;
+        return adopted_term(&only.seen.message);
     }
     let last = cluster.last_led(sent.to)?;
     let has_led = |term: &u64| cluster.leader(*term).is_some_and(|it| it.node == sent.to);
@@ -201,7 +201,7 @@ fn check_leader(
     let outdated = cluster.progress(term, sent.from).and_then(|it| it.outdated.as_ref());
     let Some([left, request]) = outdated else { return };
     let is_certain = match requests.first() {
-        Some(first) => left.at < first.sent.seen.at,
+        Some(first) => left.at < first.seen.at,
         None => is_watched && sent.seen.message.index.is_some(),
     };
     let [then, now] = [left, &sent.seen].map(|seen| judge.context.lives.place(seen).life);
@@ -229,7 +229,7 @@ fn acknowledge(
     requests: &[Request],
     judge: &mut Judge<'_, '_>,
 ) {
-    let is_snapshot = requests.iter().any(|it| it.sent.seen.message.kind == Kind::Snapshot);
+    let is_snapshot = requests.iter().any(|it| it.seen.message.kind == Kind::Snapshot);
     // A log may go on behind a snapshot with older entries, so its last term proves nothing.
     let entry = if is_snapshot { Position { index, term: 0 } } else { cluster.entry(term, index) };
     let promise = Promise { entry, term, seen: Arc::clone(&sent.seen) };
@@ -319,7 +319,7 @@ fn check_refusal(
         };
         return check_kept(cluster, sent, requests, (&is_lost, &what), judge);
     }
-    let [Request { sent: request, .. }] = requests else { return };
+    let [request] = requests else { return };
     let Some(progress) = cluster.progress(term, sent.from) else { return };
     let previous = request.seen.message.previous.map(|previous| previous.index);
     let is_refused = |it: &mut Promise| {

@@ -1,7 +1,7 @@
 //! The rules for leaders: what they may commit, how they change the members, and that they react to
 //! refusals.
 
-use super::model::{Cluster, Credit, Leader, Progress, Promise};
+use super::bounds::{Cluster, Credit, Leader, Progress, Promise};
 use super::{Judge, Sent, elections};
 use crate::observe::Invariant;
 use crate::time::Nanos;

@@ -2,37 +2,35 @@
 //! promised.
 //!
 //! ```text
-//! model.rs      what is known of each node and each term, as bounds
-//! calls.rs      which requests a response can answer
-//! voters.rs     who is known to have a vote
-//! verdicts.rs   accusations wait here until no message can be missing before them
-//! elections.rs  the rules for candidates and voters
-//! leaders.rs    those for leaders
-//! followers.rs  those for followers, and for what a log has to keep
+//! bounds.rs       what each node has promised, and what it may know
+//! voters.rs       who is known to have a vote
+//! accusations.rs  they wait here until no message can be missing before them
+//! elections.rs    the rules for candidates and voters
+//! leaders.rs      those for leaders
+//! followers.rs    those for followers, and for what a log has to keep
 //! ```
 //!
 //! These rules conclude from what was *not* sent. So the model begins again wherever a message may
 //! be missing or out of order, and judges only what began after that.
 
-mod calls;
+mod accusations;
+mod bounds;
 mod elections;
 mod followers;
 mod leaders;
-mod model;
-mod verdicts;
 mod voters;
 
 use super::alarm::Context;
+use super::model::{OpenRequests, Request, end_of};
 use super::{Event, Invariant, Seen, adopted_term};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Quirks, Way};
-use calls::Calls;
-use model::{Cluster, Credit, NODES_MAX};
+use accusations::Accusations;
+use bounds::{Cluster, Credit, NODES_MAX};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use verdicts::Verdicts;
 
 /// Limit of the messages that wait for their delivery. The oldest then counts as delivered.
 const WITHHELD_MAX: usize = 4_096;
@@ -57,7 +55,7 @@ struct Sent {
 /// What the rules need besides the cluster.
 struct Judge<'j, 'c> {
     context: &'j mut Context<'c>,
-    verdicts: &'j mut Verdicts,
+    accusations: &'j mut Accusations,
     /// Whether a granted vote may have the term that the voter had before.
     has_old_votes: bool,
     /// Whether the members change only where the messages show it.
@@ -70,8 +68,8 @@ struct Judge<'j, 'c> {
 #[derive(Debug, Default)]
 pub(super) struct Conformance {
     clusters: FxHashMap<Group, Cluster>,
-    calls: Calls,
-    verdicts: Verdicts,
+    requests: OpenRequests,
+    accusations: Accusations,
     /// Messages that raftq has held or dropped, with what they will do for their receiver.
     withheld: VecDeque<(Sent, Credit)>,
     /// The end of the last gap, and the time of the first message since then.
@@ -95,11 +93,11 @@ impl Conformance {
                 if since > Nanos::ZERO && since >= self.began {
                     self.begin_again(at);
                 }
-                self.verdicts.confirm(at, context);
+                self.accusations.confirm(at, context);
             }
             Event::Coverage(coverage) => {
                 let is_whole = coverage.lost + coverage.unread + coverage.misread == 0;
-                self.verdicts.finish(is_whole, context);
+                self.accusations.finish(is_whole, context);
             }
             // A node that raftq did not restart may have any data.
             Event::Missed { at, .. } | Event::Replaced { at, .. } => self.begin_again(at),
@@ -119,8 +117,8 @@ impl Conformance {
     /// Forgets all messages so far, and the accusations that are not confirmed.
     pub(super) fn begin_again(&mut self, at: Nanos) {
         self.clusters.clear();
-        self.calls.begin_again(at);
-        self.verdicts.withdraw();
+        self.requests.begin_again(at);
+        self.accusations.withdraw();
         self.withheld.clear();
         self.is_from_start &= !self.has_message;
         (self.began, self.first) = (at, None);
@@ -135,7 +133,7 @@ impl Conformance {
             () if quirks.hides_catch_up() && invariant != Invariant::MajorityElects => {
                 Some("followers catch up by other messages")
             }
-            () => self.verdicts.obstacle(invariant),
+            () => self.accusations.obstacle(invariant),
         }
     }
 
@@ -172,10 +170,10 @@ impl Conformance {
             cluster.unwatched = cluster.unwatched.max(term.unwrap_or(0));
         }
         let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, term };
-        self.verdicts.note(message, quirks);
+        self.accusations.note(message, quirks);
         let judge = &mut Judge {
             context,
-            verdicts: &mut self.verdicts,
+            accusations: &mut self.accusations,
             has_old_votes,
             knows_members: self.is_changing.map_or(quirks.shows_member_changes, |it| !it),
             damaged: &self.damaged,
@@ -184,12 +182,12 @@ impl Conformance {
             Kind::VoteRequest | Kind::PreVoteRequest => elections::request(cluster, &sent, judge),
             Kind::VoteResponse => elections::response(cluster, &sent, judge),
             kind if kind.is_leaders() => {
-                let end = calls::end_of(seen, quirks);
-                self.calls.ask(&sent, end, quirks);
+                let end = end_of(seen, quirks);
+                self.requests.ask(Request { seen: Arc::clone(&sent.seen), end, id: 0 }, quirks);
                 leaders::request(cluster, &sent, (end, &seen.entries), judge)
             }
             Kind::PreVoteResponse => Credit::None,
-            _ => followers::response(cluster, &sent, &self.calls.answer(&sent, quirks), judge),
+            _ => followers::response(cluster, &sent, &self.requests.answer(seen, quirks), judge),
         };
         cluster.adopt(&sent);
         if !seen.is_withheld {

@@ -28,6 +28,7 @@ mod conformance;
 mod deposed;
 mod leaders;
 mod logs;
+mod model;
 mod parts;
 mod record;
 mod replaced;

@@ -1,6 +1,6 @@
 //! The lines of a record, written and read again.
 
-use super::super::file::{Header, line, line_with_lead, read};
+use super::super::file::{Header, Writer, line, read};
 use super::super::{Coverage, Event, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
@@ -55,7 +55,7 @@ proptest! {
     #[test]
     fn what_is_written_is_read_again(seen in seen(), lead_ns in 0..u64::MAX >> 1) {
         let (event, header) = (Event::Seen(seen), Header { lead_ns, ..header() });
-        let text = format!("{}\n{}\n", header.line(), line_with_lead(&event, lead_ns));
+        let text = format!("{}\n{}\n", header.line(), Writer::new(&header).line(&event));
         prop_assert_eq!(read(&text), Ok((header, vec![event])));
     }
 

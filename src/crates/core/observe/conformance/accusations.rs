@@ -24,7 +24,7 @@ struct Accusation {
 
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
-pub(super) struct Verdicts {
+pub(super) struct Accusations {
     waiting: Vec<Accusation>,
     /// Whether the reader confirms what it has read. In older records only the end mark does.
     has_marks: bool,
@@ -39,7 +39,7 @@ pub(super) struct Verdicts {
     accepted: i64,
 }
 
-impl Verdicts {
+impl Accusations {
     /// Notes what a message shows to be described.
     pub(super) fn note(&mut self, message: &Message, quirks: Quirks) {
         if let (Kind::AppendResponse, Some(is_accepted)) = (message.kind, message.granted) {
@@ -107,7 +107,7 @@ impl Judge<'_, '_> {
         said: impl FnOnce(&alarm_text::Names) -> String,
     ) {
         let Some(group) = evidence.last().map(|seen| seen.message.group) else { return };
-        let mut alike = self.verdicts.waiting.iter().filter(|it| it.invariant == invariant);
+        let mut alike = self.accusations.waiting.iter().filter(|it| it.invariant == invariant);
         let is_hidden =
             self.context.quirks.hides_catch_up() && invariant != Invariant::MajorityElects;
         if is_hidden || alike.clone().count() as u64 >= ALARMS_MAX || alike.any(|it| it.key == key)
@@ -116,6 +116,6 @@ impl Judge<'_, '_> {
         }
         let said = said(self.context.names) + &alarm_text::group(group);
         let evidence = evidence.iter().map(|seen| Arc::clone(seen)).collect();
-        self.verdicts.waiting.push(Accusation { invariant, key, evidence, said });
+        self.accusations.waiting.push(Accusation { invariant, key, evidence, said });
     }
 }

@@ -5,7 +5,7 @@
 
 use super::Sent;
 use super::voters::{Nodes, Voters};
-use crate::observe::Seen;
+use crate::observe::{NodeState, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Kind, Position};
@@ -36,8 +36,9 @@ pub(super) struct Cluster {
 
 #[derive(Debug, Default)]
 pub(super) struct Node {
-    /// The highest term that it has adopted, and the first message in it.
-    pub(super) term: Option<(u64, Arc<Seen>)>,
+    state: NodeState,
+    /// Its first message in its term.
+    entered: Option<Arc<Seen>>,
     /// What it has acknowledged last. That survives a restart.
     pub(super) stored: Option<Promise>,
     /// What it has shown of its log as a candidate or a leader. That need not be stored.
@@ -195,9 +196,9 @@ impl Cluster {
 
     /// Notes the term of a message's sender.
     pub(super) fn adopt(&mut self, sent: &Sent) {
-        let known = &mut self.nodes.entry(sent.from).or_default().term;
-        if let Some(term) = sent.term.filter(|term| known.as_ref().is_none_or(|it| it.0 < *term)) {
-            *known = Some((term, Arc::clone(&sent.seen)));
+        let node = self.nodes.entry(sent.from).or_default();
+        if node.state.send(&sent.seen) {
+            node.entered = Some(Arc::clone(&sent.seen));
         }
     }
 
@@ -294,7 +295,7 @@ impl Cluster {
     }
 
     fn deliver_request(&mut self, sent: &Sent, term: u64, end: Option<u64>) {
-        let left = self.nodes.get(&sent.to).and_then(|node| node.term.clone());
+        let left = self.nodes.get(&sent.to).and_then(|it| it.state.term.zip(it.entered.clone()));
         let Some(progress) = self.progress(term, sent.to) else { return };
         if let Some((_, left)) = left.filter(|(later, _)| *later > term) {
             progress.outdated = Some([left, Arc::clone(&sent.seen)]);

@@ -1,0 +1,185 @@
+//! Which request a response answers.
+
+use super::adopted_term;
+use crate::observe::{Event, Seen};
+use crate::packet::NodeId;
+use crate::time::Nanos;
+use crate::wire::{Group, Kind, Quirks};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Limits of the connections or links with open requests, and of the requests on each.
+const FLOWS_MAX: usize = 4_096;
+const OPEN_MAX: usize = 256;
+
+/// A request.
+#[derive(Clone, Debug)]
+pub(in crate::observe) struct Request {
+    /// Without its entries.
+    pub seen: Arc<Seen>,
+    /// The last index that it covers.
+    pub end: Option<u64>,
+    /// Its number among the requests of its [`Pairing`], from 1.
+    pub id: u64,
+}
+
+/// The requests of one direction since all were last answered.
+#[derive(Debug, Default)]
+struct Open {
+    requests: VecDeque<Request>,
+    unanswered: usize,
+    /// Whether there were too many. The direction stays unknown.
+    is_full: bool,
+}
+
+/// The requests of leaders whose responses come back on the same connection.
+#[derive(Debug, Default)]
+pub(in crate::observe) struct OpenRequests {
+    open: FxHashMap<(u64, usize), Open>,
+    /// Requests may be missing for connections that were opened before this time.
+    since: Nanos,
+    /// Whether a response has come without a request, so that counting proves nothing.
+    has_unasked: bool,
+}
+
+/// The last index that a leader's message covers.
+pub(in crate::observe) fn end_of(seen: &Seen, quirks: Quirks) -> Option<u64> {
+    let message = &seen.message;
+    let previous = message.previous?.index;
+    let last = seen.entries.last().filter(|_| seen.entries.len() == message.entries as usize);
+    // In a log that begins at 0, the previous index 0 may stand for none.
+    let is_unsure = quirks.is_described && previous == 0 && message.entries > 0;
+    match (message.kind, last) {
+        (Kind::Snapshot, _) => Some(previous),
+        (_, Some(last)) => Some(last.at.index),
+        _ => (!is_unsure).then(|| previous.saturating_add(message.entries.into())),
+    }
+}
+
+impl OpenRequests {
+    pub(in crate::observe) fn begin_again(&mut self, at: Nanos) {
+        self.open.clear();
+        self.since = at;
+    }
+
+    fn follows(&self, seen: &Seen, quirks: Quirks) -> bool {
+        (quirks.responds_in_order() || (quirks.is_described && !self.has_unasked))
+            && seen.opened.is_some_and(|opened| opened >= self.since)
+    }
+
+    pub(in crate::observe) fn ask(&mut self, request: Request, quirks: Quirks) {
+        let seen = &request.seen;
+        if self.open.len() == FLOWS_MAX {
+            self.begin_again(seen.at);
+        }
+        if seen.message.kind.response().is_none() || !self.follows(seen, quirks) {
+            return;
+        }
+        let open = self.open.entry((seen.flow, seen.way.index())).or_default();
+        open.is_full |= open.requests.len() == OPEN_MAX;
+        if open.is_full {
+            open.requests = VecDeque::new();
+        } else {
+            open.requests.push_back(request);
+            open.unanswered += 1;
+        }
+    }
+
+    /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
+    pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
+        if !self.follows(seen, quirks) {
+            return Vec::new();
+        }
+        let key = (seen.flow, seen.way.other().index());
+        let Some(open) = self.open.get_mut(&key) else {
+            self.has_unasked = true;
+            return Vec::new();
+        };
+        if open.is_full {
+            return Vec::new();
+        }
+        let requests = if quirks.responds_in_order() {
+            open.requests.pop_front().into_iter().collect()
+        } else {
+            open.requests.iter().cloned().collect()
+        };
+        open.unanswered -= 1;
+        if open.unanswered == 0 {
+            self.open.remove(&key);
+        }
+        requests
+    }
+}
+
+/// Numbers all requests, and finds that of a response: by the order on its connection, or else by
+/// its term and index. Of requests that are alike it takes the oldest, so no check relies on it.
+#[derive(Debug, Default)]
+pub(in crate::observe) struct Pairing {
+    quirks: Quirks,
+    count: u64,
+    by_connection: OpenRequests,
+    by_link: FxHashMap<(Group, NodeId, NodeId, Kind), VecDeque<Request>>,
+}
+
+impl Pairing {
+    pub(in crate::observe) fn new(quirks: Quirks) -> Self {
+        Self { quirks, ..Self::default() }
+    }
+
+    /// Takes in an event. Returns the request that it is, or that it answers.
+    pub(in crate::observe) fn see(&mut self, event: &Event) -> Option<Request> {
+        match event {
+            Event::Seen(seen) if seen.message.kind.is_response() => self.answer(seen),
+            Event::Seen(seen) => self.ask(seen),
+            Event::Missed { at, .. } => {
+                self.by_connection.begin_again(*at);
+                self.by_link.clear();
+                None
+            }
+            _ => None,
+        }
+    }
+
+    fn ask(&mut self, seen: &Seen) -> Option<Request> {
+        let (message, response) = (&seen.message, seen.message.kind.response()?);
+        self.count += 1;
+        let (end, id) = (end_of(seen, self.quirks), self.count);
+        let request = Request { seen: Arc::new(seen.without_entries()), end, id };
+        if message.kind.is_leaders() {
+            self.by_connection.ask(request.clone(), self.quirks);
+        }
+        // Heartbeats are all alike.
+        if let Some((from, to)) = seen.from.zip(seen.to).filter(|_| message.previous.is_some()) {
+            if self.by_link.len() == FLOWS_MAX {
+                self.by_link.clear();
+            }
+            let open = self.by_link.entry((message.group, to, from, response)).or_default();
+            open.drain(..open.len().saturating_sub(OPEN_MAX - 1));
+            open.push_back(request.clone());
+        }
+        Some(request)
+    }
+
+    fn answer(&mut self, seen: &Seen) -> Option<Request> {
+        let (message, quirks) = (&seen.message, self.quirks);
+        let is_vote = matches!(message.kind, Kind::VoteResponse | Kind::PreVoteResponse);
+        if !is_vote && let Ok([only]) = <[_; 1]>::try_from(self.by_connection.answer(seen, quirks))
+        {
+            return Some(only);
+        }
+        let open = self.by_link.get_mut(&(message.group, seen.from?, seen.to?, message.kind))?;
+        let fits = |Request { seen: request, end, .. }: &Request| match message.granted {
+            _ if is_vote => request.message.term == message.term,
+            _ if quirks.index_is_last() || message.index.is_none() => false,
+            _ if adopted_term(&request.message) != adopted_term(message) => false,
+            Some(false) => {
+                let previous = request.message.previous.map(|it| it.index);
+                quirks.refusal_names_previous() && previous == message.index
+            }
+            _ => *end == message.index,
+        };
+        let place = open.iter().position(fits)?;
+        open.drain(..=place).next_back()
+    }
+}
