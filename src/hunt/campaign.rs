@@ -1,10 +1,10 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
+use super::fault::{self, Fault};
 use super::finds::{self, Found, Known, is_panic};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
-use super::script::{FIRST_START, STRICT_DISK};
 use super::space::{Plan, Space};
 use super::state::{HELD, State, whole_line};
 use super::yaml;
@@ -129,7 +129,7 @@ impl Hunt {
         let mut jobs = Jobs::new(self.jobs);
         let seconds = state.seconds;
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
-        let faults = space.faults.iter().copied().collect::<Vec<_>>().join(", ");
+        let faults = fault::list(space.faults.iter().copied());
         let count = runs.capacity().map_or_else(|| jobs.text(), |it| format!("{it} at a time"));
         status.say(&format!("hunting, {count}; Ctrl-C ends it. Faults: {faults}"));
         if is_resumed {
@@ -221,7 +221,7 @@ impl Hunt {
         if !file.exists() && state.count() == 0 {
             status.say("the adapter has no `protocol`: capturing writes and elections to find it");
             let scenario =
-                survey::scenario(&adapter, &state.cluster, space.faults.contains("kill"));
+                survey::scenario(&adapter, &state.cluster, space.faults.contains(&Fault::Kill));
             runs.options = vec!["--survey".into()];
             runs.start(Plan { scenario: scenario.clone(), ..Plan::default() }, &scenario)?;
             let Some((plan, ended)) = runs.wait() else { return Ok(()) };
@@ -277,7 +277,7 @@ impl Hunt {
                 };
                 let why = happenings(&ended.run()).find(|it| has_failed(&it.fact))?.what;
                 let note = format!("later runs changed no clock, since that failed on {why}");
-                space.faults.remove("clock").then(|| whole_line(&note))
+                space.faults.remove(&Fault::Clock).then(|| whole_line(&note))
             }
         }
     }
@@ -324,7 +324,7 @@ impl Hunt {
             }
             _ => Space::of_adapter(&self.target, &self.args)?,
         };
-        space.faults.retain(|fault| self.without.iter().all(|it| !it.eq_ignore_ascii_case(fault)));
+        space.faults.retain(|fault| self.without.iter().all(|it| Fault::named(it) != Some(*fault)));
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
@@ -411,9 +411,9 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     for (bug, all) in finds::by_bug(&state.found) {
         let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= state.count();
         let family = all.iter().map(|found| found.after.as_str()).min().unwrap_or_default();
-        let faults = match family {
-            FIRST_START => &[FIRST_START],
-            _ if all.iter().all(|found| found.is_strict == Some(true)) => &[STRICT_DISK][..],
+        let faults = match Fault::named(family) {
+            Some(Fault::FirstStart) => &[Fault::FirstStart],
+            _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk][..],
             _ if is_frequent => finds::faults_of(family),
             _ => &[],
         };

@@ -1,8 +1,8 @@
 //! The violations of a hunt: which move is to blame, which of them are the same bug, and which are
 //! known.
 
+use super::fault::Fault;
 use super::runs::violated;
-use super::script::FIRST_START;
 use super::space::Plan;
 use crate::report::cause::time_of;
 use crate::results::verdict_stored::Summary;
@@ -17,18 +17,18 @@ use std::path::Path;
 pub(super) const FILE: &str = "finds.txt";
 const FILE_MAX: u64 = 1 << 20;
 
-/// Faults with bugs of their own, each with those that stand for it. If an episode has several, the
-/// first is blamed.
-const FAMILIES: [(&str, &[&str]); 9] = [
-    (FIRST_START, &[FIRST_START]),
-    ("failed_sync", &["failed_sync"]),
-    ("power_failure", &["power_failure"]),
-    ("replace", &["replace", "learner"]),
-    ("upgrade", &["upgrade"]),
-    ("kill", &["kill", "crash", "stop"]),
-    ("clock", &["clock"]),
-    ("transfer", &["transfer"]),
-    ("late", &["late"]),
+/// Faults with bugs of their own. The first of a family is its name. If an episode has several
+/// families, the first is blamed.
+const FAMILIES: [&[Fault]; 9] = [
+    &[Fault::FirstStart],
+    &[Fault::FailedSync],
+    &[Fault::PowerFailure],
+    &[Fault::Replace, Fault::Learner],
+    &[Fault::Upgrade],
+    &[Fault::Kill, Fault::Crash, Fault::Stop],
+    &[Fault::Clock],
+    &[Fault::Transfer],
+    &[Fault::Late],
 ];
 
 /// One run with a violation.
@@ -63,8 +63,8 @@ pub(super) fn is_panic(note: &str) -> bool {
 }
 
 /// The faults of a family.
-pub(super) fn faults_of(family: &str) -> &'static [&'static str] {
-    FAMILIES.iter().find(|(name, _)| *name == family).map_or(&[], |(_, faults)| faults)
+pub(super) fn faults_of(family: &str) -> &'static [Fault] {
+    FAMILIES.into_iter().find(|faults| Some(faults[0]) == Fault::named(family)).unwrap_or_default()
 }
 
 impl Found {
@@ -78,12 +78,13 @@ impl Found {
         let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
         let episodes = episode_at(first_evidence(summary, check).unwrap_or(end))..=episode_at(end);
         let family = |episode: usize| {
-            let has = |fault: &&str| plan.faults.get(episode).is_some_and(|it| it.contains(*fault));
-            FAMILIES.iter().position(|(_, faults)| faults.iter().any(has))
+            let has = |fault: &Fault| plan.faults.get(episode).is_some_and(|it| it.contains(fault));
+            FAMILIES.iter().position(|faults| faults.iter().any(has))
         };
         let blamed = episodes.min_by_key(|episode| family(*episode).unwrap_or(usize::MAX));
         let blamed = blamed.unwrap_or_default();
-        let has_lost_power = plan.faults.get(blamed).is_some_and(|it| it.contains("power_failure"));
+        let has_lost_power =
+            plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
         let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
@@ -93,7 +94,7 @@ impl Found {
             seconds: 0.0,
             moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
-            after: family(blamed).map(|i| FAMILIES[i].0.to_owned()).unwrap_or_default(),
+            after: family(blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
             is_strict: has_lost_power.then(|| plan.scenario["cluster"]["disk"].is_null()),
             panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
         })

@@ -8,32 +8,33 @@
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
 //! finds.rs            which violations are one bug, and which are known
 //! jobs.rs             how many runs fit on the host
-//! reach.rs            gives more time to moves that miss their situation
+//! attempts.rs         gives more time to moves that miss their situation
 //! survey.rs           finds the protocol of an adapter that has none
 //! space.rs            the clusters of runs;  loads.rs  their clients
 //! move_choice.rs      chooses the moves of episodes
 //! moves/              what each move does
 //! target_messages.rs  how a move provokes the message that it aims at
-//! script.rs           writes their steps
+//! script.rs           writes their steps;  step.rs  one of them;  fault.rs  the kinds of faults
 //! situations.rs       what a run has shown
 //! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
 //! violation_rate.rs   whether one of them is as good as the last
-//! survivable.rs       which smaller ones a correct system still survives
+//! survivable.rs       which faults a correct system survives
 //! diagram.rs          the messages and calls that led to a violation
 //! runs.rs             runs in parallel
 //! yaml.rs             writes scenarios
 //! ```
 
+mod attempts;
 pub mod campaign;
 mod diagram;
 mod episodes;
+mod fault;
 pub mod finds;
 mod jobs;
 mod loads;
 pub mod move_choice;
 mod moves;
 mod page;
-mod reach;
 mod reductions;
 mod runs;
 mod script;
@@ -41,10 +42,11 @@ pub mod shrink;
 mod situations;
 mod space;
 mod state;
+mod step;
 pub mod survey;
 mod survivable;
 mod target_messages;
 mod violation_rate;
 mod yaml;
 
-pub use moves::names as fault_names;
+pub use fault::names as fault_names;

@@ -1,11 +1,12 @@
 //! Chooses the moves of the next episode: each gets its share of the effort.
 
+use super::fault::Fault;
 use super::moves::{self, Move, openings};
 use super::script::{Script, Stage};
+use super::step::{Nodes, Packets, Step};
 use fastrand::Rng;
 use raftq_common::Error;
 use raftq_harness::text::shown;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a move is written with other random choices before it counts as impossible.
@@ -54,11 +55,11 @@ pub(super) struct Deck<'s> {
     is_random: bool,
 }
 
-/// Moves that follow each other, and then `heal`.
+/// Moves that follow each other until the next `heal`.
 pub(super) struct Episode {
     pub(super) moves: Vec<String>,
-    pub(super) faults: BTreeSet<String>,
-    pub(super) steps: Vec<Value>,
+    pub(super) faults: BTreeSet<Fault>,
+    pub(super) steps: Vec<Step>,
 }
 
 impl<'s> Deck<'s> {
@@ -126,14 +127,14 @@ impl<'s> Deck<'s> {
 fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Episode> {
     let mut script = Script::new(stage, first, seed);
     // On slow links more is under way at any time, and one slow node is always a little behind.
-    if stage.nodes > 1 && script.allows("delay") && script.chance(0.2) {
+    if stage.nodes > 1 && script.allows(Fault::Delay) && script.chance(0.2) {
         let delay = if script.chance(0.6) {
-            json!({ "do": { "delay": script.time(0.005, 0.04) } })
+            script.delay(Packets::default(), 0.005, 0.04)
         } else {
-            let slow = script.name("random follower");
-            json!({ "to": slow, "do": { "delay": script.time(0.02, 0.1) } })
+            let slow = script.name(Nodes::FOLLOWER);
+            script.delay(Packets::default().sent_to(slow), 0.02, 0.1)
         };
-        drop(script.begin("delay", delay));
+        drop(script.begin(delay));
     }
     finish(script, moves)
 }
@@ -148,11 +149,13 @@ fn finish(mut script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::step::{self, Action, Event, Wait};
     use super::super::yaml;
     use super::*;
     use crate::wire::Kind;
+    use serde_json::json;
 
-    fn stage(nodes: u64, has_protocol: bool, faults: &[&'static str]) -> Stage {
+    fn stage(nodes: u64, has_protocol: bool, faults: &[Fault]) -> Stage {
         let (kinds, faults) =
             (has_protocol.then(|| Kind::ALL.into()), faults.iter().copied().collect());
         let (is_measured, stretches) = (true, BTreeMap::new());
@@ -181,9 +184,10 @@ mod tests {
         for (nodes, has_protocol) in
             [(1, true), (2, true), (3, true), (4, false), (5, true), (7, false)]
         {
-            let all = episodes(&stage(nodes, has_protocol, &moves::names()), 150);
+            let all = episodes(&stage(nodes, has_protocol, &Vec::from_iter(Fault::all())), 150);
             assert_eq!(all.len(), 150);
             for Episode { moves, steps, .. } in all {
+                let steps: Vec<_> = step::episode(&steps).collect();
                 let cluster = json!({ "adapter": "etcd", "nodes": nodes, "upgrade_to": "v3.5" });
                 let scenario =
                     json!({ "cluster": cluster, "load": { "workload": "set" }, "steps": steps });
@@ -197,24 +201,28 @@ mod tests {
     #[test]
     fn a_commit_is_expected_only_of_a_majority_that_has_no_other_fault() {
         let expects = |nodes, steps: fn(&mut Script<'_>)| {
-            let stage = stage(nodes, true, &moves::names());
+            let stage = stage(nodes, true, &Vec::from_iter(Fault::all()));
             let mut script = Script::new(&stage, 0, 1);
             steps(&mut script);
-            script.wait_for("commit");
-            script.finish().expect("possible").iter().any(|step| step.get("expect").is_some())
+            script.wait_for(Event::Commit);
+            script
+                .finish()
+                .expect("possible")
+                .iter()
+                .any(|step| matches!(step.wait, Some(Wait::Expect(_))))
         };
-        assert!(expects(3, |it| drop(it.isolate("leader"))));
-        assert!(!expects(4, |it| drop(it.isolate("minority"))));
-        assert!(!expects(3, |it| drop([it.isolate("leader"), it.isolate("random")])));
+        assert!(expects(3, |it| drop(it.isolate(Nodes::Leader))));
+        assert!(!expects(4, |it| drop(it.isolate(Nodes::Minority))));
+        assert!(!expects(3, |it| drop([it.isolate(Nodes::Leader), it.isolate(Nodes::ONE)])));
         assert!(!expects(3, |it| {
-            it.uses("replace");
-            drop(it.isolate("leader"));
+            it.step(Step::on(Nodes::ONE, Action::Replace));
+            drop(it.isolate(Nodes::Leader));
         }));
     }
 
     #[test]
     fn every_move_gets_its_share() {
-        let stage = stage(5, true, &moves::names());
+        let stage = stage(5, true, &Vec::from_iter(Fault::all()));
         let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
         let times = |one: &Move| made.iter().filter(|name| **name == one.name).count() as f64;
         // The next turn of each move is random, and one that has to be alone may wait for another.
@@ -229,7 +237,7 @@ mod tests {
 
     #[test]
     fn only_the_moves_that_are_named_are_made() {
-        let stage = stage(3, true, &moves::names());
+        let stage = stage(3, true, &Vec::from_iter(Fault::all()));
         let choice =
             MoveSelection { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
         let (deck, mut chosen, mut rng) =
@@ -242,13 +250,17 @@ mod tests {
 
     #[test]
     fn faults_that_are_left_out_do_not_occur() {
-        let actions = |faults: &[&'static str]| -> BTreeSet<String> {
+        let actions = |faults: &[Fault]| -> BTreeSet<String> {
             let steps = episodes(&stage(3, true, faults), 200).into_iter().flat_map(|it| it.steps);
-            steps.filter_map(|step| Some(yaml::flow(step.get("do")?))).collect()
+            steps.filter_map(|step| Some(yaml::flow(step.json().get("do")?))).collect()
         };
         assert_eq!(actions(&[]), BTreeSet::new());
         for fault in ["cut", "kill", "pause", "late", "hold", "stop", "power_failure", "transfer"] {
-            assert_eq!(actions(&[fault]), [fault.to_owned()].into(), "{fault}");
+            assert_eq!(
+                actions(&[Fault::named(fault).expect("a fault")]),
+                [fault.to_owned()].into(),
+                "{fault}"
+            );
         }
     }
 }

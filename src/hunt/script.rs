@@ -3,43 +3,17 @@
 //! Times are multiples of how long an election takes. Nodes get names when the episode has reached
 //! them, so no step names a node of the cluster.
 
-use super::reach::Stretches;
-use super::yaml::millis;
+use super::attempts::Stretches;
+use super::fault::Fault;
+use super::step::{Action, Event, Nodes, Packets, Step, Wait};
+use super::survivable::{Harm, survives};
 use crate::wire::Kind;
 use fastrand::Rng;
-use serde_json::{Map, Value, json};
+use raftq_common::check::CheckName;
 use std::collections::BTreeSet;
 
 /// How many elections a step waits for an effect.
 const PATIENCE: f64 = 3.5;
-
-/// The fault of a run whose first start is not synced, and that of one on raftq's strict disk.
-pub(super) const FIRST_START: &str = "first_start";
-pub(super) const STRICT_DISK: &str = "strict_disk";
-
-/// Faults that leave nothing behind when they end, so that a majority can go on.
-const PASSING: &[&str] = &[
-    "cut",
-    "reject",
-    "one_way",
-    "bridge",
-    "hold",
-    "late",
-    "new_leader",
-    "split_vote",
-    "progress",
-    "kill",
-    "crash",
-    "pause",
-    "kill_after_write",
-    "kill_often",
-    "power_failure",
-    "transfer",
-    "compact",
-    "delay",
-    "idle",
-    "audit",
-];
 
 /// What episodes have to know of a cluster.
 #[derive(Clone, Debug)]
@@ -56,7 +30,7 @@ pub(super) struct Stage {
     /// The kinds of messages that the nodes send; `None` without a protocol.
     pub(super) kinds: Option<BTreeSet<Kind>>,
     /// The faults that are possible and wanted.
-    pub(super) faults: BTreeSet<&'static str>,
+    pub(super) faults: BTreeSet<Fault>,
 }
 
 impl Stage {
@@ -67,30 +41,24 @@ impl Stage {
 }
 
 /// The steps so far.
-#[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct Script<'s> {
     pub(super) stage: &'s Stage,
     pub(super) rng: Rng,
-    pub(super) has_changed_members: bool,
     /// By how much the times of the present move are multiplied.
     pub(super) stretch: u8,
     /// The faults so far.
-    pub(super) used: BTreeSet<String>,
-    steps: Vec<Value>,
+    pub(super) used: BTreeSet<Fault>,
+    steps: Vec<Step>,
     /// What goes into the next step: the ends of earlier ones, and names.
     ends: Vec<String>,
-    names: Map<String, Value>,
+    names: Vec<(Nodes, Nodes)>,
     /// The number of the first step in its scenario, from 0.
     first: usize,
-    named: u8,
-    /// The faults that are in force, and whether each only cuts off a minority.
-    open: Vec<(String, bool)>,
+    named: u32,
     /// The step that pauses the load, if one is in force.
     idle: Option<Open>,
     /// Whether a node may still be starting.
     pub(super) is_starting: bool,
-    /// Whether all faults so far were passing ones.
-    is_sound: bool,
     /// Whether it has only faults of the stage.
     is_possible: bool,
 }
@@ -104,25 +72,21 @@ impl<'s> Script<'s> {
         Self {
             stage,
             rng: Rng::with_seed(seed),
-            has_changed_members: false,
             stretch: 1,
             used: BTreeSet::new(),
             steps: Vec::new(),
             ends: Vec::new(),
-            names: Map::new(),
+            names: Vec::new(),
             first,
             named: 0,
-            open: Vec::new(),
             idle: None,
             is_starting: false,
-            is_sound: true,
             is_possible: true,
         }
     }
 
-    /// The steps, with `heal` at their end. `None` if the stage does not allow them.
-    pub(super) fn finish(mut self) -> Option<Vec<Value>> {
-        self.steps.push("heal".into());
+    /// The steps. `None` if the stage does not allow them.
+    pub(super) fn finish(self) -> Option<Vec<Step>> {
         self.is_possible.then_some(self.steps)
     }
 
@@ -134,79 +98,66 @@ impl<'s> Script<'s> {
         all[self.rng.usize(..all.len())]
     }
 
-    pub(super) fn allows(&self, fault: &str) -> bool {
-        self.stage.faults.contains(fault)
+    pub(super) fn allows(&self, fault: Fault) -> bool {
+        self.stage.faults.contains(&fault)
     }
 
-    /// Notes that the episode needs this fault.
-    pub(super) fn uses(&mut self, fault: &str) {
-        self.used.insert(fault.into());
+    /// Notes that the episode needs this fault. Each step does that for its own.
+    pub(super) fn uses(&mut self, fault: Fault) {
+        self.used.insert(fault);
         self.is_possible &= self.allows(fault);
-        self.is_sound &= PASSING.contains(&fault);
     }
 
     pub(super) fn require(&mut self, condition: bool) {
         self.is_possible &= condition;
     }
 
-    /// One of these faults that is allowed, if any is.
-    pub(super) fn any_of(&mut self, faults: &[&'static str]) -> &'static str {
-        let allowed: Vec<_> = faults.iter().copied().filter(|it| self.allows(it)).collect();
-        let fault = if allowed.is_empty() { faults[0] } else { self.pick(&allowed) };
-        self.uses(fault);
-        fault
+    /// One of these faults or actions that is allowed, if any is.
+    pub(super) fn any_of<T: Copy + Into<Fault>>(&mut self, all: &[T]) -> T {
+        let allowed: Vec<T> = all.iter().copied().filter(|it| self.allows((*it).into())).collect();
+        if allowed.is_empty() { all[0] } else { self.pick(&allowed) }
     }
 
-    /// A time between so many elections, rounded to two digits.
-    pub(super) fn time(&mut self, least: f64, most: f64) -> Value {
+    /// A time between so many elections, in milliseconds, rounded to two digits.
+    pub(super) fn time(&mut self, least: f64, most: f64) -> u64 {
         let elections = (least + self.rng.f64() * (most - least)) * f64::from(self.stretch);
         let ms = std::time::Duration::from_millis(self.stage.election_ms).mul_f64(elections);
         let ms = u64::try_from(ms.as_millis()).unwrap_or(u64::MAX).max(1);
         let unit = 10_u64.pow(ms.ilog10().saturating_sub(1));
-        millis(ms / unit * unit)
+        ms / unit * unit
     }
 
     /// Adds a step.
-    pub(super) fn step(&mut self, mut step: Value) {
-        match std::mem::take(&mut self.ends).as_slice() {
-            [] => {}
-            [one] => step["end"] = one.as_str().into(),
-            all => step["end"] = all.into(),
-        }
-        if !self.names.is_empty() {
-            step["let"] = std::mem::take(&mut self.names).into();
-        }
-        self.steps.push(step);
+    pub(super) fn step(&mut self, step: Step) {
+        step.fault.into_iter().for_each(|fault| self.uses(fault));
+        let (ends, names) = (std::mem::take(&mut self.ends), std::mem::take(&mut self.names));
+        self.steps.push(Step { ends, names, ..step });
     }
 
-    /// Adds a step that does not wait.
-    pub(super) fn begin(&mut self, fault: &str, step: Value) -> Open {
-        let isolates = is_isolation(&step);
-        let begun = self.named_step(fault, step);
-        self.open.push((begun.0.clone(), isolates));
-        begun
+    /// Lets the last step wait.
+    fn set_wait(&mut self, wait: Wait) {
+        if let Some(last) = self.steps.last_mut() {
+            last.wait = Some(wait);
+        }
     }
 
-    fn named_step(&mut self, fault: &str, mut step: Value) -> Open {
-        self.uses(fault);
+    /// Adds a step that is in force until it is ended.
+    pub(super) fn begin(&mut self, step: Step) -> Open {
+        let fault = step.fault.map(|fault| fault.to_string()).unwrap_or_default();
         let name = format!("{fault} {}", self.first + self.steps.len() + 1);
-        step["name"] = name.as_str().into();
-        self.step(step);
+        self.step(Step { name: Some(name.clone()), ..step });
         Open(name)
     }
 
     pub(super) fn end(&mut self, open: impl IntoIterator<Item = Open>) {
-        for Open(name) in open {
-            self.open.retain(|it| it.0 != name);
-            self.ends.push(name);
-        }
+        self.ends.extend(open.into_iter().map(|Open(name)| name));
     }
 
     /// Pauses the load, if that is allowed. Logs then stay as short as they are, and heartbeats
     /// come before entries.
     pub(super) fn go_idle(&mut self) {
-        if self.allows("idle") && self.idle.is_none() {
-            self.idle = Some(self.named_step("idle", json!({ "load": "pause" })));
+        if self.allows(Fault::Idle) && self.idle.is_none() {
+            self.idle = Some(self.begin(Step::pause_load()));
         }
     }
 
@@ -220,110 +171,102 @@ impl<'s> Script<'s> {
         self.end(idle);
     }
 
-    /// Adds a step that ends with an event, a message or a commit.
-    pub(super) fn until(&mut self, step: Value, what: impl Into<Value>) {
-        let limit = if self.is_starting || !self.stage.is_measured {
-            millis(self.stage.recovery_ms / 2)
+    /// Adds a step that ends with an event. A commit has to come wherever a correct system makes
+    /// progress.
+    pub(super) fn until(&mut self, step: Step, event: impl Into<Event>) {
+        let Stage { nodes, election_ms, recovery_ms, is_measured, .. } = *self.stage;
+        let is_slow = self.is_starting || !is_measured;
+        let limit = if is_slow { recovery_ms / 2 } else { self.time(PATIENCE, PATIENCE) };
+        let event = event.into();
+        let is_commit = matches!(event, Event::Commit);
+        if is_commit || matches!(event, Event::WriteAnswered) {
+            self.is_starting = false;
+            self.wake();
+        }
+        self.require(nodes > 1 || is_commit);
+        self.step(step);
+        self.set_wait(if is_commit && self.expects_progress() {
+            Wait::Expect((30 * election_ms).clamp(2 * recovery_ms, 4 * recovery_ms))
         } else {
-            self.time(PATIENCE, PATIENCE)
-        };
-        self.until_at_most(step, what.into(), limit);
+            Wait::Until(event, limit)
+        });
+    }
+
+    /// Whether the last step has a fault in force, in spite of which a write has to succeed.
+    pub(super) fn expects_progress(&self) -> bool {
+        let harm = Harm::during_last(&self.steps, self.stage.nodes);
+        self.allows(Fault::Progress)
+            && harm != Harm::None
+            && survives(CheckName::Progress.word(), harm)
     }
 
     /// Ends nodes abruptly, and starts them again at once.
-    pub(super) fn restart(&mut self, nodes: &Value) {
+    pub(super) fn restart(&mut self, nodes: Nodes) {
         self.restart_after(nodes, 0.05);
     }
 
     /// The same after so many elections.
-    pub(super) fn restart_after(&mut self, nodes: &Value, down: f64) {
-        let fault = self.any_of(&["kill", "power_failure", "power_failure"]);
-        self.lasting(json!({ "node": nodes, "do": fault }), down, down);
+    pub(super) fn restart_after(&mut self, nodes: Nodes, down: f64) {
+        let action = self.any_of(&[Action::Kill, Action::PowerFailure, Action::PowerFailure]);
+        self.lasting(Step::on(nodes, action), down, down);
         self.is_starting = true;
     }
 
     /// Waits for a commit that may need a node which is still starting.
     pub(super) fn wait_for_restart(&mut self) {
         self.is_starting = true;
-        self.wait_for("commit");
+        self.wait_for(Event::Commit);
     }
 
     /// The same, at times over slow links. Clients then meet a leader that has no commit yet.
     pub(super) fn wait_for_next_leader(&mut self) {
-        let delay = json!({ "do": { "delay": self.time(0.04, 0.1) } });
-        let is_slow = self.stage.nodes > 1 && self.allows("delay") && self.chance(0.4);
-        let slow = is_slow.then(|| self.begin("delay", delay));
+        let delay = self.delay(Packets::default(), 0.04, 0.1);
+        let is_slow = self.stage.nodes > 1 && self.allows(Fault::Delay) && self.chance(0.4);
+        let slow = is_slow.then(|| self.begin(delay));
         self.wait_for_restart();
         self.end(slow);
     }
 
-    /// A commit has to come if nothing is wrong but that a minority is cut off.
-    fn until_at_most(&mut self, mut step: Value, what: Value, limit: Value) {
-        if what == "commit" || what == "write_answered" {
-            self.is_starting = false;
-            self.wake();
-        }
-        let own = step.get("do").map(|_| is_isolation(&step));
-        let faults: Vec<bool> = self.open.iter().map(|it| it.1).chain(own).collect();
-        if what == "commit" && faults == [true] && self.is_sound && self.can_expect() {
-            return self.expect(step);
-        }
-        self.require(self.stage.nodes > 1 || what == "commit");
-        (step["until"], step["within"]) = (what, limit);
-        self.step(step);
+    /// The rule that delays packets by between so many elections.
+    pub(super) fn delay(&mut self, packets: Packets, least: f64, most: f64) -> Step {
+        Step::rule(packets, Action::Delay(self.time(least, most)))
     }
 
-    /// Whether the nodes without a minority are always a majority.
-    pub(super) fn can_expect(&self) -> bool {
-        self.allows("progress") && self.stage.nodes > 2 && !self.stage.nodes.is_multiple_of(2)
+    pub(super) fn wait_for(&mut self, event: impl Into<Event>) {
+        self.until(Step::default(), event);
     }
 
-    /// Adds a step during which a write has to succeed.
-    pub(super) fn expect(&mut self, mut step: Value) {
-        self.wake();
-        let Stage { election_ms, recovery_ms, .. } = *self.stage;
-        let limit = (30 * election_ms).clamp(2 * recovery_ms, 4 * recovery_ms);
-        (step["expect"], step["within"]) = ("commit".into(), millis(limit));
-        self.step(step);
+    /// Waits for a new leader, which need not come.
+    pub(super) fn may_wait_for_leader(&mut self) {
+        let wait = Some(Wait::Until(Event::LeaderElected, self.time(1.5, 1.5)));
+        self.step(Step { wait, ..Step::default().optional() });
     }
 
-    pub(super) fn wait_for(&mut self, what: impl Into<Value>) {
-        self.until(json!({}), what);
-    }
-
-    /// Waits for at most so many elections, for something that need not come.
-    pub(super) fn may_wait_for(&mut self, what: &str, elections: f64) {
-        let within = self.time(elections, elections);
-        self.step(json!({ "until": what, "within": within, "optional": true }));
-    }
-
-    /// Keeps a rule in force until clients have met a new leader, or for so many elections.
-    pub(super) fn until_elected(&mut self, fault: &str, rule: Value, elections: f64) {
-        let open = self.begin(fault, rule);
-        self.may_wait_for("leader_elected", elections);
+    /// Keeps a rule in force until clients have met a new leader, if one comes.
+    pub(super) fn until_elected(&mut self, rule: Step) {
+        let open = self.begin(rule);
+        self.may_wait_for_leader();
         self.linger();
         self.end([open]);
     }
 
     /// Adds a step that lasts between so many elections.
-    pub(super) fn lasting(&mut self, mut step: Value, least: f64, most: f64) {
-        step["for"] = self.time(least, most);
-        self.step(step);
+    pub(super) fn lasting(&mut self, step: Step, least: f64, most: f64) {
+        let wait = Some(Wait::For(self.time(least, most)));
+        self.step(Step { wait, ..step });
     }
 
     pub(super) fn pause(&mut self, least: f64, most: f64) {
-        self.lasting(json!({}), least, most);
+        self.lasting(Step::default(), least, most);
     }
 
     /// Gives nodes a name, from the next step on. Nodes that are drawn, and `rest`, are none of
     /// those that were named for that step before.
-    pub(super) fn name(&mut self, nodes: impl Into<Value>) -> String {
-        let name = match self.named {
-            letter @ ..26 => char::from(b'a' + letter).to_string(),
-            number => format!("x{number}"),
-        };
+    pub(super) fn name(&mut self, nodes: Nodes) -> Nodes {
+        self.require(self.named < u64::BITS);
+        let name = Nodes::Named(1_u64.wrapping_shl(self.named));
         self.named += 1;
-        self.names.insert(name.clone(), nodes.into());
+        self.names.push((name, nodes));
         name
     }
 
@@ -333,43 +276,37 @@ impl<'s> Script<'s> {
     }
 
     /// Names a node, and often as many others as still make no majority. Returns the node, and all.
-    pub(super) fn side(&mut self, node: &str) -> (String, Value) {
+    pub(super) fn side(&mut self, node: Nodes) -> (Nodes, Nodes) {
         let one = self.name(node);
         if self.spare() < 2 || self.chance(0.3) {
-            return (one.clone(), one.into());
+            return (one, one);
         }
-        let others = match (node, self.spare() - 1) {
-            ("leader" | "sender" | "receiver", count) => self.name(format!("random {count}")),
-            (_, count) => self.name(format!("random {count} followers")),
-        };
-        (one.clone(), json!([one, others]))
+        let others = self.name(match node {
+            Nodes::Leader | Nodes::Sender | Nodes::Receiver => Nodes::Random(self.spare() - 1),
+            _ => Nodes::RandomFollowers(self.spare() - 1),
+        });
+        (one, Nodes::from_iter([one, others]))
     }
 
-    /// The rule that cuts nodes off from the others.
-    pub(super) fn isolation(&mut self, nodes: impl Into<Value>) -> Value {
-        self.uses("cut");
+    /// The rule that cuts nodes off from the others. No move does that to a majority.
+    pub(super) fn isolation(&mut self, nodes: Nodes) -> Step {
         self.require(self.stage.nodes > 2);
-        json!({ "between": [nodes.into(), "rest"], "do": "cut" })
+        Step::on(nodes, Action::Cut)
     }
 
-    pub(super) fn isolate(&mut self, nodes: impl Into<Value>) -> Open {
+    pub(super) fn isolate(&mut self, nodes: Nodes) -> Open {
         let rule = self.isolation(nodes);
-        self.begin("cut", rule)
+        self.begin(rule)
     }
 
     /// Cuts the leader off until the others have committed something.
     pub(super) fn change_leader(&mut self) {
-        let rule = self.isolation("minority");
-        self.until(rule, "commit");
+        let rule = self.isolation(Nodes::Minority);
+        self.until(rule, Event::Commit);
     }
 
     /// Lets the clients see what has happened.
     pub(super) fn linger(&mut self) {
         self.pause(0.15, 0.5);
     }
-}
-
-/// Whether a step cuts off some nodes completely. No move does that to a majority.
-fn is_isolation(step: &Value) -> bool {
-    step["do"] == "cut" && step["between"][1] == "rest"
 }

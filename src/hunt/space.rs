@@ -1,10 +1,13 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
+use super::attempts::{Reach, SNAPSHOT, Stretches};
+use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place};
 use super::move_choice::{Chosen, Deck, MoveSelection};
-use super::moves::{FAULTS, Needs, openings};
-use super::reach::{Reach, SNAPSHOT, Stretches};
-use super::script::{FIRST_START, STRICT_DISK, Stage};
+use super::moves::openings;
+use super::script::Stage;
+use super::step::{self, Effect, Nodes, Step};
+use super::survivable::{Harm, survives};
 use super::yaml;
 use crate::experiment::running::{Running, Wanted};
 use crate::rules::table::steps::STEPS_MAX;
@@ -48,27 +51,10 @@ const CLUSTERS: [(u8, bool); 12] = [
 /// The index in `CLUSTERS` of the cluster that gets the most writes.
 const BUSY: usize = 1;
 
-/// The faults that end nodes of a running cluster.
-const ENDING: [&str; 3] = ["kill", "crash", "stop"];
-
-/// The faults that make no sense for a system that stores nothing.
-const NEED_STORAGE: [&str; 10] = [
-    FIRST_START,
-    "kill",
-    "crash",
-    "stop",
-    "kill_after_write",
-    "kill_often",
-    "power_failure",
-    "failed_sync",
-    "slow_disk",
-    "hanging_disk",
-];
-
 /// What runs are made of.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Space {
-    pub(super) faults: BTreeSet<&'static str>,
+    pub(super) faults: BTreeSet<Fault>,
     /// Scenarios to which steps are added, in turn.
     pub(super) setups: Vec<Value>,
     /// Their clients. `None` if the setups are the user's, whose first runs as it is.
@@ -111,7 +97,7 @@ pub(super) struct Plan {
     pub(super) moves: Vec<Vec<String>>,
     /// The faults of each episode.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) faults: Vec<BTreeSet<String>>,
+    pub(super) faults: Vec<BTreeSet<Fault>>,
     #[serde(default, skip_serializing_if = "Stretches::is_empty")]
     pub(super) stretches: Stretches,
 }
@@ -135,7 +121,7 @@ impl Space {
             bare[key].take();
         }
         let mut space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
-        space.faults.retain(|fault| *fault != "idle" || !scenario.limits_outages());
+        space.faults.retain(|fault| *fault != Fault::Idle || !scenario.limits_outages());
         let recovery_ms = space.recovery_ms.max(scenario.recovers_within.0 / 1_000_000);
         Ok(Self { recovery_ms, ..space })
     }
@@ -177,12 +163,12 @@ impl Space {
 
     /// No later run restarts a node. Returns whether that changes anything.
     pub(super) fn leave_out_restarts(&mut self) -> bool {
-        NEED_STORAGE.iter().filter(|fault| self.faults.remove(*fault)).count() > 0
+        Fault::all().filter(|fault| fault.needs_storage() && self.faults.remove(fault)).count() > 0
     }
 
     /// No later run has these faults. Returns those that earlier ones had.
-    pub(super) fn leave_out_faults(&mut self, faults: &[&str]) -> Vec<String> {
-        faults.iter().filter(|fault| self.faults.remove(**fault)).map(ToString::to_string).collect()
+    pub(super) fn leave_out_faults(&mut self, faults: &[Fault]) -> Vec<String> {
+        faults.iter().filter(|fault| self.faults.remove(fault)).map(ToString::to_string).collect()
     }
 
     /// Notes that the cluster of a run has started.
@@ -218,23 +204,17 @@ impl Space {
         self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
         (self.unread, self.is_quick) = (None, false);
         let allows_faults = wanted.allows.permission().is_some();
-        let is_possible = |name: &&str| {
-            let needs_nothing =
-                FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Nothing));
-            match *name {
-                "pause" | "clock" | "cpu" => allows_faults,
-                "crash" | "stop" | "kill" | "kill_after_write" | "kill_often" => {
-                    allows_faults && running.can_restart()
-                }
-                _ => needs_nothing,
-            }
+        let is_possible = |fault: &Fault| match fault {
+            Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
+            _ if fault.ends_process() => allows_faults && running.can_restart(),
+            _ => fault.needs() == Needs::Nothing,
         };
         let (possible, others): (_, BTreeSet<_>) =
             self.faults.iter().copied().partition(is_possible);
         self.faults = possible;
         self.spares_majority = allows_faults && !wanted.allows.is_disposable();
         if self.spares_majority
-            && ENDING.iter().any(|it| self.faults.contains(it))
+            && [Fault::Kill, Fault::Crash, Fault::Stop].iter().any(|it| self.faults.contains(it))
             && let Some((node, loss)) = running.first_loss()
         {
             return Err(Error::input_with_hint(
@@ -243,7 +223,7 @@ impl Space {
             ));
         }
         let why = if allows_faults { "" } else { ", or without --allow-process-faults" };
-        let others = Vec::from_iter(others).join(", ");
+        let others = fault::list(others);
         Ok((running, format!("left out, as impossible there{why}: {others}")))
     }
 
@@ -262,16 +242,14 @@ impl Space {
     }
 
     fn new(adapter: &Adapter, setups: Vec<Value>, can_upgrade: bool) -> Self {
-        let is_possible = |needs: &Needs| match needs {
-            Needs::Nothing => true,
+        let is_possible = |fault: &Fault| match fault.needs() {
+            Needs::Nothing => *fault != Fault::KillAfterWrite || adapter.has_write(),
             Needs::Root => nix::unistd::geteuid().is_root(),
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
             Needs::SecondRelease => can_upgrade,
         };
-        let has_write = |name: &str| adapter.has_write() || name != "kill_after_write";
-        let possible = FAULTS.iter().filter(|(name, needs)| is_possible(needs) && has_write(name));
         Self {
-            faults: possible.map(|(name, _)| *name).collect(),
+            faults: Fault::all().filter(is_possible).collect(),
             setups,
             loads: None,
             spares_majority: false,
@@ -305,7 +283,7 @@ impl Space {
         let mut stages = options.map(|(turn, hosts)| (turn, self.stage(turn, hosts, measured)));
         let at_start = openings::at_start();
         let wants_start =
-            |it: &Stage| choice.includes(&at_start) && it.faults.contains(FIRST_START);
+            |it: &Stage| choice.includes(&at_start) && it.faults.contains(&Fault::FirstStart);
         let is_usable = |it: &Stage| !Deck::new(it, choice, &self.spent).is_empty();
         let found = stages.find(|(_, (_, stage))| is_usable(stage) || wants_start(stage));
         let (turn, (mut plan, stage)) = found.ok_or_else(|| {
@@ -324,13 +302,13 @@ impl Space {
         while (plan.moves.len() < episodes || fixed.len() > 0) && steps.len() < STEPS {
             let opening = fixed.find_map(|one| deck.fixed(one, steps.len(), rng));
             let drawn = || deck.episode(measured.chosen, steps.len(), rng);
-            let Some(episode) = opening.or_else(drawn) else { break };
-            steps.extend(episode.steps);
+            let Some(mut episode) = opening.or_else(drawn) else { break };
+            if self.spares_majority {
+                episode.steps.iter_mut().for_each(spare_majority);
+            }
+            steps.extend(step::episode(&episode.steps));
             plan.moves.push(episode.moves);
             plan.faults.push(episode.faults);
-        }
-        if self.spares_majority {
-            steps.iter_mut().for_each(spare_majority);
         }
         self.choose_disk(&mut plan, run.is_multiple_of(5));
         let scenario = &mut plan.scenario;
@@ -355,16 +333,14 @@ impl Space {
             plan.scenario["cluster"]["adapter"] = format!("{}:{QUICK}", plan.variant()).into();
         }
         let mut faults = self.faults.clone();
-        let is_of_host =
-            |name: &&str| FAULTS.iter().any(|it| it.0 == *name && matches!(it.1, Needs::Root));
-        faults.retain(|name| has_hosts || !is_of_host(name));
-        if !faults.contains("power_failure") {
-            faults.remove(FIRST_START);
+        faults.retain(|fault| has_hosts || fault.needs() != Needs::Root);
+        if !faults.contains(&Fault::PowerFailure) {
+            faults.remove(&Fault::FirstStart);
         }
         // The scenario's own rules may take away the majority of which a step expects a commit.
         let has_rules = plan.scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
         if has_rules || !plan.scenario["phases"].is_null() {
-            faults.remove("progress");
+            faults.remove(&Fault::Progress);
         }
         plan.stretches = measured.reach.stretches(plan.variant());
         // Snapshots are left to the runs that have many.
@@ -390,31 +366,34 @@ impl Space {
 
     /// Where the power fails, some runs have raftq's strict disk, and the others ext4.
     fn choose_disk(&self, plan: &mut Plan, is_strict: bool) {
-        let has = |fault: &str| plan.faults.iter().any(|all| all.contains(fault));
+        let has = |fault| plan.faults.iter().any(|all| all.contains(&fault));
         let cluster = &mut plan.scenario["cluster"];
-        if has("power_failure") && !has(FIRST_START) {
+        if has(Fault::PowerFailure) && !has(Fault::FirstStart) {
             cluster["sync_after_start"] = true.into();
         }
-        let is_strict = is_strict && self.faults.contains(STRICT_DISK);
-        if has("power_failure") && !is_strict && !self.has_own_disk && cluster["disk"].is_null() {
+        let is_strict = is_strict && self.faults.contains(&Fault::StrictDisk);
+        if has(Fault::PowerFailure) && !is_strict && !self.has_own_disk && cluster["disk"].is_null()
+        {
             cluster["disk"] = "ext4".into();
         }
     }
 }
 
 /// Lets a step end a minority instead of all nodes. The run itself limits nodes that have names.
-fn spare_majority(step: &mut Value) {
-    if ENDING.iter().any(|it| step["do"] == *it) && step["node"] == "any" {
-        step["node"] = "minority".into();
+fn spare_majority(step: &mut Step) {
+    if let Some(Effect::OnNodes(nodes @ Nodes::Any, action)) = &mut step.effect
+        && Fault::from(*action).ends_process()
+    {
+        *nodes = Nodes::Minority;
     }
 }
 
 /// Removes the checks that no cluster passes when it loses its leader. Returns whether it had any.
 fn drop_checks_of_calm(scenario: &mut Value) -> bool {
     let is_of_calm = |check: &Value| {
-        let word = check.as_str().unwrap_or_default().to_lowercase();
-        let has_limits = check.get("elections").is_some() && check.get("progress").is_none();
-        word == "available" || word == "elections" || has_limits
+        let keys = check.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
+        // `progress` itself judges only the times in which a majority is left.
+        !keys.chain(check.as_str()).any(|it| survives(&it.to_lowercase(), Harm::Minority))
     };
     let mut take = |key: &str| scenario.get_mut(key).map(Value::take).filter(|it| !it.is_null());
     let limits = ["available_within", "elections"].map(&mut take);

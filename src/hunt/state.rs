@@ -1,10 +1,11 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
+use super::attempts::Reach;
+use super::fault::Fault;
 use super::finds::{self, Found, Known};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
-use super::reach::Reach;
 use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
 use super::space::{Measured, Plan};
@@ -178,7 +179,7 @@ impl State {
             self.learn_reach(plan, moves, *came);
         }
         let faults = plan.faults.iter().take(shown.episodes.len());
-        let failures = faults.filter(|all| all.contains("power_failure")).count() as u64;
+        let failures = faults.filter(|all| all.contains(&Fault::PowerFailure)).count() as u64;
         self.on_ext4 += if plan.scenario["cluster"]["disk"] == "ext4" { failures } else { 0 };
         self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
         self.episodes += shown.episodes.len() as u64;

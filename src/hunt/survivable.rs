@@ -1,37 +1,80 @@
-//! Which smaller scenarios a correct system still survives.
-//!
-//! `shrink` keeps a step if the same check fails, but a correct system may fail it, too: one node
-//! loses what is wiped, and a cut without its `accept` rule takes the leader away. Such a scenario
-//! no longer contains the bug, so it is not tried.
+//! Which faults a correct system survives, for the scenarios of a hunt and those of `shrink`.
 //!
 //! Safety and recovery hold after any faults, unless data is destroyed. Checks of the time during
-//! faults depend on how many nodes are hit, and for how long. Only where such a margin matters are
-//! steps restricted.
+//! faults depend on how many nodes are hit, and for how long.
 
+use super::step::{self, Effect, Nodes, Step};
 use crate::packet::NodeId;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Table, Window};
 use crate::time::Nanos;
 use std::collections::BTreeSet;
 
-/// Checks that judge the time during faults.
-const DURING_FAULTS: [&str; 3] = ["available", "progress", "elections"];
+/// The worst that faults may do to a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Harm {
+    None,
+    /// A minority is away, and the others are undisturbed.
+    Minority,
+    /// Any nodes are hit, but they keep their data.
+    Majority,
+    /// Stored data or messages are destroyed.
+    Data,
+}
 
-/// Whether a correct system that passes `check` with the rules `before` also does with `after`.
-/// With `moves_times`, rules may have come closer to each other, or last longer.
+/// Whether every correct system passes a check in spite of this harm.
+pub(super) fn survives(check: &str, harm: Harm) -> bool {
+    harm <= match check {
+        "available" | "elections" => Harm::None,
+        "progress" => Harm::Minority,
+        _ => Harm::Majority,
+    }
+}
+
+impl Harm {
+    /// The harm during the last of these steps of an episode.
+    pub(super) fn during_last(steps: &[Step], nodes: u64) -> Self {
+        let is_ended = |name: &String| steps.iter().any(|step| step.ends.contains(name));
+        let open = steps.iter().filter(|step| step.name.as_ref().is_some_and(|it| !is_ended(it)));
+        let effects = open.chain(steps.last()).filter_map(|step| step.effect.as_ref());
+        let effects: Vec<_> = effects.filter(|it| !matches!(it, Effect::PauseLoad)).collect();
+        let is_whole = steps.iter().filter_map(|step| step.fault).all(|it| it.is_transient());
+        // `minority` is half of an even number of nodes.
+        let has_rest = is_whole && nodes > 2 && !nodes.is_multiple_of(2);
+        match effects[..] {
+            [] if is_whole => Self::None,
+            [Effect::OnNodes(Nodes::Minority, _)] if has_rest => Self::Minority,
+            [Effect::OnPackets(packets, step::Action::Cut)]
+                if has_rest && packets.between.is_some_and(|sides| sides[1] == Nodes::Rest) =>
+            {
+                Self::Minority
+            }
+            _ => Self::Majority,
+        }
+    }
+
+    /// The harm of any scenario.
+    fn of(table: &Table) -> Self {
+        match harmful_rules(table).count() + harmful_faults(table).count() {
+            _ if destroys_data(table) => Self::Data,
+            0 => Self::None,
+            _ => Self::Majority,
+        }
+    }
+}
+
+/// Whether a correct system that passes `check` with the rules `before` also does with `after`. It
+/// may not: one node loses what is wiped, and a cut without its `accept` rule takes the leader
+/// away. With `moves_times`, rules may have come closer to each other, or last longer.
 pub(super) fn is_kept(check: &str, before: &Table, after: &Table, moves_times: bool) -> bool {
     let (was, is) = (before.nodes.len(), after.nodes.len());
     // Whatever hits the only node hits the whole cluster.
     if is == 1 && was > 1 && !after.faults.is_empty() {
         return false;
     }
-    let matters = if DURING_FAULTS.contains(&check) {
-        harmful_rules(after).count() + harmful_faults(after).count() > 0
-    } else {
-        destroys_data(after)
-    };
     let is_as_hard = || hits_one_node(after) && cut_off(after).is_subset(&cut_off(before));
-    !matters || (!moves_times && relief(before) == relief(after) && (is == was || is_as_hard()))
+    survives(check, Harm::of(after))
+        || (!moves_times && relief(before) == relief(after) && (is == was || is_as_hard()))
 }
 
 fn destroys_data(table: &Table) -> bool {

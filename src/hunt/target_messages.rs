@@ -3,10 +3,11 @@
 //! Without a protocol an aim is a packet with data, on a link and at a time where such a message is
 //! likely.
 
-use super::reach::SNAPSHOT;
+use super::attempts::SNAPSHOT;
+use super::fault::Fault;
 use super::script::{Open, Script};
+use super::step::{Action, Nodes, Packets, Step};
 use crate::wire::Kind;
-use serde_json::{Value, json};
 
 /// A message that a fault aims at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,13 +22,13 @@ pub(super) enum Aim {
 /// An episode that has stopped at a message, which `sender` sends to `receiver`.
 pub(super) struct Stopped {
     /// The conditions that the message meets.
-    pub(super) such: Value,
+    pub(super) such: Packets,
     /// The fault that has provoked it, if it is still in force.
     pub(super) cause: Option<Open>,
 }
 
 /// Without a protocol, a packet with more bytes than this is taken for a snapshot.
-const LARGE: &str = ">1000";
+const LARGE: u32 = 1000;
 
 impl Aim {
     pub(super) fn word(self) -> &'static str {
@@ -38,26 +39,28 @@ impl Aim {
         }
     }
 
-    /// Its conditions in `where`. `None` if the cluster sends no such message.
-    fn conditions(self, script: &Script<'_>) -> Option<Value> {
+    /// Its packets. `None` if the cluster sends no such message.
+    fn conditions(self, script: &Script<'_>) -> Option<Packets> {
         use Kind::{
             Append, AppendResponse, Other, Snapshot, TimeoutNow, VoteRequest, VoteResponse,
         };
         let has = |kind| script.stage.kinds.as_ref().is_some_and(|all| all.contains(&kind));
         let is_usual = |kind| matches!(kind, VoteRequest | VoteResponse | Append | AppendResponse);
         Some(match (self, &script.stage.kinds) {
-            (Self::Of(Snapshot), _) if !has(Snapshot) => json!({ "payload": LARGE }),
-            (Self::Of(kind), None) if is_usual(kind) => json!({ "payload": ">0" }),
+            (Self::Of(Snapshot), _) if !has(Snapshot) => Packets::larger_than(LARGE),
+            (Self::Of(kind), None) if is_usual(kind) => Packets::larger_than(0),
             (_, None) => return None,
-            (Self::Of(Append), _) => json!({ "message": Append.word(), "entries": ">0" }),
+            (Self::Of(Append), _) => Packets { has_entries: true, ..Packets::messages(&[Append]) },
             (Self::Of(kind @ (VoteResponse | AppendResponse)), _) => {
-                json!({ "message": kind.word(), "granted": true })
+                Packets::messages(&[kind]).granted(true)
             }
             (Self::Of(kind), _) if has(kind) || is_usual(kind) || kind == TimeoutNow => {
-                json!({ "message": kind.word() })
+                Packets::messages(&[kind])
             }
-            (Self::Refusal, _) => json!({ "message": AppendResponse.word(), "granted": false }),
-            (Self::Read, _) if has(Kind::Heartbeat) && has(Other) => json!({ "for_read": true }),
+            (Self::Refusal, _) => Packets::messages(&[AppendResponse]).granted(false),
+            (Self::Read, _) if has(Kind::Heartbeat) && has(Other) => {
+                Packets { is_for_read: true, ..Packets::default() }
+            }
             (Self::Of(_) | Self::Read, _) => return None,
         })
     }
@@ -73,7 +76,7 @@ impl Aim {
         script.wake();
         let such = self.conditions(script);
         script.require(such.is_some() && script.stage.nodes > 1);
-        let (such, is_blind) = (such.unwrap_or(json!({})), script.stage.kinds.is_none());
+        let (such, is_blind) = (such.unwrap_or_default(), script.stage.kinds.is_none());
         let (mut until, mut cause, mut nth) = (such.clone(), None, 1);
         match self {
             Self::Of(
@@ -82,64 +85,64 @@ impl Aim {
                 | Kind::PreVoteRequest
                 | Kind::PreVoteResponse),
             ) => {
-                let leader = script.name("leader");
+                let leader = script.name(Nodes::Leader);
                 // Followers have nothing to say to each other until an election begins.
-                let others = script.name("rest");
-                until["between"] = json!([others, others]);
+                let others = script.name(Nodes::Rest);
+                until.between = Some([others, others]);
                 if is_blind && kind == Kind::VoteResponse {
                     nth = script.stage.nodes.saturating_sub(2) + 1;
                 }
-                cause = Some(depose(script, &leader, kills));
+                cause = Some(depose(script, leader, kills));
             }
             Self::Of(Kind::Snapshot | Kind::SnapshotResponse) => {
                 let behind = leave_behind(script, |_| ());
-                until[if self == Self::Of(Kind::Snapshot) { "to" } else { "from" }] = behind.into();
+                let is_request = self == Self::Of(Kind::Snapshot);
+                until = if is_request { until.sent_to(behind) } else { until.sent_by(behind) };
             }
             // A new leader takes all logs to be as long as its own.
-            Self::Refusal if script.spare() < 2 && script.allows("kill") => {
-                let away = script.isolate("random follower");
+            Self::Refusal if script.spare() < 2 && script.allows(Fault::Kill) => {
+                let away = script.isolate(Nodes::FOLLOWER);
                 script.pause(0.1, 0.3);
-                script.lasting(json!({ "node": "leader", "do": "kill" }), 0.05, 0.05);
+                script.lasting(Step::on(Nodes::Leader, Action::Kill), 0.05, 0.05);
                 script.end([away]);
                 script.is_starting = true;
             }
             Self::Refusal => {
-                let rule = script.isolation("random follower");
+                let rule = script.isolation(Nodes::FOLLOWER);
                 script.lasting(rule, 0.2, 0.5);
-                cause = Some(script.isolate("leader"));
+                cause = Some(script.isolate(Nodes::Leader));
             }
-            Self::Of(Kind::TimeoutNow) => hand_over(script, "random follower"),
+            Self::Of(Kind::TimeoutNow) => hand_over(script, Nodes::FOLLOWER),
             Self::Of(kind) => {
-                until[if kind.is_leaders() { "from" } else { "to" }] = "leader".into();
+                let side = if kind.is_leaders() { Packets::sent_by } else { Packets::sent_to };
+                until = side(until, Nodes::Leader);
                 nth = script.rng.u64(1..6);
             }
             Self::Read => nth = script.rng.u64(1..6),
         }
-        if nth > 1 {
-            until["every_nth"] = nth.into();
-        }
+        until.every_nth = (nth > 1).then_some(nth);
         script.wait_for(until);
         Stopped { such, cause }
     }
 }
 
 /// Takes the leader away, so that the others elect one.
-fn depose(script: &mut Script<'_>, leader: &str, kills: bool) -> Open {
-    if script.allows("cut") && !(kills && script.allows("kill")) {
+fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> Open {
+    if script.allows(Fault::Cut) && !(kills && script.allows(Fault::Kill)) {
         return script.isolate(leader);
     }
-    script.begin("kill", json!({ "node": leader, "do": "kill" }))
+    script.begin(Step::on(leader, Action::Kill))
 }
 
 /// Cuts a follower off until the leader's log no longer has what it needs, and then does something
 /// else before it returns. Returns its name.
-pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_>)) -> String {
-    let behind = script.name("random follower");
-    let cut = script.isolate(behind.as_str());
+pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_>)) -> Nodes {
+    let behind = script.name(Nodes::FOLLOWER);
+    let cut = script.isolate(behind);
     let stretch = f64::from(script.stage.stretch(SNAPSHOT).max(1));
-    if script.allows("compact") {
+    if script.allows(Fault::Compact) {
         script.pause(0.4 * stretch, 0.6 * stretch);
-        script.step(json!({ "node": "leader", "do": "compact" }));
+        script.step(Step::on(Nodes::Leader, Action::Compact));
         script.pause(0.1, 0.1);
     } else {
         script.pause(1.5 * stretch, 3.0 * stretch);
@@ -150,7 +153,6 @@ pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_
 }
 
 /// Asks the leader to hand over to a node.
-pub(super) fn hand_over(script: &mut Script<'_>, to: &str) {
-    script.uses("transfer");
-    script.step(json!({ "node": to, "do": "transfer", "via": "leader" }));
+pub(super) fn hand_over(script: &mut Script<'_>, to: Nodes) {
+    script.step(Step::on(to, Action::Transfer).via(Nodes::Leader));
 }

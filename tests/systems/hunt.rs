@@ -62,8 +62,11 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path();
     let adapter = root().join("examples/own-raft/adapter.yaml:described");
-    let others =
-        raftq::hunt::fault_names().into_iter().filter(|it| !["cut", "bridge"].contains(it));
+    let all = raftq::hunt::fault_names();
+    let others = all
+        .iter()
+        .map(clap::builder::PossibleValue::get_name)
+        .filter(|it| !["cut", "bridge"].contains(it));
     let others = others.collect::<Vec<_>>().join(",");
     let hunt = format!("hunt {} --node-arg=--bug=ignore-answer-term", adapter.display());
     must_say(at, &format!("{hunt} --without {others} --first -j1 --out h"), 1, "  after     ");

@@ -1,53 +1,55 @@
 //! Steps that make a node show its state, before its leader can repair it. A vote request has the
 //! node's term and the end of its log, and a vote says whose log the voter takes for as new.
 
+use super::super::fault::Fault;
 use super::super::script::{Open, Script};
+use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::leave_behind;
 use crate::wire::Kind;
-use serde_json::{Value, json};
 
-fn messages(kinds: &[Kind]) -> Value {
-    kinds.iter().map(|kind| kind.word()).collect()
+fn vote_requests() -> Packets {
+    Packets::messages(&[Kind::VoteRequest, Kind::PreVoteRequest])
 }
 
-fn vote_requests() -> Value {
-    messages(&[Kind::VoteRequest, Kind::PreVoteRequest])
+fn hold(script: &mut Script<'_>, packets: Packets) -> Open {
+    script.begin(Step::rule(packets, Action::Hold).part_of(Fault::Audit))
 }
 
 /// Whether the cluster's messages can show the state of a node.
 pub(super) fn is_possible(script: &Script<'_>) -> bool {
-    script.stage.kinds.is_some() && script.stage.nodes > 1 && script.allows("audit")
+    script.stage.kinds.is_some() && script.stage.nodes > 1 && script.allows(Fault::Audit)
 }
 
 /// Keeps nodes from hearing any leader. They can still connect, and ask.
-pub(super) fn deafen(script: &mut Script<'_>, nodes: &Value) -> Open {
+pub(super) fn deafen(script: &mut Script<'_>, nodes: Nodes) -> Open {
     script.require(is_possible(script));
-    let of_leaders = messages(&[Kind::Append, Kind::Heartbeat, Kind::Snapshot]);
-    script.begin("audit", json!({ "to": nodes, "where": { "message": of_leaders }, "do": "hold" }))
+    let of_leaders = Packets::messages(&[Kind::Append, Kind::Heartbeat, Kind::Snapshot]);
+    hold(script, of_leaders.sent_to(nodes))
 }
 
 /// Waits until one of these nodes asks for votes, and lets them hear again.
-pub(super) fn listen(script: &mut Script<'_>, nodes: &Value, deaf: Open) {
-    script.wait_for(json!({ "from": nodes, "message": vote_requests() }));
+pub(super) fn listen(script: &mut Script<'_>, nodes: Nodes, deaf: Open) {
+    script.wait_for(vote_requests().sent_by(nodes));
     // The others respond meanwhile.
     script.pause(0.02, 0.02);
     script.end([deaf]);
 }
 
 /// Lets a node show what it has, what it has stored, or what it does as a leader.
-pub(super) fn audit(script: &mut Script<'_>, node: &str) {
-    let node = &node.into();
+pub(super) fn audit(script: &mut Script<'_>, node: Nodes) {
     let deaf = deafen(script, node);
     match script.rng.u8(0..3) {
-        0 if script.allows("kill") => script.restart(node),
-        1 if script.stage.nodes > 2 && script.allows("cut") => return elect(script, node, deaf),
+        0 if script.allows(Fault::Kill) => script.restart(node),
+        1 if script.stage.nodes > 2 && script.allows(Fault::Cut) => {
+            return elect(script, node, deaf);
+        }
         _ => {}
     }
     listen(script, node, deaf);
 }
 
 /// The same in some episodes, where that is possible. Returns whether it was done.
-pub(super) fn perhaps(script: &mut Script<'_>, node: &str, share: f64) -> bool {
+pub(super) fn perhaps(script: &mut Script<'_>, node: Nodes, share: f64) -> bool {
     let is_done = is_possible(script) && script.chance(share);
     if is_done {
         audit(script, node);
@@ -57,35 +59,35 @@ pub(super) fn perhaps(script: &mut Script<'_>, node: &str, share: f64) -> bool {
 
 /// Takes the leader away, and lets only this node ask for votes. If it wins, the clients read from
 /// it.
-fn elect(script: &mut Script<'_>, node: &Value, deaf: Open) {
-    script.name(node.clone());
-    let others = script.name("rest");
-    let only = json!({ "from": others, "where": { "message": vote_requests() }, "do": "hold" });
-    let (only, cut) = (script.begin("audit", only), script.isolate("leader"));
+fn elect(script: &mut Script<'_>, node: Nodes, deaf: Open) {
+    script.name(node);
+    let others = script.name(Nodes::Rest);
+    let (only, cut) =
+        (hold(script, vote_requests().sent_by(others)), script.isolate(Nodes::Leader));
     script.end([deaf]);
-    script.may_wait_for("leader_elected", 1.5);
+    script.may_wait_for_leader();
     script.end([only]);
-    script.wait_for("commit");
+    script.wait_for(Event::Commit);
     script.linger();
     script.end([cut]);
 }
 
 /// Waits until a node has accepted something from its leader.
-fn await_acceptance(script: &mut Script<'_>, node: &str) {
+fn await_acceptance(script: &mut Script<'_>, node: Nodes) {
     if script.stage.kinds.is_none() {
         return script.pause(0.3, 0.6);
     }
-    let responses = messages(&[Kind::AppendResponse, Kind::SnapshotResponse]);
+    let responses = Packets::messages(&[Kind::AppendResponse, Kind::SnapshotResponse]);
     script.is_starting = true;
-    script.wait_for(json!({ "from": node, "message": responses, "granted": true }));
+    script.wait_for(responses.sent_by(node).granted(true));
     script.is_starting = false;
 }
 
 /// Ends the present leader's term without the nodes that are away.
 fn next_term(script: &mut Script<'_>) {
-    let fault = script.any_of(&["kill", "pause"]);
-    let step = json!({ "node": "leader", "do": fault });
-    if fault == "pause" {
+    let fault = script.any_of(&[Action::Kill, Action::Pause]);
+    let step = Step::on(Nodes::Leader, fault);
+    if fault == Action::Pause {
         script.lasting(step, 1.0, 1.2);
     } else {
         script.lasting(step, 0.05, 0.05);
@@ -96,16 +98,16 @@ fn next_term(script: &mut Script<'_>) {
 /// A leader is cut off with entries of its own, and returns one or two leaders later. It then
 /// learns its term from an append, and the first entries that it is sent do not fit.
 pub(super) fn return_later(script: &mut Script<'_>) {
-    let old = script.name("leader");
-    let cut = script.isolate(old.as_str());
-    script.wait_for("commit");
+    let old = script.name(Nodes::Leader);
+    let cut = script.isolate(old);
+    script.wait_for(Event::Commit);
     if script.chance(0.7) {
         script.linger();
         next_term(script);
     }
     script.end([cut]);
-    await_acceptance(script, &old);
-    if !perhaps(script, &old, 0.8) {
+    await_acceptance(script, old);
+    if !perhaps(script, old, 0.8) {
         script.linger();
     }
 }
@@ -113,36 +115,36 @@ pub(super) fn return_later(script: &mut Script<'_>) {
 /// A follower needs a snapshot, and gets it from a later leader than the one that has made it.
 pub(super) fn catch_up_later(script: &mut Script<'_>) {
     let behind = leave_behind(script, |script| {
-        if script.allows("compact") {
-            script.step(json!({ "node": "followers", "do": "compact", "optional": true }));
+        if script.allows(Fault::Compact) {
+            script.step(Step::on(Nodes::Followers, Action::Compact).optional());
         }
         next_term(script);
     });
     if script.stage.kinds.as_ref().is_some_and(|all| all.contains(&Kind::Snapshot)) {
         script.is_starting = true;
-        script.wait_for(json!({ "to": behind, "message": Kind::Snapshot.word() }));
+        script.wait_for(Packets::messages(&[Kind::Snapshot]).sent_to(behind));
     }
-    await_acceptance(script, &behind);
-    if !perhaps(script, &behind, 0.5) {
+    await_acceptance(script, behind);
+    if !perhaps(script, behind, 0.5) {
         script.linger();
     }
 }
 
 /// A follower misses entries, and is the only one that may ask for votes.
 pub(super) fn stand_alone(script: &mut Script<'_>) {
-    let behind = &script.name("random follower").into();
+    let behind = script.name(Nodes::FOLLOWER);
     let deaf = deafen(script, behind);
     script.pause(0.05, 0.3);
-    if script.allows("compact") && script.chance(0.5) {
+    if script.allows(Fault::Compact) && script.chance(0.5) {
         script.go_idle();
         script.pause(0.1, 0.1);
-        script.step(json!({ "node": "followers", "do": "compact" }));
+        script.step(Step::on(Nodes::Followers, Action::Compact));
     }
     elect(script, behind, deaf);
 }
 
 /// Any follower shows its state.
 pub(super) fn any_follower(script: &mut Script<'_>) {
-    let node = script.name("random follower");
-    audit(script, &node);
+    let node = script.name(Nodes::FOLLOWER);
+    audit(script, node);
 }

@@ -1,25 +1,25 @@
 //! Moves that change the members. `heal` brings back those that were removed, without their data.
 
+use super::super::fault::Fault;
 use super::super::script::Script;
-use serde_json::json;
+use super::super::step::{Action, Event, Nodes, Step};
 
 fn allow(script: &mut Script<'_>) {
-    script.uses("replace");
     // What an earlier move has changed is unknown until the cluster is healed.
-    let is_first = !std::mem::replace(&mut script.has_changed_members, true);
+    let is_first = !script.used.contains(&Fault::Replace);
     script.require(script.stage.nodes > 2 && is_first);
 }
 
 /// A leader that has just lost its majority is asked to remove two nodes, and may accept one.
 pub(super) fn remove_during_cut(script: &mut Script<'_>) {
     allow(script);
-    let leader = script.name("leader");
-    let mut side = vec![leader.clone()];
-    side.extend((1..script.spare()).map(|_| script.name("random")));
-    let nodes = script.name("random 2");
-    let cut = script.isolate(side);
-    script.step(json!({ "node": nodes, "do": "remove", "via": leader }));
-    script.wait_for("commit");
+    let leader = script.name(Nodes::Leader);
+    let mut side = vec![leader];
+    side.extend((1..script.spare()).map(|_| script.name(Nodes::ONE)));
+    let nodes = script.name(Nodes::Random(2));
+    let cut = script.isolate(Nodes::from_iter(side));
+    script.step(Step::on(nodes, Action::Remove).via(leader));
+    script.wait_for(Event::Commit);
     script.linger();
     script.end([cut]);
     // The leader learns that its change is void, and may be needed at once.
@@ -33,38 +33,37 @@ pub(super) fn remove_during_cut(script: &mut Script<'_>) {
 pub(super) fn let_removed_run(script: &mut Script<'_>) {
     allow(script);
     if script.chance(0.3) {
-        let rule = script.isolation("leader");
-        script.until(rule, "leader_elected");
+        let rule = script.isolation(Nodes::Leader);
+        script.until(rule, Event::LeaderElected);
     }
-    let node = script.pick(&["leader", "random follower"]);
-    script.step(json!({ "node": node, "do": "remove", "via": "leader" }));
+    let node = script.pick(&[Nodes::Leader, Nodes::FOLLOWER]);
+    script.step(Step::on(node, Action::Remove).via(Nodes::Leader));
     script.pause(0.0, 0.3);
-    let rule = script.isolation("minority");
-    script.until_elected("cut", rule, 1.5);
+    let rule = script.isolation(Nodes::Minority);
+    script.until_elected(rule);
 }
 
 /// A node is replaced by an empty one, while the cluster is undisturbed or changes its leader.
 pub(super) fn replace(script: &mut Script<'_>) {
     allow(script);
-    let node = script.pick(&["leader", "random follower", "random follower", "random follower"]);
-    script.step(json!({ "node": node, "do": "replace" }));
+    let node = script.pick(&[Nodes::Leader, Nodes::FOLLOWER, Nodes::FOLLOWER, Nodes::FOLLOWER]);
+    script.step(Step::on(node, Action::Replace));
     if script.chance(0.3) {
         script.pause(0.0, 0.5);
-        let rule = script.isolation("leader");
-        script.until_elected("cut", rule, 1.5);
+        let rule = script.isolation(Nodes::Leader);
+        script.until_elected(rule);
     }
 }
 
 /// A node comes back without a vote, and gets it while another one is cut off.
 pub(super) fn add_learner(script: &mut Script<'_>) {
     allow(script);
-    script.uses("learner");
-    let node = script.name("random follower");
-    for action in ["remove", "add learner", "promote"] {
-        script.step(json!({ "node": node, "do": action }));
+    let node = script.name(Nodes::FOLLOWER);
+    for action in [Action::Remove, Action::AddLearner, Action::Promote] {
+        script.step(Step::on(node, action));
     }
     script.pause(0.0, 2.0);
-    let away = script.pick(&["leader", "random"]);
+    let away = script.pick(&[Nodes::Leader, Nodes::ONE]);
     let rule = script.isolation(away);
-    script.until_elected("cut", rule, 1.5);
+    script.until_elected(rule);
 }

@@ -1,10 +1,11 @@
 //! Moves that aim at a message: it comes late, it is lost, or a node ends just before or after it.
 
+use super::super::fault::Fault;
 use super::super::script::{Open, Script};
+use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{Aim, Stopped, hand_over};
 use super::{Move, audits};
 use crate::wire::Kind;
-use serde_json::json;
 
 /// The first word of a move, its share of the effort, and its steps.
 type Aimed = (&'static str, f64, fn(&mut Script<'_>, Aim));
@@ -37,28 +38,27 @@ pub(super) fn aimed_at(aim: Aim) -> Vec<Move> {
 
 /// Keeps the message from its receiver, while its sender goes on with a new connection.
 pub(super) fn make_late(script: &mut Script<'_>, stopped: &Stopped) -> Open {
-    let mut only = stopped.such.clone();
-    only["first"] = 1.into();
-    script.begin("late", json!({ "from": "sender", "to": "receiver", "where": only, "do": "late" }))
+    let only = Packets { first: Some(1), ..stopped.such.clone() };
+    script.begin(Step::rule(only.sent_by(Nodes::Sender).sent_to(Nodes::Receiver), Action::Late))
 }
 
 /// The message arrives after newer ones, in the same term or a later one.
 fn come_late(script: &mut Script<'_>, aim: Aim) {
     let stopped = aim.stop_at(script);
-    let receiver = script.name("receiver");
-    let leader = script.name("leader");
+    let receiver = script.name(Nodes::Receiver);
+    let leader = script.name(Nodes::Leader);
     let late = make_late(script, &stopped);
-    script.wait_for("commit");
+    script.wait_for(Event::Commit);
     script.end(stopped.cause);
     match script.rng.u8(0..6) {
         0 => script.change_leader(),
         1 => {
             script.change_leader();
             // The first leader comes back, in a later term.
-            if script.allows("transfer") {
+            if script.allows(Fault::Transfer) {
                 script.pause(0.3, 0.5);
-                hand_over(script, &leader);
-                script.wait_for("leader_elected");
+                hand_over(script, leader);
+                script.wait_for(Event::LeaderElected);
             } else {
                 script.change_leader();
             }
@@ -68,7 +68,7 @@ fn come_late(script: &mut Script<'_>, aim: Aim) {
     script.end([late]);
     // Otherwise the leader may repair the damage before it shows.
     let is_to_follower = matches!(aim, Aim::Of(kind) if kind.is_leaders());
-    if !(is_to_follower && audits::perhaps(script, &receiver, 0.7)) {
+    if !(is_to_follower && audits::perhaps(script, receiver, 0.7)) {
         if script.chance(0.3) { script.change_leader() } else { script.pause(0.1, 0.2) }
     }
 }
@@ -80,13 +80,12 @@ pub(super) fn late_append(script: &mut Script<'_>) {
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.
 fn hold(script: &mut Script<'_>, aim: Aim) {
     let stopped = aim.stop_at(script);
-    let receiver = script.name("receiver");
+    let receiver = script.name(Nodes::Receiver);
     let mut such = stopped.such.clone();
     if script.stage.kinds.is_none() {
-        such["first"] = (script.stage.nodes - 1).into();
-        such["flow"] = "established".into();
+        (such.first, such.is_established) = (Some(script.stage.nodes - 1), true);
     }
-    let held = script.begin("hold", json!({ "to": receiver, "where": such, "do": "hold" }));
+    let held = script.begin(Step::rule(such.sent_to(receiver), Action::Hold));
     // A majority of several nodes has not responded yet.
     if script.spare() > 1 || script.chance(0.2) {
         script.pause(0.01, 0.02);
@@ -96,9 +95,9 @@ fn hold(script: &mut Script<'_>, aim: Aim) {
     if script.chance(0.2) {
         script.pause(0.05, 0.25);
         script.end([held]);
-        script.wait_for("commit");
+        script.wait_for(Event::Commit);
     } else {
-        script.wait_for("commit");
+        script.wait_for(Event::Commit);
         script.pause(0.3, 0.9);
         script.end([held]);
         script.pause(0.1, 0.2);
@@ -109,38 +108,41 @@ fn hold(script: &mut Script<'_>, aim: Aim) {
 /// The message is lost, and one of its ends with it.
 fn lose(script: &mut Script<'_>, aim: Aim) {
     let stopped = aim.stop_at(script);
-    let end = script.pick(&["sender", "receiver"]);
+    let end = script.pick(&[Nodes::Sender, Nodes::Receiver]);
     let (_, side) = script.side(end);
     script.end(stopped.cause);
     let cut = script.isolate(side);
-    script.wait_for("commit");
+    script.wait_for(Event::Commit);
     script.end([cut]);
 }
 
 /// One end restarts just before or after the message, and the other one may be away then.
 fn crash(script: &mut Script<'_>, aim: Aim) {
     if matches!(aim, Aim::Of(Kind::VoteRequest | Kind::VoteResponse)) {
-        script.uses("split_vote");
+        script.uses(Fault::SplitVote);
     }
     let stopped = aim.stop_at(script);
     // A response promises that something is stored, and a request is about to be.
     let is_request = matches!(aim, Aim::Of(kind) if kind.is_leaders() || kind.response().is_some());
     let hits_sender = script.chance(if is_request { 0.3 } else { 0.8 });
-    let ends = if hits_sender { ["sender", "receiver"] } else { ["receiver", "sender"] };
+    let ends = if hits_sender {
+        [Nodes::Sender, Nodes::Receiver]
+    } else {
+        [Nodes::Receiver, Nodes::Sender]
+    };
     let [victim, other] = ends.map(|end| script.name(end));
     if is_request && script.chance(0.7) {
         script.pause(0.0, 0.01);
     }
     script.end(stopped.cause);
     if audits::is_possible(script) && script.chance(0.3) {
-        let victim = &victim.into();
         let deaf = audits::deafen(script, victim);
         script.restart(victim);
         return audits::listen(script, victim, deaf);
     }
     let away = script.chance(0.7).then(|| script.isolate(other));
-    let victims = if script.chance(0.2) { "any" } else { &victim };
-    script.restart(&victims.into());
+    let victims = if script.chance(0.2) { Nodes::Any } else { victim };
+    script.restart(victims);
     script.wait_for_restart();
     script.end(away);
 }
@@ -157,29 +159,26 @@ pub(super) fn restart_voter(script: &mut Script<'_>) {
 /// An old leader that was killed stands in the candidate's term. One that was only cut off still
 /// leads in the term before.
 pub(super) fn restart_voter_after(script: &mut Script<'_>, kills: bool) {
-    script.uses("split_vote");
+    script.uses(Fault::SplitVote);
     let stopped = Aim::Of(Kind::VoteRequest).stop_after(script, kills);
     // A name that is given here is not drawn.
-    let (_, candidate) = (script.name("leader"), script.name("sender"));
-    let (_, voters) = script.side("receiver");
-    let others = script.name("rest");
-    script.uses("cut");
-    let unasked = script.begin("cut", json!({ "between": [candidate, others], "do": "cut" }));
-    let mut vote = json!({ "to": candidate, "payload": ">0" });
+    let (_, candidate) = (script.name(Nodes::Leader), script.name(Nodes::Sender));
+    let (first, voters) = script.side(Nodes::Receiver);
+    let others = script.name(Nodes::Rest);
+    let unasked = script.begin(Step::rule(Packets::between(candidate, others), Action::Cut));
+    let mut vote = Packets::larger_than(0);
     if script.stage.kinds.is_some() {
-        vote = json!({ "to": candidate, "message": Kind::VoteResponse.word(), "granted": true });
+        vote = Packets::messages(&[Kind::VoteResponse]).granted(true);
     }
-    if voters.is_array() {
-        vote["every_nth"] = script.spare().into();
-    }
-    script.wait_for(vote);
+    vote.every_nth = (voters != first).then(|| script.spare());
+    script.wait_for(vote.sent_to(candidate));
     // The candidate wins, if it gets these votes, but no other node learns of that.
-    let won = script.begin("cut", json!({ "from": candidate, "do": "cut" }));
+    let won = script.begin(Step::rule(Packets::default().sent_by(candidate), Action::Cut));
     script.end(stopped.cause);
     script.pause(0.01, 0.01);
     let away = script.isolate(candidate);
     // The voters are back before the old leader stands, but their own timers end later.
-    script.restart_after(&voters, if kills && script.spare() < 2 { 0.5 } else { 0.05 });
+    script.restart_after(voters, if kills && script.spare() < 2 { 0.5 } else { 0.05 });
     script.wait_for_restart();
     script.end([unasked, won, away]);
 }

@@ -19,63 +19,10 @@ mod nodes;
 pub(super) mod openings;
 mod rotation;
 
-use super::reach::SNAPSHOT;
-use super::script::{FIRST_START, STRICT_DISK, Script};
+use super::attempts::SNAPSHOT;
+use super::script::Script;
 use super::target_messages::Aim;
 use crate::wire::Kind;
-use raftq_harness::adapter::Admin;
-
-/// What a fault needs.
-#[derive(Clone, Copy)]
-pub(super) enum Needs {
-    Nothing,
-    Root,
-    Calls(&'static [Admin]),
-    SecondRelease,
-}
-
-/// The faults that `--without` can name.
-pub(super) const FAULTS: &[(&str, Needs)] = &[
-    ("cut", Needs::Nothing),
-    ("reject", Needs::Nothing),
-    ("one_way", Needs::Nothing),
-    ("bridge", Needs::Nothing),
-    ("delay", Needs::Nothing),
-    ("loss", Needs::Nothing),
-    ("hold", Needs::Nothing),
-    ("late", Needs::Nothing),
-    ("new_leader", Needs::Nothing),
-    ("split_vote", Needs::Nothing),
-    ("progress", Needs::Nothing),
-    ("idle", Needs::Nothing),
-    ("audit", Needs::Nothing),
-    ("kill", Needs::Nothing),
-    ("crash", Needs::Nothing),
-    ("stop", Needs::Nothing),
-    ("pause", Needs::Nothing),
-    ("kill_after_write", Needs::Nothing),
-    ("kill_often", Needs::Nothing),
-    ("power_failure", Needs::Root),
-    (FIRST_START, Needs::Root),
-    (STRICT_DISK, Needs::Root),
-    ("failed_sync", Needs::Root),
-    ("slow_disk", Needs::Root),
-    ("hanging_disk", Needs::Root),
-    ("clock", Needs::Root),
-    ("cpu", Needs::Root),
-    ("transfer", Needs::Calls(&[Admin::Transfer])),
-    ("compact", Needs::Calls(&[Admin::Compact])),
-    ("defragment", Needs::Calls(&[Admin::Defragment])),
-    ("replace", Needs::Calls(&[Admin::Remove, Admin::Add])),
-    ("learner", Needs::Calls(&[Admin::Remove, Admin::Add, Admin::AddLearner, Admin::Promote])),
-    ("upgrade", Needs::SecondRelease),
-];
-
-/// The names of all faults.
-#[must_use]
-pub fn names() -> Vec<&'static str> {
-    FAULTS.iter().map(|(name, _)| *name).collect()
-}
 
 /// Moves that are also openings.
 const HALVES: &str = "split in halves";

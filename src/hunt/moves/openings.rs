@@ -1,9 +1,10 @@
 //! The episodes with which a hunt begins. They test what every Raft has to get right, which drawn
 //! moves take several times as long to do.
 
+use super::super::fault::Fault;
 use super::super::script::Script;
+use super::super::step::{Action, Event, Nodes, Step};
 use super::{CATCH_UP, HALVES, Move, RETURN, audits, links, members, messages, nodes};
-use serde_json::json;
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";
@@ -39,36 +40,35 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
 
 /// A deposed leader must not respond, whatever its clock says.
 fn depose(script: &mut Script<'_>) {
-    let cut = script.isolate("leader");
-    let jump = json!({ "node": "leader", "do": { "clock": { "jump": "-1h" } } });
-    let clock = script.allows("clock").then(|| script.begin("clock", jump));
-    script.wait_for("commit");
+    let cut = script.isolate(Nodes::Leader);
+    let jump = Step::on(Nodes::Leader, Action::JumpClock(-1));
+    let clock = script.allows(Fault::Clock).then(|| script.begin(jump));
+    script.wait_for(Event::Commit);
     script.pause(0.6, 0.6);
     script.end(clock.into_iter().chain([cut]));
 }
 
 /// What was acknowledged is stored.
 fn lose_unsynced(script: &mut Script<'_>) {
-    if script.allows("failed_sync") && script.allows("power_failure") {
-        return nodes::fail_syncs_of(script, "any");
+    if script.allows(Fault::FailedSync) && script.allows(Fault::PowerFailure) {
+        return nodes::fail_syncs_of(script, Nodes::Any);
     }
-    script.restart(&"any".into());
+    script.restart(Nodes::Any);
     script.wait_for_restart();
 }
 
 /// A node that has missed writes must not lead, also if its term is from before a restart.
 fn stand_behind(script: &mut Script<'_>) {
-    if script.allows("pause") {
-        script.until(json!({ "node": "leader", "do": "pause" }), "commit");
+    if script.allows(Fault::Pause) {
+        script.until(Step::on(Nodes::Leader, Action::Pause), Event::Commit);
         script.pause(0.3, 0.3);
     }
-    let (behind, others) = (script.name("random"), script.name("rest"));
+    let (behind, others) = (script.name(Nodes::ONE), script.name(Nodes::Rest));
     let cut = script.isolate(behind);
-    script.uses("kill");
-    script.lasting(json!({ "node": "any", "do": "kill" }), 0.05, 0.05);
+    script.lasting(Step::on(Nodes::Any, Action::Kill), 0.05, 0.05);
     script.wait_for_restart();
     script.pause(0.4, 0.4);
     script.end([cut]);
-    script.lasting(json!({ "node": others, "do": "kill" }), 0.3, 0.3);
+    script.lasting(Step::on(others, Action::Kill), 0.3, 0.3);
     script.wait_for_restart();
 }

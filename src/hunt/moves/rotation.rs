@@ -4,15 +4,16 @@
 //! with whatever it has missed, and a mistake in one copy is not hidden by another one. Each turn
 //! shows what the last one has done, and prepares the next.
 
+use super::super::fault::Fault;
 use super::super::script::{Open, Script};
+use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::Aim;
-use super::messages;
+use super::{links, messages};
 use crate::wire::Kind;
-use serde_json::{Value, json};
 
 /// A minority that is away.
 struct Away {
-    nodes: Value,
+    nodes: Nodes,
     fault: Open,
     is_down: bool,
 }
@@ -35,48 +36,44 @@ pub(super) fn rotate(script: &mut Script<'_>) {
         script.end(late.take());
         has_deposed = deposes;
         match script.rng.u8(0..20) {
-            0..4 if has_committed && script.allows("late") => {
+            0..4 if has_committed && script.allows(Fault::Late) => {
                 late = Some(keep_message(script));
                 // It arrives just as its sender may be lost, or in the next turn.
                 let is_now = script.chance(0.7);
                 script.end(late.take_if(|_| is_now));
                 has_deposed &= !is_now;
             }
-            4..8 if script.allows("compact") => compact(script),
-            8..11 if script.allows("kill") => {
-                let nodes = script.pick(&["followers", "followers", "any"]);
-                script.restart(&nodes.into());
+            4..8 if script.allows(Fault::Compact) => compact(script),
+            8..11 if script.allows(Fault::Kill) => {
+                let nodes = script.pick(&[Nodes::Followers, Nodes::Followers, Nodes::Any]);
+                script.restart(nodes);
                 has_deposed = false;
             }
             _ => {}
         }
     }
     script.end(late);
-    script.wait_for("commit");
+    script.wait_for(Event::Commit);
     script.end(away.map(|it| it.fault));
 }
 
 /// Names the next minority, mostly among the nodes that were there.
-fn choose(script: &mut Script<'_>, last: Option<&Away>, deposes: bool) -> Value {
-    let leader = script.name("leader");
+fn choose(script: &mut Script<'_>, last: Option<&Away>, deposes: bool) -> Nodes {
+    let leader = script.name(Nodes::Leader);
     if let Some(last) = last.filter(|_| script.spare() < 2 || script.chance(0.7)) {
         // Nodes that have a name are not drawn.
-        script.name(last.nodes.clone());
+        script.name(last.nodes);
     }
     let drawn = script.spare().saturating_sub(deposes.into());
-    let drawn = (drawn > 0).then(|| script.name(format!("random {drawn}")));
+    let drawn = (drawn > 0).then(|| script.name(Nodes::Random(drawn)));
     deposes.then_some(leader).into_iter().chain(drawn).collect()
 }
 
-fn leave(script: &mut Script<'_>, nodes: Value) -> Away {
-    let ways = ["cut", "cut", "cut", "cut", "cut", "cut", "hold", "pause", "kill", "power_failure"];
-    let fault = script.any_of(&ways);
-    let step = match fault {
-        "cut" | "hold" => json!({ "between": [nodes, "rest"], "do": fault }),
-        _ => json!({ "node": nodes, "do": fault }),
-    };
-    let is_down = ["kill", "power_failure"].contains(&fault);
-    Away { nodes, fault: script.begin(fault, step), is_down }
+fn leave(script: &mut Script<'_>, nodes: Nodes) -> Away {
+    use Action::{Cut, Hold, Kill, Pause, PowerFailure};
+    let action = script.any_of(&[Cut, Cut, Cut, Cut, Cut, Cut, Hold, Pause, Kill, PowerFailure]);
+    let is_down = matches!(action, Kill | PowerFailure);
+    Away { nodes, fault: script.begin(Step::on(nodes, action)), is_down }
 }
 
 /// Waits for the next leader. If that gets no writes, the old one has the longer log.
@@ -84,23 +81,20 @@ fn elect(script: &mut Script<'_>) {
     if script.is_idle() && script.chance(0.6) {
         script.wake();
     }
-    if !script.is_idle() && script.allows("idle") && script.chance(0.3) {
+    if !script.is_idle() && script.allows(Fault::Idle) && script.chance(0.3) {
         script.pause(0.0, 0.4);
         script.go_idle();
     }
-    script.wait_for("leader_elected");
+    script.wait_for(Event::LeaderElected);
 }
 
 /// Lets the leader send nothing, a little, or enough. Returns whether clients have seen a commit.
 fn replicate(script: &mut Script<'_>) -> bool {
     match script.rng.u8(0..10) {
-        0..3 => {
-            let nth = script.rng.u8(2..8);
-            script.wait_for(json!({ "from": "leader", "payload": ">0", "every_nth": nth }));
-        }
+        0..3 => links::let_leader_send_some(script),
         _ if script.is_idle() => script.pause(0.1, 0.5),
         _ => {
-            script.wait_for("commit");
+            script.wait_for(Event::Commit);
             script.pause(0.0, 0.3);
             return true;
         }
@@ -113,16 +107,16 @@ fn keep_message(script: &mut Script<'_>) -> Open {
     let kind = script.pick(&[Kind::Append, Kind::Append, Kind::AppendResponse]);
     let stopped = Aim::Of(kind).stop_at(script);
     let late = messages::make_late(script, &stopped);
-    script.wait_for("commit");
+    script.wait_for(Event::Commit);
     late
 }
 
 /// The next minority then needs a snapshot. Without writes, nodes have no entries after theirs.
 fn compact(script: &mut Script<'_>) {
-    if script.allows("idle") && script.chance(0.4) {
+    if script.allows(Fault::Idle) && script.chance(0.4) {
         script.go_idle();
         script.pause(0.3, 0.3);
     }
-    script.step(json!({ "node": "any", "do": "compact" }));
+    script.step(Step::on(Nodes::Any, Action::Compact));
     script.pause(0.05, 0.05);
 }
