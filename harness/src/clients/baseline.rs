@@ -25,6 +25,9 @@ pub struct Baseline {
     pub p90_ns: u64,
     /// The longest time between writes, in nanoseconds.
     pub longest_ns: u64,
+    /// The 90th percentile with the time in which the host was starved, which the others leave out.
+    #[serde(default)]
+    pub starved_p90_ns: u64,
 }
 
 /// The origin of a limit.
@@ -81,10 +84,14 @@ impl Baseline {
             let (from, to) = (pair[0], pair[1]);
             (to - from).saturating_sub(starved(from, to))
         };
-        let mut gaps: Vec<u64> = moments.windows(2).map(own).collect();
-        gaps.sort_unstable();
-        let at = |part: usize, of: usize| gaps[(gaps.len() * part / of).min(gaps.len() - 1)];
-        Self { writes, median_ns: at(1, 2), p90_ns: at(9, 10), longest_ns: at(1, 1) }
+        let percentile = |gap: &dyn Fn(&[u64]) -> u64, percent: usize| {
+            let mut gaps: Vec<u64> = moments.windows(2).map(gap).collect();
+            gaps.sort_unstable();
+            gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)]
+        };
+        let [median_ns, p90_ns, longest_ns] = [50, 90, 100].map(|it| percentile(&own, it));
+        let starved_p90_ns = percentile(&|pair| pair[1] - pair[0], 90);
+        Self { writes, median_ns, p90_ns, longest_ns, starved_p90_ns }
     }
 }
 
@@ -104,6 +111,14 @@ impl Limit {
 
     fn measured(&self) -> u64 {
         self.undisturbed.p90_ns.max(self.every_ns).saturating_mul(TIMES).max(FLOOR)
+    }
+
+    /// Whether an outage is within the limit if the system was as slow in the warm-up by itself as
+    /// it was on its starved host.
+    #[must_use]
+    pub fn may_allow(&self, outage_ns: u64) -> bool {
+        self.from != LimitFrom::Scenario
+            && outage_ns <= self.undisturbed.starved_p90_ns.saturating_mul(TIMES)
     }
 
     /// Whether there is neither a baseline nor a limit in the scenario.
@@ -163,6 +178,8 @@ mod tests {
         let samples = acknowledged((1..10).map(|i| i * 100));
         let starved = Baseline::of(&samples, (0, 1_000 * MS), |from, to| (to - from) * 9 / 10);
         assert_eq!((starved.median_ns, starved.longest_ns), (10 * MS, 10 * MS));
+        let limit = Limit::new(starved, 50 * MS, None);
+        assert_eq!([500, 501].map(|ms| limit.may_allow(ms * MS)), [true, false]);
     }
 
     #[test]

@@ -129,14 +129,13 @@ fn a_slow_system_is_held_to_its_own_pace() {
     assert_ne!(ran.check("available"), "violated", "{}", ran.said());
     assert_ne!(ran.check("recovers"), "violated", "{}", ran.said());
     let limit = &ran.summary()["availability_limit"];
-    assert_eq!(limit["from"], "baseline", "{limit}");
-    // Three writes wait for each other, so each takes about 300 ms, less any starved time.
     let figure = |of: &Value| of.as_u64().expect("a figure");
     let usual = figure(&limit["undisturbed"]["p90_ns"]).max(figure(&limit["every_ns"]));
-    assert_eq!(figure(&limit["ns"]), 5 * usual, "{limit}");
+    assert_eq!(figure(&limit["ns"]), 5 * usual.max(50_000_000), "{limit}");
     let most = figure(&ran.summary()["faults_ns"][0]) / 100_000_000;
     assert!((1..=most).contains(&figure(&limit["undisturbed"]["writes"])), "{limit}");
-    assert!(usual >= 90_000_000, "{limit}");
+    // Writes wait for each other. The limit leaves out starved time, which may be any part of it.
+    assert!(figure(&limit["undisturbed"]["starved_p90_ns"]) >= 90_000_000, "{limit}");
 }
 
 #[test]

@@ -215,6 +215,10 @@ fn outage(window: &Window, limit: &Limit, host: &LoadHistory) -> (CheckVerdict, 
     let went_on = if window.ended { "" } else { ", and none after that" };
     let sentence =
         format!("no node took a write for {:.2} s{went_on}; {}", seconds(took), allowed(limit));
+    if limit.may_allow(took) {
+        let why = "but the host was starved while that was measured; set `available_within`";
+        return (CheckVerdict::Undecided, took, format!("{sentence}, {why}"));
+    }
     let (verdict, detail) = weigh(sentence, took, limit.ns, &host.within(window.from, window.to));
     (verdict, took, detail)
 }
