@@ -18,7 +18,7 @@ pub(super) fn prove(all: &[Read], has_names: bool) -> Proof {
     responses(all)?;
     members(all)?;
     positions(all)?;
-    commits(all)
+    commits(all, has_names)
 }
 
 /// At least two of three have to be true.
@@ -149,12 +149,15 @@ fn positions(all: &[Read]) -> Proof {
     mostly(lasts.iter().map(|it| is_sent(it.0, it.1)), "logs of candidates end with an append")
 }
 
-fn commits(all: &[Read]) -> Proof {
+fn commits(all: &[Read], has_names: bool) -> Proof {
     let (mut sent, mut last) = (BTreeMap::new(), BTreeMap::new());
     let (mut rising, mut covered) = (Vec::new(), Vec::new());
     for Read { message, .. } in all.iter().filter(|it| it.message.kind.is_leaders()) {
         let highest = sent.entry(message.group).or_insert(None);
         let sent_before = std::mem::replace(highest, end(message).max(*highest));
+        // A number that rises with the entries may be the end of the log, unless its name says that
+        // the leader commits too early.
+        let sent_before = if has_names { *highest } else { sent_before };
         let Some(commit) = message.commit else { continue };
         if let Some(before) = last.insert(message.group, commit).filter(|it| *it != commit) {
             rising.push(commit > before);

@@ -3,7 +3,7 @@
 use super::decode::{Decoded, decode};
 use super::draft::{self, Sections};
 use super::framing::HINT;
-use super::names::is_named;
+use super::names::{is_named, kind_of};
 use super::recording::Recording;
 use super::{framing, proof, samples, shapes};
 use crate::wire::described::value::Format;
@@ -88,6 +88,20 @@ pub fn propose(recording: &Recording, protos: Option<&Protos>) -> Result<Proposa
     Ok(Proposal { value: value + "\n", choice, seen })
 }
 
+/// The text of a proposal with a call or a kind that its capture did not show. `None` unless the
+/// name shows that no check needs such messages.
+#[must_use]
+pub fn with_other(text: &str, name: &str) -> Option<String> {
+    let is_rare =
+        matches!(kind_of(name, false), Kind::Snapshot | Kind::SnapshotResponse | Kind::TimeoutNow);
+    let is_own = text.contains(&format!("\n  name: {PROPOSAL}\n"));
+    let lists = [("\n  calls:\n", "    "), ("\n    values:\n", "      ")];
+    let (list, indent) = lists.into_iter().find(|it| is_rare && is_own && text.contains(it.0))?;
+    let line = format!("{indent}{}: other", draft::key(name));
+    let longer = format!("{list}{line}  # not in the capture\n");
+    Some(if text.contains(&line) { text.to_owned() } else { text.replacen(list, &longer, 1) })
+}
+
 fn built_in(recording: &Recording) -> Result<Option<Proposal>, Error> {
     for protocol in protocols::ALL {
         let decoded = decode(recording, *protocol, &mut |_| true)?;
@@ -169,5 +183,20 @@ impl Trial<'_> {
             }
         }
         Ok((best.0, best.1, left_out))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_proposal_gets_further_calls_and_only_those_of_snapshots() {
+        let text = "protocol:\n  name: proposal\n  calls:\n    /vote: vote_request\n";
+        let longer = with_other(text, "/raft/install-snapshot").expect("a snapshot");
+        assert!(longer.contains("calls:\n    /raft/install-snapshot: other "), "{longer}");
+        assert_eq!(with_other(&longer, "/raft/install-snapshot"), Some(longer));
+        assert_eq!([with_other(text, "/prevote"), with_other(text, "")], [None, None]);
+        assert_eq!(with_other(&text.replace("proposal", "mine"), "/snapshot"), None);
     }
 }

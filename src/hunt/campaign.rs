@@ -135,6 +135,7 @@ impl Hunt {
         if is_resumed {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
+        let (earlier, mut last_error) = (state.count(), None);
         let mut waiting = VecDeque::from(state.planned.clone());
         let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
         while !(self.wants_one && state.new_finds() > known) {
@@ -166,8 +167,8 @@ impl Hunt {
             });
             state.seconds = seconds + since(began).as_secs_f64();
             if let Some(note) = self.leave_out(space, &plan, &ended) {
-                status.say(&note);
-                state.notes.insert(note);
+                state.adjust(note, status);
+                last_error = ended.result.as_ref().err().cloned().or(last_error);
                 state.planned.retain(|it| *it != plan);
                 if state.count() == 0 {
                     began = now();
@@ -201,6 +202,10 @@ impl Hunt {
         let is_lost = runs.capacity() == Some(0);
         drop(runs);
         status.clear();
+        // What earlier hunts have shown says nothing about a system that no longer starts.
+        if let Some(error) = last_error.filter(|_| state.count() == earlier) {
+            return Err(error);
+        }
         status::print(&state.text(&self.out));
         if is_lost && state.new_finds() == 0 {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
@@ -257,9 +262,20 @@ impl Hunt {
     }
 
     /// If a run has shown that the system cannot take its size or a change of its clock, later runs
-    /// are without that, and this one does not count. Returns the note for the user.
+    /// are without that. If it has shown snapshots, they know these. It does not count then, unless
+    /// it has a violation. Returns the note for the user.
     fn leave_out(&self, space: &mut Space, plan: &Plan, ended: &Ended) -> Option<String> {
         ended.result.iter().for_each(|_| space.has_started(plan));
+        let has_doubts = |it: &Summary| it.gaps.iter().any(|gap| gap.missing == Missing::Messages);
+        if let Some(summary) = ended.result.as_ref().ok().filter(|it| has_doubts(it))
+            && let Some((names, protocol)) = survey::complete(&self.out, &ended.run())
+            && protocol.json() != plan.scenario["cluster"]["protocol"]
+        {
+            space.read_with(protocol);
+            let note =
+                format!("{} now has {names} as `other`; describe it to check more", survey::FILE);
+            return violated(summary).next().is_none().then_some(note);
+        }
         match &ended.result {
             Err(error) => {
                 let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
@@ -325,6 +341,9 @@ impl Hunt {
             _ => Space::of_adapter(&self.target, &self.args)?,
         };
         space.faults.retain(|fault| self.without.iter().all(|it| Fault::named(it) != Some(*fault)));
+        if !space.faults.contains(&Fault::PowerFailure) {
+            space.faults.retain(|fault| !matches!(fault, Fault::FirstStart | Fault::StrictDisk));
+        }
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
@@ -342,6 +361,7 @@ impl Hunt {
                 let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
                 let new = state.learn(plan, &shown, lasted as f64 / 1e9);
                 state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
+                state.learn_invariants(summary);
                 state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
                 state
                     .notes
@@ -408,9 +428,12 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     if state.is_in_memory && is_shown && space.leave_out_restarts() {
         notes.push("the nodes seem to store nothing, so later runs restarted none".to_owned());
     }
+    // A fault is used again when its bug has turned out not to need it.
+    space.spent_faults.clear();
     for (bug, all) in finds::by_bug(&state.found) {
-        let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= state.count();
-        let family = all.iter().map(|found| found.after.as_str()).min().unwrap_or_default();
+        let runs = all.last().map_or(0, |found| found.run());
+        let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
+        let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
         let faults = match Fault::named(family) {
             Some(Fault::FirstStart) => &[Fault::FirstStart],
             _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk][..],
@@ -427,8 +450,7 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
         }
     }
     for note in notes {
-        status.say(&note);
-        state.notes.insert(note);
+        state.adjust(note, status);
     }
 }
 

@@ -4,6 +4,7 @@
 use super::runs::violated;
 use crate::observe::Event;
 use crate::report::cause::records::{Happening, happenings, wire, wire_lead_ns};
+use crate::report::cause::time_of;
 use crate::results::facts::Fact;
 use crate::results::verdict_stored::Summary;
 use crate::wire::Kind;
@@ -69,8 +70,7 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         .next()
         .filter(|_| check == "invariants")
     {
-        let at = std::time::Duration::try_from_secs_f64(start as f64 / 1e9 + alarm.at_s + 0.001);
-        end = crate::time::Nanos::from(at.unwrap_or_default()).0;
+        end = time_of(&summary, check).unwrap_or(end);
         why = format!("{}\n{}", alarm.said, alarm.evidence.join("\n"));
     }
     let mut before = messages(run, start.saturating_sub(wire_lead_ns(run)));

@@ -62,9 +62,12 @@ pub(super) fn is_panic(note: &str) -> bool {
     note.contains(".log:")
 }
 
-/// The faults of a family.
+/// The family of a fault.
 pub(super) fn faults_of(family: &str) -> &'static [Fault] {
-    FAMILIES.into_iter().find(|faults| Some(faults[0]) == Fault::named(family)).unwrap_or_default()
+    FAMILIES
+        .into_iter()
+        .find(|faults| Fault::named(family).is_some_and(|it| faults.contains(&it)))
+        .unwrap_or_default()
 }
 
 impl Found {
@@ -76,13 +79,18 @@ impl Found {
         let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
         let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
         let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
-        let episodes = episode_at(first_evidence(summary, check).unwrap_or(end))..=episode_at(end);
+        let (from, to) = summary.faults_ns;
+        let made = first_evidence(summary, check).unwrap_or(end);
+        // A write that only the final reads miss was most likely lost soon after it was made.
+        let last = if end == to && made > from { episode_at(made) + 1 } else { usize::MAX };
+        let episodes = episode_at(made)..=episode_at(end).min(last);
         let family = |episode: usize| {
             let has = |fault: &Fault| plan.faults.get(episode).is_some_and(|it| it.contains(fault));
             FAMILIES.iter().position(|faults| faults.iter().any(has))
         };
         let blamed = episodes.min_by_key(|episode| family(*episode).unwrap_or(usize::MAX));
-        let blamed = blamed.unwrap_or_default();
+        // No episode is to blame for what has happened before the first.
+        let blamed = blamed.filter(|_| end > from).unwrap_or(usize::MAX);
         let has_lost_power =
             plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
         let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
@@ -106,6 +114,11 @@ impl Found {
         if self.cause.is_empty() { check } else { &self.cause }
     }
 
+    /// The number of its run.
+    pub(super) fn run(&self) -> u64 {
+        self.name.split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
+    }
+
     /// The name of its bug.
     pub(super) fn key(&self) -> String {
         match self.after.as_str() {
@@ -126,13 +139,17 @@ fn first_evidence(summary: &Summary, check: &str) -> Option<u64> {
     })
 }
 
-/// The violations by their bugs. What also occurs without a family of faults needs none.
+/// The violations by their bugs. What also occurs without a family of faults, or after more than
+/// two, needs none.
 pub(super) fn by_bug(all: &[Found]) -> BTreeMap<String, Vec<&Found>> {
-    let plain = all.iter().filter(|found| found.after.is_empty());
-    let plain: BTreeSet<&str> = plain.map(Found::what).collect();
+    let mut families: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for found in all {
+        families.entry(found.what()).or_default().insert(&found.after);
+    }
+    let is_plain = |what| families[what].contains("") || families[what].len() > 2;
     let mut bugs: BTreeMap<String, Vec<&Found>> = BTreeMap::new();
     for found in all {
-        let key = if plain.contains(found.what()) { found.what().into() } else { found.key() };
+        let key = if is_plain(found.what()) { found.what().into() } else { found.key() };
         bugs.entry(key).or_default().push(found);
     }
     bugs
@@ -165,13 +182,19 @@ impl Known {
             match words[..] {
                 [] => {}
                 [_] => drop(all.insert(words.join(" "))),
-                [_, "after", family] if !faults_of(family).is_empty() => {
-                    all.insert(words.join(" "));
+                [what, "after", fault] if !faults_of(fault).is_empty() => {
+                    all.insert(format!("{what} after {}", faults_of(fault)[0]));
                 }
                 _ => return Err((number, words.join(" "))),
             }
         }
         Ok(Self(all))
+    }
+
+    /// Those that are the name of none of these violations.
+    pub(super) fn unmatched(&self, all: &[Found]) -> Vec<&str> {
+        let is_found = |name: &&str| all.iter().any(|it| it.what() == *name || it.key() == *name);
+        self.0.iter().map(String::as_str).filter(|name| !is_found(name)).collect()
     }
 
     /// Whether a violation is among them. A name without a fault stands for all faults.
@@ -200,22 +223,27 @@ mod tests {
             found("invariants", "keeps_entries", "power_failure"),
             found("linearizable", "", "clock"),
             found("linearizable", "", ""),
+            found("watch", "", "kill"),
+            found("watch", "", "clock"),
+            found("watch", "", "late"),
         ];
         let bugs: Vec<_> = by_bug(&all).into_iter().map(|(key, all)| (key, all.len())).collect();
         let wanted = [
             ("keeps_entries after kill", 2),
             ("keeps_entries after power_failure", 1),
             ("linearizable", 2),
+            ("watch", 3),
         ];
         assert_eq!(bugs, wanted.map(|(key, count)| (key.to_owned(), count)));
     }
 
     #[test]
     fn a_known_find_covers_only_its_own_fault() {
-        let known = Known::parse("# ours\r\n Durable  after kill # 12\r\nwatch\r\n").expect("it");
+        let known = Known::parse("# ours\r\n Durable  after crash # 12\r\nwatch\r\n").expect("it");
         let has = |check, after| known.has(&found(check, "", after));
         assert!(has("durable", "kill") && has("watch", "clock") && has("watch", ""));
         assert!(!has("durable", "power_failure") && !has("durable", ""));
+        assert_eq!(known.unmatched(&[found("watch", "", "late")]), ["durable after kill"]);
         assert_eq!(Known::parse("a\nb after kil").err(), Some((2, "b after kil".into())));
     }
 }

@@ -184,7 +184,7 @@ mod tests {
         for (nodes, has_protocol) in
             [(1, true), (2, true), (3, true), (4, false), (5, true), (7, false)]
         {
-            let all = episodes(&stage(nodes, has_protocol, &Vec::from_iter(Fault::all())), 150);
+            let all = episodes(&stage(nodes, has_protocol, &Fault::all().collect::<Vec<_>>()), 150);
             assert_eq!(all.len(), 150);
             for Episode { moves, steps, .. } in all {
                 let steps: Vec<_> = step::episode(&steps).collect();
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_commit_is_expected_only_of_a_majority_that_has_no_other_fault() {
         let expects = |nodes, steps: fn(&mut Script<'_>)| {
-            let stage = stage(nodes, true, &Vec::from_iter(Fault::all()));
+            let stage = stage(nodes, true, &Fault::all().collect::<Vec<_>>());
             let mut script = Script::new(&stage, 0, 1);
             steps(&mut script);
             script.wait_for(Event::Commit);
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn every_move_gets_its_share() {
-        let stage = stage(5, true, &Vec::from_iter(Fault::all()));
+        let stage = stage(5, true, &Fault::all().collect::<Vec<_>>());
         let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
         let times = |one: &Move| made.iter().filter(|name| **name == one.name).count() as f64;
         // The next turn of each move is random, and one that has to be alone may wait for another.
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn only_the_moves_that_are_named_are_made() {
-        let stage = stage(3, true, &Vec::from_iter(Fault::all()));
+        let stage = stage(3, true, &Fault::all().collect::<Vec<_>>());
         let choice =
             MoveSelection { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
         let (deck, mut chosen, mut rng) =

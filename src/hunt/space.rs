@@ -72,6 +72,8 @@ pub(super) struct Space {
     has_own_disk: bool,
     /// Moves that only show a known bug again.
     pub(super) spent: BTreeSet<String>,
+    /// The same for faults.
+    pub(super) spent_faults: BTreeSet<Fault>,
     /// The sizes of the clusters that have started.
     started: BTreeSet<u64>,
 }
@@ -168,7 +170,8 @@ impl Space {
 
     /// No later run has these faults. Returns those that earlier ones had.
     pub(super) fn leave_out_faults(&mut self, faults: &[Fault]) -> Vec<String> {
-        faults.iter().filter(|fault| self.faults.remove(fault)).map(ToString::to_string).collect()
+        self.spent_faults.extend(faults);
+        faults.iter().filter(|fault| self.faults.contains(fault)).map(ToString::to_string).collect()
     }
 
     /// Notes that the cluster of a run has started.
@@ -256,6 +259,7 @@ impl Space {
             is_quick: false,
             has_own_disk: adapter.clone().with_disk(None, &[]).disk().is_some(),
             spent: BTreeSet::new(),
+            spent_faults: BTreeSet::new(),
             started: BTreeSet::new(),
             has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
             unread: None,
@@ -332,7 +336,7 @@ impl Space {
         if self.is_quick {
             plan.scenario["cluster"]["adapter"] = format!("{}:{QUICK}", plan.variant()).into();
         }
-        let mut faults = self.faults.clone();
+        let mut faults = &self.faults - &self.spent_faults;
         faults.retain(|fault| has_hosts || fault.needs() != Needs::Root);
         if !faults.contains(&Fault::PowerFailure) {
             faults.remove(&Fault::FirstStart);
@@ -371,7 +375,8 @@ impl Space {
         if has(Fault::PowerFailure) && !has(Fault::FirstStart) {
             cluster["sync_after_start"] = true.into();
         }
-        let is_strict = is_strict && self.faults.contains(&Fault::StrictDisk);
+        let is_strict =
+            is_strict && (&self.faults - &self.spent_faults).contains(&Fault::StrictDisk);
         if has(Fault::PowerFailure) && !is_strict && !self.has_own_disk && cluster["disk"].is_null()
         {
             cluster["disk"] = "ext4".into();

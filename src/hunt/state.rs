@@ -9,7 +9,9 @@ use super::moves;
 use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
 use super::space::{Measured, Plan};
+use crate::control::status::Status;
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
+use crate::results::verdict_stored::Summary;
 use crate::wire::Kind;
 use raftq_common::Error;
 use raftq_harness::clients::Counts;
@@ -84,6 +86,15 @@ pub(super) struct State {
     /// What the user has to know about all runs.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) notes: BTreeSet<String>,
+    /// What was changed for later runs. A hunt that goes on finds that out again.
+    #[serde(skip_deserializing, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) adjustments: BTreeSet<String>,
+    /// For each invariant, whether any run has tested it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    invariants: BTreeMap<String, bool>,
+    /// The number of runs before this hunt went on.
+    #[serde(skip)]
+    earlier: u64,
     /// What version 1 had learnt about its plans, which no longer exist.
     #[serde(skip_serializing_if = "Value::is_null")]
     corpus: Value,
@@ -123,7 +134,7 @@ impl State {
             state if state.cluster != cluster => {
                 Err(refuse("it has the hunt of another cluster".into()))
             }
-            state => Ok(Self { raftq_hunt: VERSION, ..state }),
+            state => Ok(Self { raftq_hunt: VERSION, earlier: state.count(), ..state }),
         }
     }
 
@@ -222,6 +233,21 @@ impl State {
         self.response_ms = Some(quickest.unwrap_or(UNANSWERED_MS));
     }
 
+    /// Takes in which invariants a run has tested.
+    pub(super) fn learn_invariants(&mut self, summary: &Summary) {
+        for one in summary.network.wire.iter().flat_map(|wire| &wire.invariants) {
+            *self.invariants.entry(one.invariant.word().into()).or_default() |= one.times > 0;
+        }
+    }
+
+    /// Says once what is changed for later runs.
+    pub(super) fn adjust(&mut self, note: String, status: &mut Status) {
+        if !self.adjustments.contains(&note) {
+            status.say(&note);
+            self.adjustments.insert(note);
+        }
+    }
+
     /// The goals that no run has reached, of those that raftq can see.
     pub(super) fn unreached(&self) -> Vec<&'static str> {
         let is_visible = |needs_messages: bool| !needs_messages || !self.kinds.is_empty();
@@ -271,8 +297,11 @@ impl State {
 
     /// Whether the power failures of a bug need a stricter file system than ext4.
     fn disk_text(&self, all: &[&Found]) -> Option<String> {
-        let is_strict = all.iter().map(|found| found.is_strict).min()??;
-        Some(if is_strict {
+        let is_strict =
+            all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
+        Some(if is_strict && self.on_ext4 == 0 {
+            "seen with raftq's strict disk; the power has not yet failed on ext4".into()
+        } else if is_strict {
             format!(
                 "seen only with raftq's strict disk, which loses each name that was not synced; \
                  not in {} power failures on ext4",
@@ -291,16 +320,30 @@ impl State {
             self.effort()
         )];
         lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
-        lines.extend(self.notes.iter().map(|note| format!("  note      {}", whole_line(note))));
+        lines.extend(
+            self.notes
+                .iter()
+                .chain(&self.adjustments)
+                .map(|note| format!("  note      {}", whole_line(note))),
+        );
         if self.new_finds() == 0 && self.episodes > 0 {
             let made: Vec<_> =
                 self.moves.iter().map(|(name, it)| format!("{name} ({})", it.0)).collect();
             lines.push(format!("\nTried: {}", made.join(", ")));
             let unreached = self.unreached().join("; ");
             lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
+            let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
+            let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
+            lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
         }
         lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
-        if self.exit_code() == UNDECIDED {
+        let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
+        if self.new_finds() > 0 && !unmatched.is_empty() {
+            lines.push(format!("\nIn --known, but the name of no find: {unmatched}"));
+        }
+        if self.exit_code() == UNDECIDED && self.judged() == 0 && self.count() > 0 {
+            lines.push("\nundecided: a known find has ended each run; hunt for longer".into());
+        } else if self.exit_code() == UNDECIDED {
             let (held, count) = (self.held(), self.judged());
             lines.push(format!("\nundecided: {held} of {count} runs held; more than half have to"));
         }
@@ -321,6 +364,11 @@ impl State {
                     .then(|| format!("  after     {}", first_line(&first.moves.join(", ")))),
             );
             lines.push(format!("  checks    {}", first_line(&first.checks)));
+            if all.iter().all(|found| found.run() <= self.earlier) {
+                lines.push(
+                    "  earlier   not seen this time; after a fix, choose another --out".into(),
+                );
+            }
             lines.extend(self.disk_text(&all).map(|text| format!("  disk      {text}")));
             lines.push(format!("  report    {at}/report.html"));
             lines.push(format!("  again     raftq run {at}.yaml\n  reduce    raftq shrink {at}"));

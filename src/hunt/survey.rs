@@ -3,11 +3,12 @@
 
 use super::runs::write;
 use super::yaml;
-use crate::describe::proposal::{Proposal, propose};
+use crate::describe::proposal::{Proposal, propose, with_other};
 use crate::describe::recording::Recording;
 use crate::experiment::loads::missing;
 use crate::experiment::{PCAP, TLS_KEYS};
-use crate::report::cause::records::happenings;
+use crate::observe::Event;
+use crate::report::cause::records::{self, happenings};
 use crate::results::facts::Fact;
 use crate::rules::protocol_in;
 use crate::wire::Protocol;
@@ -80,6 +81,22 @@ pub(super) fn describe(adapter: &Adapter, out: &Path) -> Result<Proposal, Error>
     let proposal = propose(&recording(&out.join(RUN))?, adapter.protos())?;
     let (file, pcap) = (out.join(FILE), out.join(RUN).join(PCAP));
     write(&file, &proposal.file(&pcap, &file)).map(|()| proposal)
+}
+
+/// Adds the snapshots of a run to the proposal in that file. Returns their names, and the protocol.
+pub(super) fn complete(out: &Path, run: &Path) -> Option<(String, Protocol)> {
+    let file = out.join(FILE);
+    let (mut text, mut names) = (fs::read_to_string(&file).ok()?, Vec::new());
+    for event in records::wire(run) {
+        if let Event::Fit(fit) = event
+            && let Some(longer) = with_other(&text, &fit.unlisted)
+        {
+            text = longer;
+            names.push(format!("`{}`", fit.unlisted));
+        }
+    }
+    names.first().and_then(|_| write(&file, &text).ok())?;
+    Some((names.join(", "), known(out).ok()??))
 }
 
 /// The protocol in that file, which the user may have changed.

@@ -3,10 +3,11 @@
 //! Safety and recovery hold after any faults, unless data is destroyed. Checks of the time during
 //! faults depend on how many nodes are hit, and for how long.
 
+use super::fault::Fault;
 use super::step::{self, Effect, Nodes, Step};
 use crate::packet::NodeId;
 use crate::rules::host_faults::HostAction;
-use crate::rules::table::{Action, Fault, ProcessAction, Rule, Table, Window};
+use crate::rules::table::{self, Action, ProcessAction, Rule, Table, Window};
 use crate::time::Nanos;
 use std::collections::BTreeSet;
 
@@ -38,7 +39,7 @@ impl Harm {
         let open = steps.iter().filter(|step| step.name.as_ref().is_some_and(|it| !is_ended(it)));
         let effects = open.chain(steps.last()).filter_map(|step| step.effect.as_ref());
         let effects: Vec<_> = effects.filter(|it| !matches!(it, Effect::PauseLoad)).collect();
-        let is_whole = steps.iter().filter_map(|step| step.fault).all(|it| it.is_transient());
+        let is_whole = steps.iter().filter_map(|step| step.fault).all(Fault::is_transient);
         // `minority` is half of an even number of nodes.
         let has_rest = is_whole && nodes > 2 && !nodes.is_multiple_of(2);
         match effects[..] {
@@ -94,7 +95,7 @@ fn shields(rule: &Rule) -> bool {
 }
 
 /// Whether a fault undoes another one, or takes the lead from a node that another one will hit.
-fn repairs(fault: &Fault) -> bool {
+fn repairs(fault: &table::Fault) -> bool {
     use ProcessAction::{Add, AddLearner, Promote, Resume, Start, Transfer};
     matches!(fault.action, Start | Resume | Add | AddLearner | Promote | Transfer)
 }
@@ -105,7 +106,7 @@ fn harmful_rules(table: &Table) -> impl Iterator<Item = &Rule> {
     table.rules.iter().filter(move |rule| !rule.actions.iter().all(is_harmless))
 }
 
-fn harmful_faults(table: &Table) -> impl Iterator<Item = &Fault> {
+fn harmful_faults(table: &Table) -> impl Iterator<Item = &table::Fault> {
     table.faults.iter().filter(|fault| !repairs(fault))
 }
 
@@ -148,7 +149,7 @@ fn hits_one_node(table: &Table) -> bool {
         let is_in_all = |node| ends.iter().all(|pair| pair.contains(node));
         ends.first().is_some_and(|first| first.iter().any(is_in_all))
     };
-    let on_one = |fault: &Fault| fault.nodes.len() == 1 && is_once(&fault.window);
+    let on_one = |fault: &table::Fault| fault.nodes.len() == 1 && is_once(&fault.window);
     let hits: Vec<bool> =
         harmful_rules(table).map(around_one).chain(harmful_faults(table).map(on_one)).collect();
     nodes >= 3 && rules_once && hits == [true]

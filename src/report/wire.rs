@@ -99,7 +99,7 @@ impl Wire {
             near,
             observer: header.observer()?,
             thin: Downsampled::new(MESSAGES_MAX),
-            cluster: ClusterState::of(&header),
+            cluster: header.cluster(),
             roles: vec![Vec::new(); header.nodes.len()],
             waits: vec![false; header.nodes.len()],
             alive: vec![Vec::new(); header.nodes.len()],

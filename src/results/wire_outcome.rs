@@ -7,6 +7,7 @@ use crate::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
 use crate::rules::table::CLIENTS;
 use crate::wire::Member;
 use crate::wire::described::PROPOSAL;
+use crate::wire::protocols;
 use raftq_common::check::CheckName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ const DISAGREEMENT: &str = "either the description of the protocol is wrong, or 
 
 const RESTS_ON_PROPOSAL: &str =
     "; this rests on the description that raftq has proposed, so compare that with the source";
+const RESTS_ON_DESCRIPTION: &str = "; if the nodes have sent other values, correct the description";
 
 /// The width of printed lists.
 const COLUMNS: usize = 90;
@@ -162,12 +164,15 @@ impl WireOutcome {
         let is_unread = |node| watched.members.iter().all(|(_, read)| usize::from(read.0) != node);
         let unread_nodes =
             nodes.iter().enumerate().filter(|(node, name)| *name != CLIENTS && is_unread(*node));
+        // The first wrong message is the cause, although it may be reported after its effect.
+        let mut alarms: Vec<_> = alarms.iter().collect();
+        alarms.sort_by_key(|(alarm, _)| alarm.at);
         let mut outcome = Self {
             protocol: protocol.into(),
             groups: groups.collect(),
             elections: elections.collect(),
             invariants: watched.invariants.iter().map(invariant).collect(),
-            alarms: alarms.iter().map(outcome).collect(),
+            alarms: alarms.into_iter().map(outcome).collect(),
             warnings: warnings.iter().map(outcome).collect(),
             coverage: CoverageOutcome::new(watched, nodes),
             unread_nodes: unread_nodes.map(|(_, name)| name.clone()).collect(),
@@ -272,6 +277,8 @@ impl WireOutcome {
         };
         if self.is_violated() && self.protocol == PROPOSAL {
             detail += RESTS_ON_PROPOSAL;
+        } else if self.is_violated() && protocols::named(&self.protocol).is_err() {
+            detail += RESTS_ON_DESCRIPTION;
         }
         Checked { check: CheckName::Invariants, verdict, detail }
     }

@@ -31,6 +31,8 @@ struct Figure<'s> {
     start: u64,
     panels: VecDeque<Panel>,
     lines: Vec<String>,
+    /// The time of the last of these lines, and the cluster then.
+    begun: Option<(u64, String)>,
     /// The last message on each link, and the one that each active rule holds, if it is known.
     last: HashMap<(usize, usize), String>,
     holding: HashMap<String, String>,
@@ -61,6 +63,10 @@ pub fn figure(run: &Path, summary: &Summary, check: Option<&str>) -> Option<Stri
     if figure.panels.is_empty() && figure.lines.is_empty() {
         return None;
     }
+    // The run has ended within a step.
+    if let Some((at, table)) = figure.begun.take().filter(|_| !figure.lines.is_empty()) {
+        figure.add(at, table);
+    }
     figure.lines.push(format!("`{}` is violated", finding.check));
     figure.add(end, last.unwrap_or_default());
     let has_logs = figure.panels.iter().any(|it| it.table.trim_start().starts_with("index"));
@@ -87,8 +93,9 @@ pub fn time_of(summary: &Summary, check: &str) -> Option<u64> {
     if check == "invariants" {
         let start = summary.timeline.rules_start_ns?;
         let alarm = summary.network.wire.as_ref()?.alarms.first()?;
-        let after = std::time::Duration::try_from_secs_f64(alarm.at_s + 0.001).ok()?;
-        return Some(start.saturating_add(crate::time::Nanos::from(after).0));
+        // It may be from before the rules' clock.
+        let at = std::time::Duration::try_from_secs_f64(start as f64 / 1e9 + alarm.at_s + 0.001);
+        return Some(crate::time::Nanos::from(at.unwrap_or_default()).0);
     }
     let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
     let end = checks.find_map(|it| match &it.verdict {
@@ -168,6 +175,8 @@ impl Figure<'_> {
         self.lines.push(line);
         if !self.has_steps || self.lines.len() > PANELS_MAX {
             self.add(*run_ns, table(cluster, self.names));
+        } else {
+            self.begun = Some((*run_ns, table(cluster, self.names)));
         }
     }
 

@@ -10,6 +10,7 @@ pub mod records;
 
 pub use figure::{figure, time_of};
 
+use crate::observe::file::Header;
 use crate::observe::{ClusterState, Event, Seen};
 use crate::results::facts::{Fact, NodeState};
 use crate::results::timeline::Timeline;
@@ -31,7 +32,7 @@ pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &
     let lead_ns = header.as_ref().map_or(0, |it| it.lead_ns);
     let start = timeline.rules_start_ns.unwrap_or(0).saturating_sub(lead_ns);
     let mut cluster =
-        header.as_ref().map_or_else(|| ClusterState::new(timeline.nodes.len()), ClusterState::of);
+        header.as_ref().map_or_else(|| ClusterState::new(timeline.nodes.len()), Header::cluster);
     let mut events: Vec<Happening> = records::happenings(run).collect();
     events.sort_by_key(|event| event.run_ns);
     let mut wire = records::wire(run).peekable();

@@ -122,7 +122,14 @@ impl Doubts {
 /// Whether a wrong description may be the cause of an alarm.
 fn explains(fit: &Fit, alarm: &Alarm) -> bool {
     let is_evidence = |word: &str| alarm.evidence.iter().any(|it| it.message.kind.word() == word);
-    matches!(fit.state, State::Unsure | State::Wrong)
-        && fit.affects.covers(alarm.invariant)
-        && (alarm.invariant.needs_all_messages() || fit.kind.as_deref().is_none_or(is_evidence))
+    let (is_affected, needs_all) =
+        (fit.affects.covers(alarm.invariant), alarm.invariant.needs_all_messages());
+    match fit.state {
+        // A call that was not read may have been a snapshot, or an acknowledgement.
+        State::Wrong if needs_all => is_affected || !fit.unlisted.is_empty(),
+        State::Unsure | State::Wrong => {
+            is_affected && (needs_all || fit.kind.as_deref().is_none_or(is_evidence))
+        }
+        _ => false,
+    }
 }

@@ -8,7 +8,7 @@
 //!
 //! A whole file ends with `balance`, whose times count from when reading began, and `coverage`.
 
-use super::model::Pairing;
+use super::model::{ClusterState, Pairing};
 use super::{Coverage, Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
@@ -25,6 +25,8 @@ use std::fmt::{self, Write};
 /// and version 3 says what was delivered and read, which request a response answers, and when the
 /// members changed.
 pub const VERSION: u32 = 3;
+
+const JOINED: &str = "another record begins here; check each of them alone";
 
 /// The first line of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +78,13 @@ impl Header {
         Ok(Observer::new().named(self.nodes.clone()).with_quirks(self.quirks()?))
     }
 
-    pub(super) fn quirks(&self) -> Result<Quirks, String> {
+    /// The cluster before the first event of the file.
+    #[must_use]
+    pub fn cluster(&self) -> ClusterState {
+        ClusterState::of(self.nodes.len(), self.group.as_deref(), self.quirks().unwrap_or_default())
+    }
+
+    fn quirks(&self) -> Result<Quirks, String> {
         let shows_member_changes = self.raftq_wire == VERSION;
         let of_version = |it: Protocol| Quirks {
             shows_member_changes: shows_member_changes && it.quirks.shows_member_changes,
@@ -112,10 +120,10 @@ impl std::error::Error for Unreadable {}
 /// An event as one line, without the line break.
 #[must_use]
 pub fn line(event: &Event) -> String {
-    written(event, 0, None)
+    written(event, 0, [None; 2])
 }
 
-/// Writes the lines of a file, in which each response names its request.
+/// Writes the lines of a file, in which messages have numbers, and a response names its request.
 #[derive(Debug)]
 pub struct Writer {
     lead_ns: u64,
@@ -131,14 +139,15 @@ impl Writer {
 
     /// The next event as one line, without the line break.
     pub fn line(&mut self, event: &Event) -> String {
-        written(event, self.lead_ns, self.pairing.see(event).map(|request| request.id))
+        let answers = self.pairing.see(event).map(|request| request.id);
+        written(event, self.lead_ns, [Some(self.pairing.count()), answers])
     }
 }
 
-fn written(event: &Event, lead_ns: u64, request: Option<u64>) -> String {
+fn written(event: &Event, lead_ns: u64, [id, answers]: [Option<u64>; 2]) -> String {
     let time = |at: Nanos| at.0.wrapping_sub(lead_ns).cast_signed();
     text(&match event {
-        Event::Seen(seen) => Line::Seen(SeenLine::of(seen, &time, request)),
+        Event::Seen(seen) => Line::Seen(SeenLine { id, answers, ..SeenLine::of(seen, &time) }),
         &Event::Started { at, node } => Line::Started { at: time(at), node: node.0 },
         &Event::Ended { at, node } => Line::Ended { at: time(at), node: node.0 },
         &Event::Wiped { at, node } => Line::Wiped { at: time(at), node: node.0 },
@@ -162,6 +171,8 @@ fn written(event: &Event, lead_ns: u64, request: Option<u64>) -> String {
 pub struct Reader {
     header: Header,
     line: usize,
+    /// The last number of a message.
+    id: u64,
 }
 
 impl Reader {
@@ -174,7 +185,7 @@ impl Reader {
             let version = header.raftq_wire;
             return Err(wrong(format!("version {version}; this raftq reads 1 to {VERSION}")));
         }
-        Ok(Self { header, line: 1 })
+        Ok(Self { header, line: 1, id: 0 })
     }
 
     /// The contents of the first line.
@@ -190,8 +201,22 @@ impl Reader {
             return Ok(None);
         }
         let read = serde_json::from_str::<Line>(line).map_err(|e| plain(&e));
-        let event = read.and_then(|read| self.meant(read));
+        let read =
+            read.map_err(|why| if line.contains("raftq_wire") { JOINED.into() } else { why });
+        let event = read.and_then(|read| self.count(&read).and_then(|()| self.meant(read)));
         event.map(Some).map_err(|why| Unreadable { line: self.line, why })
+    }
+
+    /// The checks conclude from what was not sent, so no message may have been taken out.
+    fn count(&mut self, line: &Line) -> Result<(), String> {
+        let Line::Seen(SeenLine { id: Some(id), .. }) = *line else { return Ok(()) };
+        let before = std::mem::replace(&mut self.id, id);
+        if before.checked_add(1) == Some(id) {
+            return Ok(());
+        }
+        Err(format!(
+            "message {id} follows message {before}; check the whole record, as it was written"
+        ))
     }
 
     fn meant(&self, line: Line) -> Result<Event, String> {
@@ -300,7 +325,7 @@ struct SeenLine {
     member_changes: Vec<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     withheld: bool,
-    /// The number of a request, and that of the request of a response. A reader pairs them again.
+    /// Its number, and that of its request. A reader pairs them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -308,7 +333,7 @@ struct SeenLine {
 }
 
 impl SeenLine {
-    fn of(seen: &Seen, time: &dyn Fn(Nanos) -> i64, request: Option<u64>) -> Self {
+    fn of(seen: &Seen, time: &dyn Fn(Nanos) -> i64) -> Self {
         let Seen { message, .. } = seen;
         let member = |member: Member| format!("{:x}", member.0);
         let known = |entry: &Entry| (entry.at.index, entry.at.term, format!("{:x}", entry.hash));
@@ -333,8 +358,8 @@ impl SeenLine {
             for_read: message.for_read,
             member_changes: message.member_changes.indexes().collect(),
             withheld: seen.is_withheld,
-            id: request.filter(|_| !message.kind.is_response()),
-            answers: request.filter(|_| message.kind.is_response()),
+            id: None,
+            answers: None,
         }
     }
 

@@ -243,8 +243,11 @@ impl Observer {
         let warnings = self.groups.iter().flat_map(|(_, logs)| logs.deposed.warnings(&self.names));
         let mut warnings: Vec<Alarm> = warnings.collect();
         warnings.extend(self.replaced.excused.iter().chain(&self.doubts.withheld).cloned());
+        let doubtful = self.conformance.doubtful(self.quirks);
+        warnings.extend(doubtful.iter().map(|(alarm, _)| alarm.clone()));
         warnings.sort_by_key(|warning| warning.at);
-        let invariants = Invariant::ALL.map(|invariant| (invariant, self.state(invariant)));
+        let invariants =
+            Invariant::ALL.map(|invariant| (invariant, self.state(invariant, &doubtful)));
         let mut doubts = self.doubts.causes();
         doubts.extend(self.members.namesakes().map(|both| {
             let both = both.map(|node| self.names.node(node)).join(" and ");
@@ -268,14 +271,15 @@ impl Observer {
         }
     }
 
-    fn state(&self, invariant: Invariant) -> InvariantState {
+    fn state(&self, invariant: Invariant, doubtful: &[(Alarm, &'static str)]) -> InvariantState {
         if self.quirks.unchecked.covers(invariant) {
             return InvariantState::NotMade("the description leaves it out, or its fields");
         }
         if let Some(why) = self.conformance.obstacle(invariant, self.quirks) {
             return InvariantState::NotMade(why);
         }
-        let open = self.alarms.open[invariant as usize].or_else(|| match invariant {
+        let doubt = doubtful.iter().find(|it| it.0.invariant == invariant).map(|it| it.1);
+        let open = self.alarms.open[invariant as usize].or(doubt).or_else(|| match invariant {
             Invariant::LeaderCompleteness => {
                 self.groups.iter().find_map(|(_, logs)| logs.deposed.why_open())
             }

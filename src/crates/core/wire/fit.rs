@@ -68,6 +68,9 @@ pub struct Fit {
     /// The field or value that a message had instead.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub instead: String,
+    /// The call or the kind of a message, if the description does not list it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub unlisted: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +78,7 @@ enum About {
     Claim,
     Message,
     Call,
+    Kind,
 }
 
 /// A key or a value from the wire, to be shown.
@@ -128,16 +132,24 @@ impl Note {
         Self { about: About::Call, ..Self::mismatch(why, Excerpt::Text(path)) }
     }
 
+    /// A value of `kind` that the description does not list.
+    pub(super) fn unnamed(value: Excerpt<'_>) -> Self {
+        let why = "the description has no kind for `{}`: add it to `kind`, or `otherwise: other`";
+        Self { about: About::Kind, ..Self::mismatch(why, value) }
+    }
+
     /// With texts of its own.
     #[must_use]
     pub fn to_fit(&self) -> Fit {
         let excerpt = self.excerpt.0[..self.excerpt.1].escape_ascii().to_string();
+        let is_unlisted = matches!(self.about, About::Call | About::Kind);
+        let unlisted = if is_unlisted { excerpt.clone() } else { String::new() };
         let (subject, instead) = match self.about {
             About::Claim => (self.subject.to_owned(), excerpt),
-            About::Message | About::Call => (self.subject.replace("{}", &excerpt), String::new()),
+            _ => (self.subject.replace("{}", &excerpt), String::new()),
         };
         let kind = self.kind.map(|kind| kind.word().to_owned());
-        Fit { subject, state: self.state, kind, affects: self.affects, instead }
+        Fit { subject, state: self.state, kind, affects: self.affects, instead, unlisted }
     }
 }
 

@@ -1,10 +1,12 @@
-//! Accusations wait here until the reader has confirmed that no message is missing before them.
+//! Accusations wait here until the reader has confirmed that no message is missing before them, and
+//! the messages have shown that a description reads them rightly. One that is left makes its
+//! invariant undecided.
 
 use super::Judge;
-use crate::observe::alarm::{ALARMS_MAX, Context, Key};
+use crate::observe::alarm::{ALARMS_MAX, Alarm, Context, Key};
 use crate::observe::{Invariant, Seen, alarm_text};
 use crate::time::Nanos;
-use crate::wire::{Kind, Message, Quirks};
+use crate::wire::{Invariants, Kind, Message, Quirks};
 use std::sync::Arc;
 
 /// How long it may take to notice a gap, or a restart that raftq did not make.
@@ -13,6 +15,15 @@ const NOTICING: Nanos = Nanos::from_millis(200);
 /// So many more appends are accepted than refused before a description is believed about that.
 const ACCEPTED_MIN: i64 = 5;
 
+/// So many responses name the end of entries that are not committed yet before a description is
+/// believed about their index.
+const MATCHED_MIN: u8 = 5;
+
+const MEMBERS: &str = "violated, unless members were removed, which a description does not show; \
+                       see the warning, and use `raftq run`";
+const VOTES: &str = "violated, unless `granted` of `vote_answer` is wrong; see the warning";
+const APPENDS: &str = "violated, unless `granted` of `append_answer` is wrong; see the warning";
+
 #[derive(Debug)]
 struct Accusation {
     invariant: Invariant,
@@ -20,6 +31,8 @@ struct Accusation {
     /// The last one is the message that is not justified.
     evidence: Vec<Arc<Seen>>,
     said: String,
+    /// Whether it would stand if each response to a vote request were a vote.
+    is_unanswered: bool,
 }
 
 #[derive(Debug, Default)]
@@ -30,36 +43,86 @@ pub(super) struct Accusations {
     has_marks: bool,
     /// Whether such a record has a gap.
     has_gap: bool,
-    /// Whether votes, acknowledgements and entries were read as such. A description may leave each
-    /// of them out, or take a refusal for the opposite.
+    /// Whether the members may change without a message or an event that shows it.
+    pub(super) has_unknown_members: bool,
+    /// Which messages were read. A description may leave each of them out.
+    has_vote_responses: bool,
+    has_append_responses: bool,
+    has_entries: bool,
+    /// Whether votes and acknowledgements were read as such. A description may take a refusal for
+    /// the opposite.
     pub(super) has_votes: bool,
     has_acknowledgements: bool,
-    has_entries: bool,
+    has_refusals: bool,
     /// By how many the accepted appends outnumber the refused ones.
     accepted: i64,
+    /// How many responses had an index that only a match index explains.
+    matched: u8,
 }
 
 impl Accusations {
     /// Notes what a message shows to be described.
     pub(super) fn note(&mut self, message: &Message, quirks: Quirks) {
-        if let (Kind::AppendResponse, Some(is_accepted)) = (message.kind, message.granted) {
-            self.accepted += if is_accepted { 1 } else { -1 };
+        let is_refusal = message.granted == Some(false);
+        if message.kind == Kind::AppendResponse {
+            self.has_append_responses = true;
+            self.has_refusals |= is_refusal;
+            self.accepted += if is_refusal { -1 } else { 1 };
         }
+        self.has_vote_responses |= message.kind == Kind::VoteResponse || !quirks.is_described;
         self.has_votes |= !quirks.is_described;
         self.has_acknowledgements |= !quirks.is_described || self.accepted >= ACCEPTED_MIN;
+        self.has_append_responses |= !quirks.is_described;
         self.has_entries |= message.entries > 0 && message.previous.is_some();
     }
 
-    /// Why an invariant has no result.
+    /// Counts a response if it `is_match`. Returns whether indexes are known to be match indexes.
+    pub(super) fn note_index(&mut self, is_match: bool) -> bool {
+        self.matched = self.matched.saturating_add(is_match.into());
+        self.matched >= MATCHED_MIN
+    }
+
+    pub(super) const fn has_marks(&self) -> bool {
+        self.has_marks
+    }
+
+    /// Why an invariant cannot be checked.
     pub(super) fn obstacle(&self, invariant: Invariant) -> Option<&'static str> {
-        let is_readable = match invariant {
-            Invariant::MajorityElects => self.has_votes,
-            _ => self.has_acknowledgements && self.has_entries,
-        };
-        match () {
-            () if self.has_gap && !self.has_marks => Some("the record has gaps"),
-            () => (!is_readable).then(|| invariant.unmet()),
+        Some(match invariant {
+            _ if self.has_gap && !self.has_marks => "the record has gaps",
+            Invariant::MajorityElects if !self.has_vote_responses => "no `vote_answer` was read",
+            Invariant::MajorityElects => return None,
+            _ if !self.has_entries => "no `entries` with their `previous` were read",
+            _ if !self.has_append_responses => "no `append_answer` was read",
+            _ => return None,
+        })
+    }
+
+    /// Why an accusation proves nothing so far.
+    fn doubt(&self, one: &Accusation) -> Option<&'static str> {
+        use Invariant::{CommitsOwnTerm, MajorityCommits, MajorityElects, VotesUpToDate};
+        match one.invariant {
+            MajorityElects | MajorityCommits | CommitsOwnTerm if self.has_unknown_members => {
+                Some(MEMBERS)
+            }
+            MajorityElects => (!self.has_votes && !one.is_unanswered).then_some(VOTES),
+            VotesUpToDate if !self.has_votes => Some(VOTES),
+            _ => (self.has_refusals && !self.has_acknowledgements).then_some(APPENDS),
         }
+    }
+
+    /// The accusations that are in doubt, each with the reason.
+    pub(super) fn doubtful(
+        &self,
+        unchecked: Invariants,
+    ) -> impl Iterator<Item = (Alarm, &'static str)> + '_ {
+        let is_checked = move |one: &&Accusation| {
+            !unchecked.covers(one.invariant) && self.obstacle(one.invariant).is_none()
+        };
+        self.waiting.iter().filter(is_checked).filter_map(|one| {
+            let evidence = one.evidence.iter().map(|seen| Seen::clone(seen)).collect();
+            Some((Alarm::new(one.invariant, evidence, one.said.clone()), self.doubt(one)?))
+        })
     }
 
     pub(super) fn withdraw(&mut self) {
@@ -82,7 +145,7 @@ impl Accusations {
     fn raise(&mut self, until: Nanos, context: &mut Context<'_>) {
         for one in std::mem::take(&mut self.waiting) {
             let is_due = one.evidence.last().is_some_and(|seen| seen.at <= until);
-            if !is_due || self.obstacle(one.invariant).is_some() {
+            if !is_due || self.obstacle(one.invariant).or_else(|| self.doubt(&one)).is_some() {
                 self.waiting.push(one);
                 continue;
             }
@@ -116,6 +179,19 @@ impl Judge<'_, '_> {
         }
         let said = said(self.context.names) + &alarm_text::group(group);
         let evidence = evidence.iter().map(|seen| Arc::clone(seen)).collect();
-        self.accusations.waiting.push(Accusation { invariant, key, evidence, said });
+        let is_unanswered = false;
+        self.accusations.waiting.push(Accusation { invariant, key, evidence, said, is_unanswered });
+    }
+
+    /// The leader of a term, who is accused, did not even have enough responses.
+    pub(super) fn note_unanswered(&mut self, key: Key) {
+        let is_it =
+            |it: &&mut Accusation| (it.invariant, it.key) == (Invariant::MajorityElects, key);
+        self.accusations
+            .waiting
+            .iter_mut()
+            .rfind(is_it)
+            .into_iter()
+            .for_each(|it| it.is_unanswered = true);
     }
 }

@@ -69,7 +69,8 @@ pub(super) struct Candidate {
     pub(super) asked: Option<Nodes>,
     /// The votes that were delivered to it, and its own.
     pub(super) votes: Nodes,
-    pub(super) was_refused: bool,
+    /// Those that have refused it.
+    pub(super) refusals: Nodes,
 }
 
 #[derive(Debug)]

@@ -23,7 +23,7 @@ pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, 
         request: Arc::clone(&sent.seen),
         asked: are_known.then_some(own),
         votes: own,
-        was_refused: false,
+        refusals: Nodes::default(),
     });
     candidate.asked.iter_mut().for_each(|asked| asked.add(sent.to));
     // It may have won before its last request is seen.
@@ -64,7 +64,7 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     if sent.seen.message.granted == Some(false) {
         let terms = cluster.terms.range_mut(..=sent.term.unwrap_or(u64::MAX)).rev();
         let mut candidacies = terms.filter_map(|(_, term)| term.candidates.get_mut(&sent.to));
-        candidacies.next().into_iter().for_each(|candidate| candidate.was_refused = true);
+        candidacies.next().into_iter().for_each(|candidate| candidate.refusals.add(sent.from));
         return Credit::None;
     }
     let Some(term) = sent.term.filter(|_| !judge.has_old_votes) else {
@@ -112,7 +112,8 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
         None => (known != Nodes::default()).then(|| known.and(own)),
     };
     let voters = voters.filter(|_| is_watched);
-    judge.accusations.has_votes |= candidate.is_some_and(|it| !it.was_refused && it.votes != own);
+    judge.accusations.has_votes |=
+        candidate.is_some_and(|it| it.refusals.count() == 0 && it.votes != own);
     if let Some(voters) = voters {
         judge.test(Invariant::MajorityElects);
         let granted = candidate.map_or(own, |it| it.votes);
@@ -124,13 +125,17 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
                 let others: Vec<_> = others.map(|node| names.node(node)).collect();
                 let and = if others.is_empty() { "" } else { " and that of " };
                 format!(
-                    "{} led in term {term} at {} with only its own vote{and}{}, of {} voters",
+                    "{} led in term {term} at {} with only its own vote{and}{}, of at least {} \
+                     voters",
                     names.node(sent.from),
                     names.time(sent.seen.at),
                     others.join(" and "),
                     voters.count(),
                 )
             });
+            if candidate.map_or(own, |it| it.votes.and(it.refusals)).count() < voters.majority() {
+                judge.note_unanswered((term, 0));
+            }
         }
     }
     // A node that has forgotten its term may have stood in it before, with another log.

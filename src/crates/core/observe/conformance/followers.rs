@@ -124,7 +124,9 @@ pub(super) fn response(
     judge: &mut Judge<'_, '_>,
 ) -> Credit {
     let (message, quirks) = (&sent.seen.message, judge.context.quirks);
-    if let Some(last) = message.index.filter(|_| quirks.index_is_last()) {
+    // In an unknown system, the index of a refusal may be a hint, or missing.
+    let may_be_hint = quirks.is_described && message.granted != Some(true);
+    if let Some(last) = message.index.filter(|_| quirks.index_is_last() && !may_be_hint) {
         let what = || format!("responded with a log that ends at {last}");
         check_kept(cluster, sent, requests, (&|kept, _| last < kept.index, &what), judge);
     }
@@ -138,14 +140,18 @@ pub(super) fn response(
         return Credit::None;
     };
     let matched = message.index.filter(|_| !quirks.index_is_last());
+    // Some respond to an append that is behind their commit index with that index.
+    let is_beyond = matched.is_some_and(|index| index > delivered);
+    let is_trusted = !quirks.is_described || {
+        let is_new = matched > cluster.leaders().map(|(_, leader)| leader.commit).max();
+        cluster.has_other_indexes |= is_beyond && is_new;
+        judge.accusations.note_index(is_new && matched == Some(delivered))
+            && !cluster.has_other_indexes
+    };
     if message.granted == Some(true) && matched != Some(0) {
         check_leader(cluster, sent, term, requests, judge);
-        let commit = cluster.leaders().map(|(_, leader)| leader.commit).max();
-        // Some respond to an append that is behind their commit index with that index.
-        let is_beyond = matched.is_some_and(|index| index > delivered);
-        cluster.has_other_indexes |= quirks.is_described && is_beyond && matched > commit;
         let least = match matched {
-            Some(_) if is_beyond || cluster.has_other_indexes => None,
+            Some(_) if is_beyond || !is_trusted => None,
             Some(index) => Some(index),
             // Many do not compare their log with an append that has no entries.
             None => (requests.iter())
@@ -161,6 +167,7 @@ pub(super) fn response(
         return Credit::None;
     }
     let most = requests.iter().map(|it| it.end.unwrap_or(u64::MAX)).max();
+    let matched = matched.filter(|_| is_trusted);
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
 }
 

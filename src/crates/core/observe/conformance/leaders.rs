@@ -117,7 +117,7 @@ fn check_commit(
             });
             format!(
                 "{}, leader of term {term}, declared index {commit} committed at {}, although no \
-                 majority had acknowledged it in that term: {}",
+                 majority had acknowledged it in that term; of those that were asked for votes, {}",
                 names.node(sent.from),
                 names.time(at),
                 others.collect::<Vec<_>>().join(", "),
@@ -142,7 +142,7 @@ fn check_commit(
     let has_counted_itself =
         leader.copied_by(voters.least_majority()) < commit && voters.count() > 1;
     cluster.voters.known = cluster.voters.known.and(voters);
-    if has_counted_itself {
+    if has_counted_itself && !judge.accusations.has_unknown_members {
         let (entry, seen) = (cluster.entry(term, commit), Arc::clone(&sent.seen));
         cluster.nodes.entry(sent.from).or_default().stored = Some(Promise { entry, term, seen });
     }

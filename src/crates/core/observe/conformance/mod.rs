@@ -22,7 +22,7 @@ mod voters;
 
 use super::alarm::Context;
 use super::model::{OpenRequests, Request, end_of};
-use super::{Event, Invariant, Seen, adopted_term};
+use super::{Alarm, Event, Invariant, Seen, adopted_term};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Quirks, Way};
@@ -58,7 +58,7 @@ struct Judge<'j, 'c> {
     accusations: &'j mut Accusations,
     /// Whether a granted vote may have the term that the voter had before.
     has_old_votes: bool,
-    /// Whether the members change only where the messages show it.
+    /// Whether the members are taken to change only where the messages show it.
     knows_members: bool,
     /// Nodes whose data a fault has changed.
     damaged: &'j FxHashSet<NodeId>,
@@ -137,6 +137,11 @@ impl Conformance {
         }
     }
 
+    /// The violations that may have another explanation, each with that.
+    pub(super) fn doubtful(&self, quirks: Quirks) -> Vec<(Alarm, &'static str)> {
+        self.accusations.doubtful(quirks.unchecked).collect()
+    }
+
     /// Receives a message.
     pub(super) fn see(&mut self, seen: &Seen, has_old_votes: bool, context: &mut Context<'_>) {
         let (message, quirks) = (&seen.message, context.quirks);
@@ -171,11 +176,17 @@ impl Conformance {
         }
         let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, term };
         self.accusations.note(message, quirks);
+        self.accusations.has_unknown_members =
+            self.is_changing.is_none() && !quirks.shows_member_changes;
+        // Older records do not show raftq's own changes either.
+        let may_stay = quirks.is_described && self.accusations.has_marks();
         let judge = &mut Judge {
             context,
             accusations: &mut self.accusations,
             has_old_votes,
-            knows_members: self.is_changing.map_or(quirks.shows_member_changes, |it| !it),
+            knows_members: self
+                .is_changing
+                .map_or(quirks.shows_member_changes || may_stay, |it| !it),
             damaged: &self.damaged,
         };
         let credit = match message.kind {

@@ -5,9 +5,8 @@
 //! people and for the search; the checks keep bounds instead (`conformance/bounds.rs`).
 
 use super::{NodeState, Pairing, ReportedRole, Request, Role, adopted_term};
-use crate::observe::file::Header;
 use crate::observe::{Event, Seen};
-use crate::wire::{Group, Groups, Kind, Position};
+use crate::wire::{Group, Groups, Kind, Position, Quirks};
 use std::collections::{BTreeMap, HashMap};
 
 /// Entries of one term that follow each other.
@@ -43,13 +42,10 @@ impl ClusterState {
         Self { nodes: vec![NodeState::default(); nodes], ..Self::default() }
     }
 
-    /// The cluster of a record. It follows the group that the rules name, or else the first that is
-    /// not the system's own.
-    #[must_use]
-    pub fn of(header: &Header) -> Self {
-        let pairing = Pairing::new(header.quirks().unwrap_or_default());
-        let wanted = header.group.as_deref().map(Groups::of);
-        Self { wanted, pairing, ..Self::new(header.nodes.len()) }
+    /// One whose messages are read. It follows this group, or else the first that is not the
+    /// system's own.
+    pub(in crate::observe) fn of(nodes: usize, group: Option<&str>, quirks: Quirks) -> Self {
+        Self { wanted: group.map(Groups::of), pairing: Pairing::new(quirks), ..Self::new(nodes) }
     }
 
     /// The group that is followed, once a message of it was seen.

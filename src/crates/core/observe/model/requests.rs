@@ -20,7 +20,7 @@ pub(in crate::observe) struct Request {
     pub seen: Arc<Seen>,
     /// The last index that it covers.
     pub end: Option<u64>,
-    /// Its number among the requests of its [`Pairing`], from 1.
+    /// Its number among the messages of its [`Pairing`], from 1.
     pub id: u64,
 }
 
@@ -112,8 +112,9 @@ impl OpenRequests {
     }
 }
 
-/// Numbers all requests, and finds that of a response: by the order on its connection, or else by
-/// its term and index. Of requests that are alike it takes the oldest, so no check relies on it.
+/// Numbers all messages, and finds the request of a response: by the order on its connection, or
+/// else by its term and index. Of requests that are alike it takes the oldest, so no check relies
+/// on it.
 #[derive(Debug, Default)]
 pub(in crate::observe) struct Pairing {
     quirks: Quirks,
@@ -127,23 +128,29 @@ impl Pairing {
         Self { quirks, ..Self::default() }
     }
 
-    /// Takes in an event. Returns the request that it is, or that it answers.
+    /// The number of the last message.
+    pub(in crate::observe) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Takes in an event. Returns the request that it answers.
     pub(in crate::observe) fn see(&mut self, event: &Event) -> Option<Request> {
+        self.count += u64::from(matches!(event, Event::Seen(_)));
         match event {
-            Event::Seen(seen) if seen.message.kind.is_response() => self.answer(seen),
+            Event::Seen(seen) if seen.message.kind.is_response() => return self.answer(seen),
             Event::Seen(seen) => self.ask(seen),
             Event::Missed { at, .. } => {
                 self.by_connection.begin_again(*at);
                 self.by_link.clear();
-                None
             }
-            _ => None,
+            _ => {}
         }
+        None
     }
 
-    fn ask(&mut self, seen: &Seen) -> Option<Request> {
-        let (message, response) = (&seen.message, seen.message.kind.response()?);
-        self.count += 1;
+    fn ask(&mut self, seen: &Seen) {
+        let message = &seen.message;
+        let Some(response) = message.kind.response() else { return };
         let (end, id) = (end_of(seen, self.quirks), self.count);
         let request = Request { seen: Arc::new(seen.without_entries()), end, id };
         if message.kind.is_leaders() {
@@ -156,9 +163,8 @@ impl Pairing {
             }
             let open = self.by_link.entry((message.group, to, from, response)).or_default();
             open.drain(..open.len().saturating_sub(OPEN_MAX - 1));
-            open.push_back(request.clone());
+            open.push_back(request);
         }
-        Some(request)
     }
 
     fn answer(&mut self, seen: &Seen) -> Option<Request> {

@@ -1,9 +1,10 @@
 //! The smallest message that is not justified, for each rule, and what makes it legal.
 
-use super::super::{Invariant, InvariantState};
+use super::super::{Event, Invariant, InvariantState};
 use super::{healthy, violates, watch, watch_with};
-use crate::wire::Quirks;
+use crate::wire::fit::{Fit, State};
 use crate::wire::protocols::hashicorp;
+use crate::wire::{Invariants, Quirks};
 
 /// Seconds 1 to 7: n1 is elected by n2, which acknowledges entry 2. n3 has nothing.
 const ELECTED: &str = "members
@@ -22,7 +23,7 @@ fn after(rest: &str) -> String {
 #[test]
 fn a_leader_needs_votes_of_its_term_that_were_delivered() {
     let election = |vote: &str| after(&format!("n2>n3 vote 4 last 3/2; {vote}; n2>n3 beat 4"));
-    let said = "n2 led in term 4 at 10.000 s with only its own vote, of 3 voters";
+    let said = "n2 led in term 4 at 10.000 s with only its own vote, of at least 3 voters";
     for vote in ["n3>n2 refused 4", "n3>n2 granted 3", "n3>n2 granted 4 !"] {
         violates(&election(vote), Invariant::MajorityElects, &[8, 10], said);
     }
@@ -34,7 +35,8 @@ fn a_leader_needs_votes_of_its_term_that_were_delivered() {
 #[test]
 fn a_commit_needs_acknowledgements_that_were_delivered() {
     let said = "n1, leader of term 2, declared index 3 committed at 9.000 s, although no majority \
-                had acknowledged it in that term: n2 up to 2, n3 nothing";
+                had acknowledged it in that term; of those that were asked for votes, n2 up to 2, \
+                n3 nothing";
     let script = after("n2>n1 took 2 3 !; n1>n2 beat 2 commit 3");
     violates(&script, Invariant::MajorityCommits, &[6, 9], said);
     healthy(&after("n2>n1 took 2 3; n1>n2 beat 2 commit 3"));
@@ -156,4 +158,48 @@ fn an_accusation_waits_until_no_message_can_be_missing() {
     healthy(&format!("{script}read 5"));
     let state = watch(&format!("{script}read")).finish().state_of(Invariant::KeepsEntries);
     assert_eq!(state, Some(InvariantState::Violated(1)));
+}
+
+const DESCRIBED: Quirks = Quirks { is_described: true, ..Quirks::NONE };
+
+#[test]
+fn with_a_description_a_missing_majority_is_violated_or_undecided() {
+    let state = |first: &str, response: &str| {
+        let script = format!(
+            "{first}; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; {response}; n1>n2 beat 2; \
+             n3>n1 granted 2; read"
+        );
+        let watched = watch_with(&script.replace("; ", "\n"), DESCRIBED).finish();
+        (watched.invariants[Invariant::MajorityElects as usize].1, watched.warnings.len())
+    };
+    assert_eq!(state("members", ""), (InvariantState::Violated(1), 0));
+    assert_eq!(state("members", "n2>n1 granted 2"), (InvariantState::Holds(1), 0));
+    let is_open = |result, word: &str| match result {
+        (InvariantState::Open(why), 1) => why.contains(word),
+        _ => false,
+    };
+    assert!(is_open(state("members", "n2>n1 refused 2"), "`granted`"));
+    assert!(is_open(state("read; n1>n2 beat 1", ""), "members were removed"));
+}
+
+#[test]
+fn an_index_that_may_be_another_number_accuses_no_node() {
+    let script = after("n2>n1 took 2 2; n1>n2 beat 2 commit 3");
+    assert_eq!(watch(&script).alarms().len(), 1);
+    assert_eq!(watch_with(&script, DESCRIBED).alarms(), []);
+}
+
+#[test]
+fn a_call_that_was_not_read_may_explain_a_message() {
+    let mut observer = watch_with(&after("n1>n2 append 2 at 3/2 + 4/2c commit 4"), DESCRIBED);
+    assert_eq!(observer.alarms().len(), 1);
+    observer.see(&Event::Fit(Fit {
+        subject: "`calls` does not have `/snapshot`".into(),
+        state: State::Wrong,
+        kind: None,
+        affects: Invariants::NONE,
+        instead: String::new(),
+        unlisted: "/snapshot".into(),
+    }));
+    assert_eq!((observer.alarms().len(), observer.finish().warnings.len()), (0, 1));
 }

@@ -1,6 +1,6 @@
 //! The state of the nodes, and the requests of responses.
 
-use super::super::file::{Header, Writer};
+use super::super::file::{Header, Writer, read};
 use super::super::{ClusterState, ReportedRole, Role};
 use super::{events, names};
 use crate::packet::NodeId;
@@ -9,7 +9,7 @@ use crate::wire::Position;
 /// The cluster after a script, which follows this group.
 fn after(script: &str, group: Option<&str>) -> ClusterState {
     let header = Header { group: group.map(Into::into), ..Header::new("etcd", names()) };
-    let mut cluster = ClusterState::of(&header);
+    let mut cluster = header.cluster();
     for event in &events(script) {
         cluster.see(event);
     }
@@ -79,9 +79,21 @@ fn a_response_in_a_record_names_its_request() {
     let mut writer = Writer::new(&Header::new("etcd", names()));
     let numbers = |event| {
         let line: serde_json::Value = serde_json::from_str(&writer.line(event)).expect("JSON");
-        ["id", "answers"].map(|key| line[key].as_u64().unwrap_or(0))
+        line["answers"].as_u64().unwrap_or(0)
     };
     let all: Vec<_> = events(script).iter().map(numbers).collect();
-    let expected = [[1, 0], [0, 1], [2, 0], [3, 0], [0, 3], [4, 0], [0, 4], [5, 0], [0, 0], [0, 0]];
-    assert_eq!(all, expected);
+    assert_eq!(all, [0, 1, 0, 0, 4, 0, 6, 0, 0, 0]);
+}
+
+#[test]
+fn a_record_from_which_a_message_was_taken_is_rejected() {
+    let header = Header::new("etcd", names());
+    let (mut writer, script) = (Writer::new(&header), "n1>n2 beat 2\nn2>n1 alive 2\nn1>n2 beat 2");
+    let lines: Vec<String> = events(script).iter().map(|event| writer.line(event)).collect();
+    let error = |lines: &[&str]| read(&format!("{}\n{}", header.line(), lines.join("\n"))).err();
+    assert_eq!(error(&[&lines[0], &lines[1], &lines[2]]), None);
+    let cut = error(&[&lines[0], &lines[2]]).expect("an error").to_string();
+    assert!(cut.starts_with("line 3: message 3 follows message 1"), "{cut}");
+    let joined = error(&[&lines[0], &header.line()]).expect("an error").to_string();
+    assert!(joined.starts_with("line 3: another record begins"), "{joined}");
 }

@@ -19,9 +19,6 @@ const REQUESTS_MAX: usize = 128;
 /// The fields of a message are listed once, if there are fewer than this.
 const LISTED_MAX: usize = 16;
 
-const UNNAMED: &str =
-    "the description has no kind for `{}`: add it to `kind`, or `otherwise: other`";
-
 /// What a request and its response have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Key {
@@ -185,7 +182,7 @@ impl Mapper {
             }
             // It may be a message of Raft, so nothing holds without it.
             Case::Otherwise { is_named: false } => {
-                found(Found::Misread(&Note::mismatch(UNNAMED, selected.excerpt())));
+                found(Found::Misread(&Note::unnamed(selected.excerpt())));
             }
             Case::Value(_) | Case::Otherwise { .. } => {}
         }

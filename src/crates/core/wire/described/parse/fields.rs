@@ -111,6 +111,7 @@ impl<'v> Parser<'v> {
             kind == Kind::VoteResponse && mapping.granted.is_some() && mapping.term.is_some();
         found.has_hash |=
             mapping.entries.as_ref().is_some_and(|it| !it.hash.is_empty() && it.term.is_some());
+        found.has_commit |= kind.is_leaders() && mapping.commit.is_some();
         found.has_timeout_now_term |= kind == Kind::TimeoutNow && mapping.term.is_some();
         mapping
     }

@@ -132,6 +132,7 @@ struct Found {
     has_anonymous_leader: bool,
     has_granted_vote: bool,
     has_hash: bool,
+    has_commit: bool,
     has_order: bool,
     has_last_index: bool,
     has_match_index: bool,
@@ -195,9 +196,11 @@ impl<'v> Parser<'v> {
                 chosen.items().iter().filter_map(|it| self.word(it, &words)).collect();
             unchecked = Invariants::of(|word| !chosen.contains(&word));
         }
-        let Found { has_granted_vote, has_hash, .. } = self.found;
+        let Found { has_granted_vote, has_hash, has_commit, .. } = self.found;
         let lacking = |word: &str| {
-            (word == "one_vote" && !has_granted_vote) || (word == "log_matching" && !has_hash)
+            (word == "one_vote" && !has_granted_vote)
+                || (word == "log_matching" && !has_hash)
+                || (word == "majority_commits" && !has_commit)
         };
         Invariants::of(|word| unchecked.has(word) || lacking(word))
     }
