@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 pub(super) const ELECTION_MS: u64 = 500;
 const SLOWDOWN_MAX: u64 = 5;
 
+/// A light run has at most one part in so many of these rates.
+const SLOWDOWN_LIGHT: u64 = 3;
+
 /// A system whose median response is slower than this is overloaded: the shortest timeout is near.
 /// It counts as one whose elections take as long as `RESPONSES` responses.
 const OVERLOADED_MS: u64 = 100;
@@ -24,9 +27,22 @@ pub(super) struct Loads {
     /// A register shows a wrong read at once, and in a set no write hides one that was lost.
     register: Option<Value>,
     set: Option<Value>,
+    /// It shows a snapshot that is merged into a state, instead of replacing it.
+    removals: Option<Value>,
     /// Each run has one of these.
     others: Vec<Value>,
     pub(super) place: Place,
+}
+
+/// How much the clients of a run do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Traffic {
+    /// Most of a cluster's CPU time is for its clients. Where messages are checked, fewer
+    /// operations in more clusters show more.
+    Light,
+    Usual,
+    /// A node is often in the middle of a write.
+    Busy,
 }
 
 /// Where the nodes run.
@@ -45,8 +61,8 @@ pub(super) enum Place {
 impl Loads {
     /// `None` if it has several operations, and they make up no workload.
     pub(super) fn of(adapter: &Adapter) -> Option<Self> {
-        let others = removals(adapter).into_iter().collect();
-        let mut loads = Self { register: None, set: None, others, place: Place::Own };
+        let (removals, others) = (removals(adapter), Vec::new());
+        let mut loads = Self { register: None, set: None, removals, others, place: Place::Own };
         let supported = workloads::ALL.iter().copied().filter(|workload| {
             workload.description().is_hunted && missing(adapter, *workload, &[]).is_empty()
         });
@@ -61,15 +77,17 @@ impl Loads {
                 _ => loads.others.push(load(2, 20, 2)),
             }
         }
-        let has_any = loads.register.is_some() || loads.set.is_some() || !loads.others.is_empty();
+        let has_any = loads.register.is_some()
+            || loads.set.is_some()
+            || loads.removals.is_some()
+            || !loads.others.is_empty();
         (has_any || adapter.promises().len() < 2).then_some(loads)
     }
 
-    /// The loads of the n-th run. In a busy one, a node is often in the middle of a write.
+    /// The loads of the n-th run.
     pub(super) fn of_run(
         &self,
-        number: usize,
-        is_busy: bool,
+        (number, traffic, has_snapshots): (usize, Traffic, bool),
         election_ms: u64,
         response_ms: Option<u64>,
     ) -> Value {
@@ -80,15 +98,20 @@ impl Loads {
         let slow_ms = response_ms.filter(|ms| *ms > OVERLOADED_MS);
         let as_election = slow_ms.unwrap_or_default().saturating_mul(RESPONSES);
         let election_ms = election_ms.max(least_ms).max(as_election);
+        let is_light = traffic == Traffic::Light;
+        let least_ms = if is_light { SLOWDOWN_LIGHT * ELECTION_MS } else { ELECTION_MS };
         let slowed = |load: Option<&Value>| {
             let mut load = load?.clone();
-            let election_ms = election_ms.clamp(ELECTION_MS, SLOWDOWN_MAX * ELECTION_MS);
+            let election_ms = election_ms.clamp(least_ms, SLOWDOWN_MAX * ELECTION_MS);
             load["rate"] = (load["rate"].as_u64()? * ELECTION_MS / election_ms).into();
             Some(load)
         };
+        let is_busy = traffic == Traffic::Busy;
         let set = slowed(self.set.as_ref()).map(|set| if is_busy { busy_set() } else { set });
         let other = self.others.get(number % self.others.len().max(1));
-        let all = [slowed(self.register.as_ref()), set, slowed(other)].into_iter().flatten();
+        let removals = self.removals.as_ref().filter(|_| has_snapshots || other.is_none());
+        let all = [slowed(self.register.as_ref()), set, slowed(other), slowed(removals)];
+        let all = all.into_iter().flatten();
         all.map(|mut load| {
             load["sticky"] = "half".into();
             // A leader that is cut off gets several rounds of calls before it is replaced.
@@ -141,14 +164,15 @@ mod tests {
     #[test]
     fn a_slow_system_gets_fewer_operations_except_for_the_writes_of_a_busy_run() {
         let loads = Loads::of(&Adapter::load("etcd").expect("built in")).expect("loads");
-        let rates = |is_busy, election_ms| -> Vec<Value> {
-            let all = loads.of_run(0, is_busy, election_ms, None);
+        let rates = |traffic, election_ms| -> Vec<Value> {
+            let all = loads.of_run((0, traffic, false), election_ms, None);
             all.as_array().expect("a list").iter().map(|load| load["rate"].clone()).collect()
         };
-        assert_eq!(rates(false, 100), [160, 100, 20]);
-        assert_eq!(rates(false, 1000), [80, 50, 10]);
-        assert_eq!(rates(false, 60_000), [32, 20, 4]);
-        assert_eq!(rates(true, 1000), [80, 400, 10]);
+        assert_eq!(rates(Traffic::Usual, 100), [160, 100, 20]);
+        assert_eq!(rates(Traffic::Light, 100), [53, 33, 6]);
+        assert_eq!(rates(Traffic::Usual, 1000), [80, 50, 10]);
+        assert_eq!(rates(Traffic::Usual, 60_000), [32, 20, 4]);
+        assert_eq!(rates(Traffic::Busy, 1000), [80, 400, 10]);
     }
 
     #[test]
@@ -163,7 +187,8 @@ mod tests {
             (Place::Remote, Some(5), 32, "830ms"),
         ] {
             let loads = Loads::of(&Adapter::load("etcd").expect("built in")).expect("loads");
-            let first = &Loads { place, ..loads }.of_run(0, false, 100, response_ms)[0];
+            let first =
+                &Loads { place, ..loads }.of_run((0, Traffic::Usual, false), 100, response_ms)[0];
             assert_eq!((&first["rate"], &first["timeout"]), (&rate.into(), &timeout.into()));
         }
     }

@@ -2,7 +2,7 @@
 
 use super::attempts::{Reach, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
-use super::loads::{Loads, Place};
+use super::loads::{Loads, Place, Traffic};
 use super::move_choice::{Chosen, Deck, MoveSelection};
 use super::moves::openings;
 use super::script::Stage;
@@ -304,7 +304,10 @@ impl Space {
         let episodes = if stage.is_measured || fixed.is_empty() { measured.episodes } else { 1 };
         let mut fixed = fixed.iter();
         while (plan.moves.len() < episodes || fixed.len() > 0) && steps.len() < STEPS {
-            let opening = fixed.find_map(|one| deck.fixed(one, steps.len(), rng));
+            let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
+            let audit = (has_changed && choice.has_openings()).then(openings::after_members);
+            let opening = audit.and_then(|one| deck.fixed(&one, steps.len(), rng));
+            let opening = opening.or_else(|| fixed.find_map(|it| deck.fixed(it, steps.len(), rng)));
             let drawn = || deck.episode(measured.chosen, steps.len(), rng);
             let Some(mut episode) = opening.or_else(drawn) else { break };
             if self.spares_majority {
@@ -323,8 +326,17 @@ impl Space {
         }
         scenario["seed"] = rng.u32(..).into();
         if let Some(loads) = &self.loads {
-            scenario["load"] =
-                loads.of_run(number, turn == BUSY, stage.election_ms, measured.response_ms);
+            let traffic = match () {
+                () if turn == BUSY => Traffic::Busy,
+                () if self.has_protocol && !number.is_multiple_of(3) => Traffic::Light,
+                () => Traffic::Usual,
+            };
+            let has_snapshots = stage.stretch(SNAPSHOT) > 0;
+            scenario["load"] = loads.of_run(
+                (number, traffic, has_snapshots),
+                stage.election_ms,
+                measured.response_ms,
+            );
         }
         yaml::load(scenario)?;
         Ok(plan)

@@ -143,6 +143,19 @@ pub(super) fn stand_alone(script: &mut Script<'_>) {
     elect(script, behind, deaf);
 }
 
+/// Each of three nodes has to lead in turn, since the only other one that it reaches is behind.
+pub(super) fn each_leads(script: &mut Script<'_>) {
+    script.require(script.stage.nodes == 3);
+    let mut away = script.isolate(Nodes::FOLLOWER);
+    for _ in 0..3 {
+        script.pause(0.2, 0.2);
+        script.end([away]);
+        away = script.isolate(Nodes::Leader);
+        script.wait_for(Event::Commit);
+    }
+    script.end([away]);
+}
+
 /// Any follower shows its state.
 pub(super) fn any_follower(script: &mut Script<'_>) {
     let node = script.name(Nodes::FOLLOWER);

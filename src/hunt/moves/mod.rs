@@ -123,6 +123,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("fail syncs", 1.5, nodes::fail_syncs),
         Move::new("slow down a host", 1.0, nodes::slow_host),
         Move::new("hand over", 2.0, nodes::hand_over),
+        Move::new(nodes::TO_ABSENT, 0.5, nodes::hand_over_to_absent),
         Move::new("tidy a store", 0.5, nodes::tidy),
         Move::new("upgrade", 0.5, nodes::upgrade).alone(),
     ];

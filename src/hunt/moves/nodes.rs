@@ -159,34 +159,42 @@ pub(super) fn slow_host(script: &mut Script<'_>) {
     script.end([slow]);
 }
 
-/// Leadership is transferred, also to a node that lags, or is away, or by a leader that is lost.
+/// Leadership is transferred, also to a node that lags, and then one of the two is lost.
 pub(super) fn hand_over(script: &mut Script<'_>) {
+    let (lags, lost) = (script.chance(0.4), script.pick(&[None, Some(0), Some(0), Some(1)]));
+    hand_over_and_lose(script, lags, lost);
+}
+
+/// `lost` is 0 for the old leader, and 1 for its successor.
+pub(super) fn hand_over_and_lose(script: &mut Script<'_>, lags: bool, lost: Option<usize>) {
     script.require(script.stage.nodes > 2);
-    let (leader, heir) = (script.name(Nodes::Leader), script.name(Nodes::ONE));
-    if script.allows(Fault::Cut) && script.chance(0.55) {
-        let cut = script.isolate(heir);
-        script.pause(0.1, 0.4);
-        if script.chance(0.5) {
-            target_messages::hand_over(script, heir);
-            script.pause(0.2, 0.2);
-            script.wait_for(Event::Commit);
-            return script.end([cut]);
-        }
-        script.end([cut]);
+    let both @ [_, heir] = [Nodes::Leader, Nodes::ONE].map(|nodes| script.name(nodes));
+    if lags && script.allows(Fault::Cut) {
+        let rule = script.isolation(heir);
+        script.lasting(rule, 0.1, 0.4);
     }
     target_messages::hand_over(script, heir);
-    script.wait_for(if script.stage.kinds.is_some() {
-        Event::ElectionStarted
-    } else {
-        Event::TermChange
-    });
-    if script.allows(Fault::Cut) && script.chance(0.6) {
-        let away = if script.chance(0.6) { leader } else { heir };
-        let cut = script.isolate(away);
+    let is_read = script.stage.kinds.is_some();
+    script.wait_for(if is_read { Event::ElectionStarted } else { Event::TermChange });
+    if let Some(lost) = lost.filter(|_| script.allows(Fault::Cut)) {
+        let cut = script.isolate(both[lost]);
         script.wait_for(Event::Commit);
         script.linger();
         script.end([cut]);
     }
+}
+
+pub(super) const TO_ABSENT: &str = "hand over to a node that is away";
+
+/// The leader has to give the transfer up, and take writes again.
+pub(super) fn hand_over_to_absent(script: &mut Script<'_>) {
+    let heir = script.name(Nodes::FOLLOWER);
+    let cut = script.isolate(heir);
+    script.pause(0.1, 0.4);
+    target_messages::hand_over(script, heir);
+    script.pause(0.2, 0.2);
+    script.wait_for(Event::Commit);
+    script.end([cut]);
 }
 
 /// A node ends while it rewrites its files.

@@ -14,6 +14,11 @@ pub(in super::super) fn at_start() -> Move {
     Move::new(POWER_AT_START, 0.0, nodes::end_after_first_start)
 }
 
+/// The move after a change of members. A node with wrong members shows that only as a leader.
+pub(in super::super) fn after_members() -> Move {
+    Move::new("let each node lead", 0.0, audits::each_leads)
+}
+
 /// The moves of the first episodes of a hunt's n-th run, from 0. The first runs are under way at
 /// the same time, and each has its own cluster (`space.rs`).
 pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
@@ -27,11 +32,16 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         3 => vec![
             new("lose all that is not synced", lose_unsynced),
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, true)),
+            new("remove members during a cut", members::remove_during_cut),
             new("let a node stand that is behind", stand_behind),
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
         ],
         4 => vec![new(HALVES, links::split_in_halves), new(RETURN, audits::return_later)],
-        5 => vec![Move { needs_snapshot: true, ..new(CATCH_UP, audits::catch_up_later) }],
+        5 => vec![
+            Move { needs_snapshot: true, ..new(CATCH_UP, audits::catch_up_later) },
+            new("hand over", |it| nodes::hand_over_and_lose(it, false, Some(0))),
+            new(nodes::TO_ABSENT, nodes::hand_over_to_absent),
+        ],
         6 => (0..2).map(|_| new("late append_entries", messages::late_append)).collect(),
         7 => (0..2).map(|_| new(RETURN, audits::return_later)).collect(),
         _ => Vec::new(),
