@@ -232,7 +232,9 @@ fn a_packet_whose_sender_is_asked_for_names_its_rule_as_well() {
             // On a busy machine the response may come too late, when all earlier packets have
             // already passed.
             let too_late = ending.total("unattributed") > 0;
-            assert!(waited.count() > 0 || too_late, "{what}");
+            // raftq may attach between a request and its response, which is then the one to wait.
+            let is_second = slow[0].id % (1 << 32) != 1;
+            assert!(waited.count() > 0 || too_late || is_second, "{what}");
             delays_agree(&slow, &lines, &what);
         }
     }
