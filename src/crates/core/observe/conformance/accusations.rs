@@ -33,6 +33,8 @@ struct Accusation {
     said: String,
     /// Whether it would stand if each response to a vote request were a vote.
     is_unanswered: bool,
+    /// Whether no message is missing before it, so that a later gap does not excuse it.
+    is_confirmed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -126,7 +128,7 @@ impl Accusations {
     }
 
     pub(super) fn withdraw(&mut self) {
-        self.waiting.clear();
+        self.waiting.retain(|one| one.is_confirmed);
         self.has_gap = true;
     }
 
@@ -143,9 +145,12 @@ impl Accusations {
     }
 
     fn raise(&mut self, until: Nanos, context: &mut Context<'_>) {
-        for one in std::mem::take(&mut self.waiting) {
+        for mut one in std::mem::take(&mut self.waiting) {
             let is_due = one.evidence.last().is_some_and(|seen| seen.at <= until);
-            if !is_due || self.obstacle(one.invariant).or_else(|| self.doubt(&one)).is_some() {
+            one.is_confirmed |= is_due;
+            if !one.is_confirmed
+                || self.obstacle(one.invariant).or_else(|| self.doubt(&one)).is_some()
+            {
                 self.waiting.push(one);
                 continue;
             }
@@ -179,11 +184,18 @@ impl Judge<'_, '_> {
         }
         let said = said(self.context.names) + &alarm_text::group(group);
         let evidence = evidence.iter().map(|seen| Arc::clone(seen)).collect();
-        let is_unanswered = false;
-        self.accusations.waiting.push(Accusation { invariant, key, evidence, said, is_unanswered });
+        let (is_unanswered, is_confirmed) = (false, false);
+        self.accusations.waiting.push(Accusation {
+            invariant,
+            key,
+            evidence,
+            said,
+            is_unanswered,
+            is_confirmed,
+        });
     }
 
-    /// The leader of a term, who is accused, did not even have enough responses.
+    /// Notes that the accused leader of a term had too few responses, even with the refusals.
     pub(super) fn note_unanswered(&mut self, key: Key) {
         let is_it =
             |it: &&mut Accusation| (it.invariant, it.key) == (Invariant::MajorityElects, key);

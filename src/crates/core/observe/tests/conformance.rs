@@ -183,6 +183,15 @@ fn with_a_description_a_missing_majority_is_violated_or_undecided() {
 }
 
 #[test]
+fn a_later_gap_does_not_excuse_a_violation_that_is_in_doubt() {
+    let script = "read; n1>n2 beat 1; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n1>n2 beat 2; \
+                  n3>n1 granted 2; read; replace n3; read";
+    let watched = watch_with(&script.replace("; ", "\n"), DESCRIBED).finish();
+    let (_, state) = watched.invariants[Invariant::MajorityElects as usize];
+    assert!(matches!(state, InvariantState::Open(why) if why.contains("members")), "{state:?}");
+}
+
+#[test]
 fn an_index_that_may_be_another_number_accuses_no_node() {
     let script = after("n2>n1 took 2 2; n1>n2 beat 2 commit 3");
     assert_eq!(watch(&script).alarms().len(), 1);
