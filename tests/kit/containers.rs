@@ -176,17 +176,7 @@ impl Attached {
 
     /// The same, after `n` other such lines.
     pub fn await_nth_line(&mut self, n: usize, words: &str) -> String {
-        let line = wait_for(words, LIMIT, STEP, || {
-            let ended = self.0.ended();
-            let said = self.0.stderr();
-            let line = said.lines().filter(|line| line.contains(words)).nth(n).map(str::to_owned);
-            line.map(Ok).or_else(|| ended.map(Err))
-        });
-        match line {
-            Ok(Ok(line)) => line,
-            Ok(Err(status)) => panic!("raftq ended ({status}):\n{}", self.0.stderr()),
-            Err(e) => panic!("{e}:\n{}", self.0.stderr()),
-        }
+        crate::network::await_line(&mut self.0, words, n, LIMIT)
     }
 
     /// Sends SIGINT, then as [`Attached::end`].

@@ -3,12 +3,13 @@
 
 use crate::experiment::Run;
 use crate::network::{LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
+use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_bus::{Access, Bus, SigningKey};
 use raftq_harness::clock::wait_for;
 use raftq_harness::netns::{Bridged, Namespace};
-use raftq_harness::owner::Scratch;
+use raftq_harness::owner::{Scratch, runs};
 use raftq_harness::process::{Launch, Process};
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -276,10 +277,12 @@ impl Host {
         let all: Vec<Pid> = self.processes().into_iter().filter(is_raftq).collect();
         for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
             for pid in &all {
-                kill(*pid, signal).expect("it exists");
+                // A child may have ended by itself, or with its parent.
+                assert!(matches!(kill(*pid, signal), Ok(()) | Err(Errno::ESRCH)), "{pid}");
             }
         }
-        let ended = || (!all.iter().any(is_raftq)).then_some(());
+        // Its locks and sockets stay until its last thread has ended.
+        let ended = || (!all.iter().any(|pid| runs(pid.as_raw().cast_unsigned()))).then_some(());
         wait_for("the end of raftq", LIMIT, STEP, ended).expect("SIGKILL ends it");
     }
 

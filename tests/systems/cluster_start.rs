@@ -29,6 +29,12 @@ fn silent(program: &str, args: &str, ports: &str) -> String {
 
 const BOTH: &str = "{ peer: 7000, client: 8000 }";
 
+/// An adapter in which n1 runs this script. The others wait, since the first exit is reported.
+fn only_n1(script: &str) -> String {
+    let args = format!("[-c, 'test {{{{ node.name }}}} = n1 || exec sleep 60; {script}']");
+    silent("sh", &args, BOTH)
+}
+
 fn refused(ran: &Ran, code: i32, words: &[&str]) {
     assert_eq!(ran.code, Some(code), "{}", ran.said());
     for word in words {
@@ -45,7 +51,7 @@ fn a_program_that_is_not_there() {
 #[test]
 fn a_node_that_dies_at_its_start() {
     for topology in ["namespaces", "loopback"] {
-        let text = silent("sh", "[-c, echo no disk left; sleep 60 & exit 3]", BOTH);
+        let text = only_n1("echo no disk left; sleep 60 & exit 3");
         let ran = with_adapter(&text, &["--topology", topology]);
         let how = "n1 exited by itself: exit status: 3; its log ends";
         refused(&ran, 5, &[how, "no disk left"]);
@@ -54,7 +60,7 @@ fn a_node_that_dies_at_its_start() {
 
 #[test]
 fn a_node_that_is_killed_at_its_start() {
-    let ran = with_adapter(&silent("sh", "[-c, 'echo too big >&2; kill -9 $$']", BOTH), &[]);
+    let ran = with_adapter(&only_n1("echo too big >&2; kill -9 $$"), &[]);
     refused(&ran, 5, &["n1 exited by itself: signal: 9", "too big"]);
 }
 

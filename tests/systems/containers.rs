@@ -49,7 +49,7 @@ fn a_cluster_in_containers_is_delayed_and_cut() {
     let pod = Pod::new(&[]);
     let rules = cluster(", container: raft{i}")
         + "rules:\n\
-           - { name: slow, between: [n1, n2], do: { delay: 20ms }, for: 2s }\n\
+           - { name: slow, between: [n1, rest], do: { delay: 20ms }, for: 2s }\n\
            - { name: cut, between: [leader, rest], do: drop, at: 2s, for: 3s }\n";
     let (code, result, said) = pod.attach(&rules, &[]).end();
     assert_eq!(code, 0, "{said}\n{result:#}");

@@ -117,8 +117,11 @@ fn without_iptables_nothing_is_started() {
 
 #[test]
 fn an_interrupt_before_there_is_a_history_says_where_the_files_are() {
+    // The start lasts until a leader is elected.
+    let leaderless =
+        patient("60s", "1s", "0s").replace("embedded", "embedded, args: [--election-ms=60000]");
     for (text, word, signal, phase) in [
-        (patient("60s", "1s", "0s"), "starting 3 nodes", Signal::SIGINT, "starting"),
+        (leaderless, "starting 3 nodes", Signal::SIGINT, "starting"),
         (patient("60s", "1s", "0s"), "warming up", Signal::SIGTERM, "warming up"),
         (patient("0s", "200ms", "60s"), "waiting for writes", Signal::SIGINT, "settling"),
     ] {

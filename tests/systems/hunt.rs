@@ -190,7 +190,10 @@ fn a_run_that_hangs_is_ended_and_reported() {
     must_say(at, "hunt a.yaml --for 2s -j1 --run-timeout 4s --out h", 2, words);
     let kept = fs::read_to_string(at.join("h/1-failed.txt")).expect("the error and its scenario");
     assert!(kept.contains("workload: set") && !kept.contains("workload: register"), "{kept}");
-    assert_eq!(marked(MARK, |mark| Path::new(mark) == at), [0; 0]);
+    // The guardian of the killed run ends by itself, and the hunt does not wait for it.
+    let left = || marked(MARK, |mark| Path::new(mark) == at);
+    let gone = wait_for("its processes to end", LIMIT, STEP, || left().is_empty().then_some(()));
+    assert!(gone.is_ok(), "left behind: {:?}", left());
 }
 
 /// An adapter with these operations, which still needs its `node`.

@@ -22,6 +22,13 @@ fn metrics(socket: &Path) -> Exposition {
     Exposition::read(answer.as_str().expect("text"))
 }
 
+/// Waits until so many responses were dropped. On a busy host, requests also time out uncut.
+fn await_dropped(socket: &Path, least: u64) {
+    let labels = [("from", "n2"), ("to", "n1"), ("verdict", "dropped")];
+    let has_cut = || metrics(socket).count("raftq_link_verdicts_total", &labels) >= least;
+    wait_for("dropped responses", LIMIT, STEP, || has_cut().then_some(())).expect("the cut acts");
+}
+
 /// Sends a request on the loopback as Prometheus does. Returns the head and the body of the
 /// response.
 fn scrape(at: &str, accept: &str) -> (String, String) {
@@ -55,6 +62,7 @@ fn what_is_measured_is_what_the_api_says_and_what_it_comes_to() {
     must_switch(&socket, "cut%20%22it%22%20off", &serde_json::json!({ "switch": "on" }));
     let cut = metrics(&socket);
     await_more(&mut asker, What::TimedOut, 3, 0);
+    await_dropped(&socket, 3);
     drop(asker);
     // The last request may still be in the queue, and is answered when its delay is over.
     let sent = count(&net, 0, "UdpOutDatagrams") - sent_before;
@@ -210,9 +218,13 @@ fn shows(prometheus: &Prometheus) {
         })
         .unwrap_or_else(|e| panic!("{e}"));
     }
-    let violations = prometheus.ask("sum(raftq_violations_total)");
-    let violations = violations["data"]["result"][0]["value"][1].as_str().expect("a value");
-    assert!(violations.parse::<f64>().is_ok_and(|n| n >= 1.0), "{violations}");
+    // The last scrape may be older than the violation.
+    let scraped = wait_for("the violation in Prometheus", LIMIT, STEP, || {
+        let violations = prometheus.ask("sum(raftq_violations_total)");
+        let violations = violations["data"]["result"][0]["value"][1].as_str()?;
+        violations.parse::<f64>().is_ok_and(|n| n >= 1.0).then_some(())
+    });
+    scraped.expect("it is scraped");
 }
 
 /// Checks that `tests/metrics/run.prom` has the same metrics and labels; with `UPDATE_GOLDEN`,

@@ -173,10 +173,10 @@ fn watched(etcd: &Etcd, leads: usize) {
         rows.iter().any(|line| line.contains(&row)).then_some(())
     });
     view.await_words("heartbeat");
-    // Without raftq's delay the round trip is short.
-    let before = view
-        .until("a round trip", |rows| cell(rows, &leader, &follower).as_ref().and_then(round_trip));
-    assert!(before < 20.0, "{before} ms:\n{}", view.terminal.text());
+    // Without raftq's delay the round trip is short, once the average has forgotten any stall.
+    view.until("a short round trip", |rows| {
+        cell(rows, &leader, &follower).as_ref().and_then(round_trip).filter(|ms| *ms < 20.0)
+    });
 
     // A key switches the rule on: packets are dropped, which both the screen and the API count.
     view.press(" ");

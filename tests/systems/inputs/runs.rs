@@ -49,7 +49,8 @@ fn a_run_that_starts_nothing_leaves_the_users_directory_as_it_was() {
 fn the_logs_of_a_failed_start_stay_until_the_next_run() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let out = directory.path().join("out");
-    let (code, said) = run(&directory, SHORT, &["--node-arg=--nonsense"]);
+    // One node, since the first exit ends the others before they may have logged anything.
+    let (code, said) = run(&directory, SHORT, &["--nodes=1", "--node-arg=--nonsense"]);
     assert_eq!(code, Some(5), "{said}");
     let log = fs::read_to_string(out.join("nodes/n1.log")).expect("the log says why");
     assert!(log.contains("--nonsense"), "{log}");
