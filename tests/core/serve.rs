@@ -5,6 +5,7 @@ use raftq::control::api::Command;
 use raftq::control::api::serve::{PLACES, Server};
 use raftq::kernel::control_socket::http::Response;
 use raftq::kernel::control_socket::listener::{ControlListener, Listen};
+use raftq_harness::clock::wait_for;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 /// The time limit when no client has to wait for another.
 const SOON: Duration = Duration::from_secs(3);
+
+const STEP: Duration = Duration::from_millis(1);
 
 fn address(text: &str) -> Listen {
     text.parse::<SocketAddr>().expect("an address").into()
@@ -123,11 +126,25 @@ fn many_at_once_get_each_their_own_answer() {
 fn a_client_beyond_the_limit_is_refused_at_once() {
     let (server, at) = start();
     let waiting: Vec<TcpStream> = (0..PLACES).map(|_| get(at, "/v1/status")).collect();
+    // A client whose request is not read yet would lose its place to the next one.
+    let mut calls = Vec::new();
+    let all_wait = wait_for("all calls", SOON, STEP, || {
+        server.calls.open();
+        calls.extend(std::iter::from_fn(|| server.calls.take()));
+        (calls.len() == PLACES).then_some(())
+    });
+    all_wait.expect("they come");
     is_quick(|| assert_eq!(status(&read(&get(at, "/v1/status"))), 503));
     // Clients that are gone are answered without effect, and their places become free.
     drop(waiting);
     is_quick(|| {
-        answer(&server, PLACES);
+        for one in &calls {
+            assert_eq!(one.command, Command::Status);
+            server.answer(one.id, Response::json(200, &json!({})));
+        }
+        // The server may accept a client before it has looked at these answers.
+        let is_free = || (status(&read(&get(at, "/v1/openapi.yaml"))) == 200).then_some(());
+        wait_for("a free place", SOON, STEP, is_free).expect("there is one");
         let asks = get(at, "/v1/status");
         answer(&server, 1);
         assert_eq!(status(&read(&asks)), 200);
@@ -144,6 +161,8 @@ fn a_waiting_client_gets_an_answer_when_raftq_ends_or_is_late() {
     assert!(answer.contains("may still take effect"), "{answer}");
     let answer = read(&never);
     assert_eq!(status(&answer), 408, "{answer}");
+    // The late call is taken out, so that the wait below is for the next one.
+    assert_eq!(answer_all(&server), 1);
     let waits = get(at, "/v1/status");
     // Wait until the call has been passed to the main thread.
     while !server.calls.may_have() {

@@ -20,7 +20,8 @@ fn loses_of_bulk(shape: Shape, family: Family) {
     ending.must_be_clean(0);
     let (matched, lost) = (ending.of_rule("lose", "matched"), ending.of_rule("lose", "acted"));
     let again = count(&net, 0, "TcpRetransSegs");
-    let twice = dsacks_sent(&net, 1);
+    // The receiver counts reports, and one of them can cover several segments.
+    let twice = dsacks_sent(&net, 1).max(count(&net, 0, "TcpExtTCPDSACKRecvSegs"));
     println!("{shape:?} {family:?}: {matched} matched, {lost} lost, {again} again, {twice} DSACKs");
     // Segments are judged one by one, although they arrived as a few large packets.
     assert!(matched >= BULK as u64 / MSS, "{ending}");

@@ -13,7 +13,7 @@ use raftq_common::clock;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 const PASS: &str = "  - { name: pass, between: [n1, n2], do: accept }\n";
 /// A rule that needs single segments, but has no effect.
@@ -107,23 +107,30 @@ fn switched(rules: [&str; 2]) -> u64 {
     let tables = rules.map(table);
     let mut running = Ready::<NfQueue>::in_pairs(&lab).start(Setup::new(&tables[0]));
     let over = AtomicBool::new(false);
-    let mut changes = 0;
+    let changes = AtomicUsize::new(0);
+    let limit = clock::now_ns() + LIMIT;
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            transfer(&lab, "127.0.0.1:0", N2, BULK * 4);
+            // A whole transfer may pass while the thread that switches gets no CPU.
+            loop {
+                transfer(&lab, "127.0.0.1:0", N2, BULK * 4);
+                if changes.load(Ordering::Relaxed) > 10 || clock::now_ns() >= limit {
+                    break;
+                }
+            }
             over.store(true, Ordering::Relaxed);
         });
-        let limit = clock::now_ns() + LIMIT;
         while !over.load(Ordering::Relaxed) && clock::now_ns() < limit {
-            changes += 1;
+            let nth = changes.fetch_add(1, Ordering::Relaxed) + 1;
             let before = running.counters.totals.packets.get();
-            running.adopt(&tables[changes % 2]);
+            running.adopt(&tables[nth % 2]);
             running.await_adopted();
             until("some packets have passed", || {
                 over.load(Ordering::Relaxed) || running.counters.totals.packets.get() > before + 40
             });
         }
     });
+    let changes = changes.into_inner();
     assert!(changes > 10, "{changes} changes were few");
     let rolls = running.table.rules.iter().position(|rule| rule.name == "roll");
     let rolled = rolls.map_or(0, |i| running.counters.rules[i].matched.get());

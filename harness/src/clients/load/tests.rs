@@ -1,6 +1,7 @@
 //! Runs clients against a system inside the test process, and checks their rate, their process
 //! numbers, and the judgement of the history that they record.
 
+use super::super::layer::layered;
 use super::super::plan::nanos;
 use super::super::store::{Bug, Store};
 use super::super::{From, Gate, HistoryWriter, read_back};
@@ -12,8 +13,9 @@ use crate::system::{Failure, Request, Response, Session};
 use crate::workloads::Workload;
 use crate::workloads::judge;
 use crate::workloads::tests::{APPEND, COUNTER, FILES, REGISTER, SET};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::AtomicUsize;
+use std::thread::ThreadId;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -203,7 +205,18 @@ fn each_client_of_a_seed_does_the_same_in_any_order() {
         let store = Store::new(Bug::None, 0);
         // With a rate, so that every client makes calls.
         let plan = Plan { per_key: 1_000_000, rate: Some(1000), ..plan(SET) };
-        let ran = run(plan, &sessions(&store), calls(200));
+        let made = Arc::new(Mutex::new(HashMap::<ThreadId, u64>::new()));
+        let counts = Arc::clone(&made);
+        let counted = layered(&sessions(&store), move |_, request, call| {
+            *counts.lock().expect("no panic").entry(std::thread::current().id()).or_default() += 1;
+            call(request)
+        });
+        // The others may make all 200 calls while one client gets no CPU.
+        let enough = |load: &Load| {
+            let made = made.lock().expect("no panic");
+            load.answered() >= 200 && made.values().filter(|n| **n > 20).count() == 4
+        };
+        let ran = run(plan, &counted, enough);
         let mut of: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for event in ran.events.into_iter().filter(|e| e.kind == Kind::Invoke && !e.is_final) {
             of.entry(event.process).or_default().push((event.f, event.key, event.value));
@@ -282,9 +295,13 @@ fn a_client_that_is_to_stay_stays_with_its_node() {
 
 #[test]
 fn the_cause_of_missing_answers_is_reported_even_if_no_node_is_reachable() {
-    let no_driver: Sessions = Arc::new(|_| Err(Error::new("no driver")));
-    let begin = now();
-    let ran = run(plan(SET), &no_driver, |_| since(begin) > Duration::from_millis(50));
+    let attempts = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&attempts);
+    let no_driver: Sessions = Arc::new(move |_| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        Err(Error::new("no driver"))
+    });
+    let ran = run(plan(SET), &no_driver, |_| attempts.load(Ordering::Relaxed) >= 20);
     assert_eq!(ran.stopped.counts.totals(), [0; 3]);
     assert_eq!(ran.stopped.counts.error(), Some("no driver"));
     let refusing = always(|| Err(Failure::NotDone("a stone wall".into())));

@@ -51,6 +51,8 @@ impl Account {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_common::clock::wait_for;
+    use std::time::Duration;
 
     #[test]
     fn the_account_of_a_thread_grows_while_it_runs_and_not_while_it_sleeps() {
@@ -71,6 +73,8 @@ mod tests {
         assert_eq!(account.read().expect("it lives"), asleep);
         drop(end);
         thread.join().expect("it ends");
-        account.read().expect_err("it is gone");
+        // The kernel wakes a thread that joins before it removes the one that has ended.
+        let (limit, step) = (Duration::from_secs(10), Duration::from_millis(1));
+        wait_for("its removal", limit, step, || account.read().err()).expect("it is gone");
     }
 }
