@@ -88,10 +88,7 @@ pub fn await_matched(raftq: &Raftq<'_>, rule: &str, count: u32) {
 }
 
 fn await_answer(raftq: &Raftq<'_>, target: &str, field: &str, enough: impl Fn(u64) -> bool) {
-    let files = fs::read_dir(raftq.file("run")).expect("its directory").flatten();
-    let mut paths = files.map(|file| file.path());
-    let socket = paths.find(|path| path.extension().is_some_and(|e| e == "sock"));
-    let socket = socket.expect("a control socket");
+    let socket = crate::switching::socket(raftq);
     let question = Question { method: "GET", target, body: None };
     let mut last = None;
     let found = wait_for(&format!("{field} of {target}"), LIMIT, STEP, || {

@@ -182,7 +182,7 @@ pub fn send(from: &UdpSocket, to: &UdpSocket, count: u32) {
 pub fn send_to(from: &UdpSocket, to: &UdpSocket, addr: SocketAddr, count: u32) {
     for _ in 0..count {
         from.send_to(b"datagram", addr).expect("sent");
-        assert!(receive(to, 2000).is_some(), "a datagram to {addr} did not arrive");
+        assert!(receive(to, 20_000).is_some(), "a datagram to {addr} did not arrive");
     }
 }
 

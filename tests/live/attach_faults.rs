@@ -1,9 +1,10 @@
 //! `--allow-process-faults`: signals to processes that raftq did not start. Only the intended node
 //! gets them, and a paused process continues, whatever happens to raftq.
 
+use crate::switch::must_have_been_stopped;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::wait_for;
+use raftq_harness::clock::{now, since, wait_for};
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use raftq_testkit::probe::Probe;
 use std::fs;
@@ -61,11 +62,15 @@ fn a_pause_ends_with_its_time() {
         let net = Net::new(shape, 2);
         let (mut n1, mut n2) = nodes(&net);
         let rules = "rules: [{ name: still, node: n1, do: pause, for: 700ms }]\n";
+        let start = now();
         let mut raftq = Raftq::attach(&net, rules, &[ALLOW]);
         raftq.await_line("n1 pause done");
-        assert_eq!(state(n1.process().pid()), Some('T'), "{shape:?}");
+        // If this test was stalled, the pause may be over.
+        let is_stopped = state(n1.process().pid()) == Some('T');
+        assert!(is_stopped || since(start).as_millis() >= 700, "{shape:?}");
         assert_ne!(state(n2.process().pid()), Some('T'), "{shape:?}");
         raftq.await_line("n1 resumed");
+        must_have_been_stopped(n1.process().pid());
         await_state(n1.process().pid(), false);
         must_be_done(&raftq.end());
     }

@@ -5,6 +5,7 @@ use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since};
 use raftq_harness::netns::Namespace;
 use raftq_harness::owner::Scratch;
+use raftq_testkit::measure::await_matched;
 use raftq_testkit::network::{
     Before, Family, LIMIT, NOTHING, Net, RAFTQ, Raftq, Shape, await_more, between, now_us,
 };
@@ -89,7 +90,9 @@ fn one_reload_after_another() {
         raftq.offer(&format!("rules:\n{}", slow(i)));
         raftq.offer(&format!("rules:\n{}{}", slow(i), slow(i + 100)));
     }
-    raftq.reload(CUT);
+    // The next report of loaded rules may still be about one of those above.
+    raftq.offer(CUT);
+    raftq.await_active("cut");
     must_be_cut(&mut asker);
     let ending = raftq.interrupt();
     ending.must_be_clean(0);
@@ -168,6 +171,7 @@ fn a_trace_has_every_packet() {
         sender.finish(LIMIT).expect("it sends");
     }
     await_more(&mut late, What::Got, 500, 0);
+    await_matched(&raftq, "gone", 500);
     let ending = raftq.interrupt();
     assert_eq!(numbers(&gone.events(), What::Got), Vec::<u32>::new());
     ending.must_be_clean(0);
@@ -355,7 +359,15 @@ fn another_removes(remove: impl Fn(&Namespace)) {
     let warnings = ending.json["warnings"].as_array().expect("warnings");
     let is_warning = |w: &Value| w.as_str().is_some_and(|w| w.contains("packets pass unseen"));
     assert!(warnings.iter().any(is_warning), "{ending}");
-    assert_eq!(ending.stderr.matches("packets pass unseen").count(), 1, "reported once\n{ending}");
+    // If raftq looks between the two removals, each has its own line.
+    let names = [0, 1].map(|i| net.node(i).name());
+    let mut reported: Vec<&str> = Vec::new();
+    for line in ending.stderr.lines().filter(|line| line.contains("packets pass unseen")) {
+        assert!(names.iter().any(|name| line.contains(*name)), "{line}\n{ending}");
+        reported.extend(names.into_iter().filter(|name| line.contains(*name)));
+    }
+    reported.sort_unstable();
+    assert_eq!(reported, names, "each is reported once\n{ending}");
 }
 
 #[test]

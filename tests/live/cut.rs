@@ -298,18 +298,26 @@ fn a_dual_stack_listener_is_cut_in_both_families() {
 #[test]
 fn a_cut_of_one_link_spares_the_others() {
     let net = Net::new(Shape::Namespaces, 3);
-    let _servers = [1, 2].map(|i| net.serve(i, "tcp", Family::V4));
+    let _servers = [(1, "tcp"), (2, "tcp"), (2, "udp")].map(|(i, t)| net.serve(i, t, Family::V4));
     let mut cut = net.talk("ask", TCP, (0, 1), ASK);
-    let mut spared = net.talk("ask", TCP, (0, 2), ASK);
+    // A stalled server must not look like a cut. Over UDP a single loss still times out.
+    let patient = "--count 6000 --every 20ms --timeout 10s";
+    let mut spared = ["tcp", "udp"].map(|t| net.talk("ask", (t, Family::V4), (0, 2), patient));
+    // It has to connect before the cut.
+    await_more(&mut cut, What::Answered, 1, 0);
     let raftq = Raftq::attach(&net, "rules: [{ between: [n1, n2], do: drop }]\n", &["--json"]);
     let from_us = now_us();
     await_more(&mut cut, What::TimedOut, 3, from_us);
-    await_more(&mut spared, What::Answered, 50, from_us);
-    let late = between(&spared.events(), What::TimedOut, from_us, u64::MAX);
-    assert!(late.is_empty(), "{late:?} timed out on a link that is not cut");
+    for probe in &mut spared {
+        let events = await_more(probe, What::Answered, 50, from_us);
+        let late = between(&events, What::TimedOut, from_us, u64::MAX);
+        assert!(late.is_empty(), "{late:?} timed out on a link that is not cut");
+    }
     let ending = raftq.interrupt();
     ending.must_be_clean(0);
-    assert_eq!(ending.link("n1", "n3", "dropped") + ending.link("n3", "n1", "dropped"), 0);
+    for what in ["dropped", "delayed"] {
+        assert_eq!(ending.link("n1", "n3", what) + ending.link("n3", "n1", what), 0, "{what}");
+    }
     assert!(ending.link("n1", "n2", "dropped") > 0, "{ending}");
     await_more(&mut cut, What::Answered, 5, now_us());
 }

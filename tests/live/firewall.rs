@@ -62,14 +62,14 @@ fn an_accept_before_ours_is_reported_with_its_moment() {
 fn one_that_comes_in_the_last_moment_is_found_at_the_end() {
     let (net, _server, mut asker) = pair();
     // When raftq ends, it leaves the other program's rule in place.
-    let args = ["--json", "--for", "1500ms"];
-    let raftq = Raftq::start_with(&net.cluster(), Vec::new(), None, CUT, &args);
+    let mut raftq = Raftq::start_with(&net.cluster(), Vec::new(), None, CUT, &["--json"]);
+    raftq.await_line("attached to ");
     await_more(&mut asker, What::TimedOut, 3, now_us());
     // In a separate chain, as other programs do it.
     for rule in ["-N USER", "-A USER -p udp -j ACCEPT", "-I INPUT -j USER"] {
         mangle(net.node(1), "nft", rule);
     }
-    must_be_undecided(&raftq.end(), "`-j USER`");
+    must_be_undecided(&raftq.interrupt(), "`-j USER`");
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn packets_through_a_published_port_are_those_of_their_nodes() {
     }
     drop(asker);
     let raftq = Raftq::attach(&net, "rules: []\n", &["--json"]);
-    let args = "ask tcp 10.77.0.254:17000 --count 40 --every 1ms".split(' ');
+    let args = "ask tcp 10.77.0.254:17000 --count 40 --every 1ms --timeout 20s".split(' ');
     let mut asker = Probe::start(net.node(0), &args.collect::<Vec<_>>()).expect("it starts");
     await_more(&mut asker, What::Answered, 40, 0);
     asker.finish(LIMIT).expect("all is answered");

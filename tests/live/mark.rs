@@ -4,7 +4,7 @@
 use raftq_harness::netns::Namespace;
 use raftq_testkit::network;
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
-use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::probe::{Event, Probe, What, numbers};
 use raftq_testkit::sockets::{REFUSED, await_errno};
 
 const MANY: u64 = 20;
@@ -114,6 +114,9 @@ fn a_rule_behind_acts_on_what_is_marked() {
             // Without a mark the packet is accepted.
             net.talk("send", ("tcp", family), (0, 1), "--count 1").finish(LIMIT).expect("it sends");
             network::await_more(&mut sink, What::Got, 1, 0);
+            // A FIN under the rule would belong to a socket that has no owner any more.
+            let closed = |events: &[Event]| events.iter().any(|event| event.what == What::Closed);
+            sink.wait_until("the connection's end", LIMIT, closed).expect("it is closed");
             raftq.reload(rules);
             let args = "--count 1 --dial-timeout 20s";
             await_errno(&mut net.talk("send", ("tcp", family), (0, 1), args), REFUSED);

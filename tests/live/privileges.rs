@@ -2,6 +2,7 @@
 //! and everything works with them.
 
 use raftq_harness::clock::wait_for;
+use raftq_testkit::measure::await_matched;
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};
 use raftq_testkit::probe::What;
 use std::collections::BTreeMap;
@@ -92,6 +93,7 @@ fn each_thread_keeps_what_it_needs_and_everything_works_with_it() {
     fs::write(&other, "rules: [{ name: later, do: { delay: 2ms } }]\n").expect("a file");
     rules(&["rules", "load", other.to_str().expect("UTF-8")]);
     raftq.await_active("later");
+    await_matched(&raftq, "later", 1);
     let ended = raftq.interrupt();
     assert!(!ended.stderr.contains("Permission denied"), "{ended}");
     assert!(!ended.stderr.contains("not permitted"), "{ended}");

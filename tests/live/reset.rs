@@ -3,7 +3,7 @@
 
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use raftq_testkit::probe::{Probe, What, numbers};
-use raftq_testkit::sockets::{RESET, await_errno, counters, errno, pair, read_all};
+use raftq_testkit::sockets::{RESET, await_errno, counters, pair, read_all};
 use std::io::Write as _;
 
 /// Runs a test in every shape, with every family, and a sink on n2.
@@ -113,7 +113,7 @@ fn other_connections_live_on() {
     two.server.write_all(b"no END").expect("it may");
     one.client.write_all(b"STOP").expect("it may");
     assert_eq!(read_all(&mut one.server), (vec![], Some(RESET)));
-    assert_eq!(errno(&one.client.write_all(b"more")), Some(RESET));
+    assert_eq!(read_all(&mut one.client), (vec![], Some(RESET)));
     two.server.write_all(b" nor here").expect("it lives");
     drop(two.server);
     assert_eq!(read_all(&mut two.client), (b"no END nor here".to_vec(), None));

@@ -28,6 +28,15 @@ struct Seen {
     arrived: Vec<u32>,
 }
 
+impl Seen {
+    /// The datagrams that arrived, and were certainly sent within this time. The sender may stall
+    /// between reading the clock and sending, so only the time of the next one is a limit.
+    fn passed(&self, from: u64, to: u64) -> Vec<u32> {
+        let within = |n: &u32| from <= self.sent[*n as usize] && self.sent[*n as usize + 1] < to;
+        self.arrived.iter().copied().filter(within).collect()
+    }
+}
+
 impl Stream {
     /// Each socket is at its node's peer address, which also identifies it on a shared stack.
     fn new(sockets: &[UdpSocket], from: usize, to: usize) -> Self {
@@ -72,6 +81,8 @@ fn sockets(net: &Net, nodes: usize, family: Family) -> Vec<UdpSocket> {
         let bind = || UdpSocket::bind(net.peer(node, family));
         let socket = net.node(node).inside(bind).expect("inside").expect("the port is free");
         socket.set_read_timeout(Some(Duration::from_millis(100))).expect("a time");
+        // A stalled receiver must not lose packets in a full buffer.
+        raftq::kernel::net::netlink::enlarge_receive_buffer(&socket, 64 << 20).expect("root may");
         socket
     };
     (0..nodes).map(bind).collect()
@@ -111,11 +122,7 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
         let sockets = sockets(&net, 3, family);
         let streams = [Stream::new(&sockets, 0, 1), Stream::new(&sockets, 2, 0)];
         let mut raftq = Raftq::attach(&net, rules, &["--json", "--for", "60s"]);
-        assert!(
-            raftq.stderr().contains("only packets that a rule can affect"),
-            "{}",
-            raftq.stderr()
-        );
+        raftq.await_line("only packets that a rule can affect");
         let (earliest, start) = start_of(&raftq);
         let is_over = AtomicBool::new(false);
         let [cut, other] = std::thread::scope(|scope| {
@@ -144,9 +151,7 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
             // the machine stood still.
             let half = earliest + activation * 2_000_000_000 + 50_000_000;
             assert!(begin < half, "the start is known well enough");
-            let within = |at: u64| begin <= at && at < half;
-            let missing = |n: &u32| within(cut.sent[*n as usize]);
-            let passed: Vec<&u32> = cut.arrived.iter().filter(|n| missing(n)).collect();
+            let passed = cut.passed(begin, half);
             assert!(passed.is_empty(), "{shape:?} {family:?} {activation}: {passed:?}\n{ending}");
         }
         // Everything is counted, whether it was queued or not.
@@ -187,8 +192,6 @@ fn no_packet_overtakes_one_that_is_still_queued() {
                  from: n1, to: n2, do: { delay: 1ms } }\n";
     let net = Net::new(Shape::Namespaces, 2);
     let Stream { from, at, to } = Stream::new(&sockets(&net, 2, Family::V4), 0, 1);
-    // Late packets must not be lost in a full buffer.
-    raftq::kernel::net::netlink::enlarge_receive_buffer(&to, 64 << 20).expect("root may");
     let mut raftq = Raftq::attach(&net, rules, &["--json", "--no-realtime", "--for", "60s"]);
     let is_over = AtomicBool::new(false);
     let (arrived, overtaken) = std::thread::scope(|scope| {
@@ -227,7 +230,7 @@ fn a_link_is_no_longer_queued_once_it_pauses() {
     let rules = "rules: [{ name: slow, for: 300ms, from: n1, to: n2, do: { delay: 1ms } }]\n";
     let net = Net::new(Shape::Namespaces, 2);
     let _server = net.serve(1, "udp", Family::V4);
-    let asker = net.talk("ask", ("udp", Family::V4), (0, 1), "--count 6000 --every 10ms");
+    let asker = switching::asker(&net);
     let mut raftq = Raftq::attach(&net, rules, &["--for", "60s"]);
     raftq.await_ended("slow");
     let selects = || {
@@ -265,9 +268,7 @@ fn a_rule_is_in_force_on_new_links_when_the_answer_says_so() {
             is_over.store(true, Ordering::Relaxed);
             (running.join().expect("it ran"), on, asked)
         });
-        let within =
-            |n: &&u32| (on..off.max(on + 1) - 1_000_000).contains(&seen.sent[**n as usize]);
-        assert_eq!(seen.arrived.iter().filter(within).count(), 0, "{shape:?}");
+        assert_eq!(seen.passed(on, off - 1_000_000), [0_u32; 0], "{shape:?}");
         raftq.interrupt().must_be_clean(0);
     }
 }
@@ -293,7 +294,8 @@ fn links_that_other_rules_need_later_are_selected_when_these_are_loaded() {
     let mut server = net.serve(1, "udp", Family::V4);
     let mut raftq = Raftq::attach(&net, NOTHING, &["--json"]);
     raftq.reload(rules);
-    let mut asker = net.talk("ask", ("udp", Family::V4), (0, 1), "--count 20 --every 1ms");
+    let args = "--count 20 --every 1ms --timeout 20s";
+    let mut asker = net.talk("ask", ("udp", Family::V4), (0, 1), args);
     network::await_more(&mut asker, raftq_testkit::probe::What::Answered, 20, 0);
     network::await_more(&mut server, raftq_testkit::probe::What::Asked, 20, 0);
     wait_for("them to be counted", LIMIT, STEP, || {

@@ -4,7 +4,7 @@
 //! n1 is a probe, n2 this process.
 
 use raftq_testkit::measure::{Got, Sink, await_matched, await_nothing_held, count};
-use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
+use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use raftq_testkit::probe::wire::{Frame, Kind};
 use std::io::Read as _;
 use std::net::TcpListener;
@@ -113,8 +113,7 @@ fn datagrams(net: &Net, family: Family, (what, size): (&str, usize)) -> (Vec<Got
     let sink = Sink::open(net, 1, family);
     let raftq = Raftq::attach(net, &one_rule(what), &["--json"]);
     let args = format!("--count {N} --every 1ms --size {size} --linger 0s");
-    let sender = net.talk("send", ("udp", family), (0, 1), &args);
-    sender.finish(LIMIT).expect("it sends");
+    let _sender = net.send(family, (0, 1), &args);
     await_matched(&raftq, "it", N);
     await_nothing_held(&raftq);
     let ending = raftq.interrupt();

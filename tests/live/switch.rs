@@ -114,7 +114,7 @@ fn for_a_time_and_back_to_what_the_file_says() {
 fn what_is_switched_on_is_waited_for() {
     let (net, _server) = pair();
     let mut asker = asker(&net);
-    let rules = "rules: [{ name: cut, to: n2, do: drop, for: 1s }]\n";
+    let rules = "rules: [{ name: cut, to: n2, do: drop, for: 2s }]\n";
     let raftq = Raftq::attach(&net, rules, &["--json"]);
     let socket = socket(&raftq);
     let answer = must_switch(&socket, "cut", &json!({ "switch": "on", "for": "2500ms" }));
@@ -249,7 +249,7 @@ fn is_stopped(pid: u32) -> bool {
 
 /// Waits until a child has been stopped and continued. The kernel remembers that, however short it
 /// was.
-fn must_have_been_stopped(pid: u32) {
+pub(crate) fn must_have_been_stopped(pid: u32) {
     let child = Pid::from_raw(i32::try_from(pid).expect("a pid"));
     let flags = WaitPidFlag::WNOHANG | WaitPidFlag::WCONTINUED;
     let continued = || matches!(waitpid(child, Some(flags)), Ok(WaitStatus::Continued(_)));

@@ -5,7 +5,7 @@ use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::api::{call, must_be_described};
-use raftq_testkit::network::{LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
+use raftq_testkit::network::{Before, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use raftq_testkit::switching::{
     WAITS, asker, must_be_cut, must_be_healed, must_switch, pair, socket, sockets,
 };
@@ -35,7 +35,7 @@ fn text(bytes: &[u8]) -> String {
 fn a_stuck_client_delays_neither_others_nor_the_end() {
     let (net, _server) = pair();
     let mut asker = asker(&net);
-    let raftq = Raftq::attach(&net, WAITS, &["--json"]);
+    let mut raftq = Raftq::attach(&net, WAITS, &["--json"]);
     let socket = socket(&raftq);
     let half = b"POST /v1/rules/cut%20it HTTP/1.1\r\nContent-Length: 50\r\n\r\n{";
     let stuck: Vec<UnixStream> = (0..40)
@@ -52,8 +52,11 @@ fn a_stuck_client_delays_neither_others_nor_the_end() {
     assert!(since(start) < Duration::from_secs(1), "{:?}", since(start));
     must_be_cut(&mut asker);
     let start = now();
-    raftq.interrupt().must_be_clean(0);
+    raftq.process().signal(Signal::SIGINT).expect("SIGINT");
+    raftq.process().wait(LIMIT).expect("it ends");
+    // Before the firewalls are compared, which takes its own time.
     assert!(since(start) < Duration::from_secs(3), "{:?}", since(start));
+    raftq.end().must_be_clean(0);
     must_be_healed(&mut asker);
     drop(stuck);
 }
@@ -305,11 +308,14 @@ fn raftq_pid(socket: &Path) -> nix::unistd::Pid {
 #[test]
 fn the_socket_goes_with_a_killed_raftq_and_with_its_guardian_by_clean() {
     let (net, _server) = pair();
+    let before = Before::look(vec![net.node(0), net.node(1)]);
     let mut raftq = Raftq::attach(&net, WAITS, &["--json"]);
     let path = socket(&raftq);
     raftq.process().signal(Signal::SIGKILL).expect("SIGKILL");
     let gone = || (!path.exists()).then_some(());
     wait_for("the guardian", LIMIT, STEP, gone).expect("it removes the socket");
+    // The guardian removes the rules only then. The next raftq does not share its lock.
+    before.must_be_back(&raftq.stderr());
     drop(raftq);
     let mut raftq = Raftq::attach(&net, WAITS, &[]);
     let path = socket(&raftq);

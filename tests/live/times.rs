@@ -1,8 +1,8 @@
 //! Phases and random times: packets are affected at the times that `raftq lint` prints, to the
 //! millisecond, and raftq reports the same times.
 
-use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more};
-use raftq_testkit::probe::{Probe, What, numbers};
+use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more, now_us};
+use raftq_testkit::probe::{Event, Probe, What, numbers};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs;
@@ -83,10 +83,11 @@ fn packets_are_hit_when_lint_says() {
     let directory = tempfile::tempdir().expect("a directory");
     let trace = directory.path().join("trace.jsonl");
     let args = ["--json", "--trace", trace.to_str().expect("UTF-8")];
+    // It sends before raftq attaches, since the first phase is short, and until the test ends.
+    let pace = "--count 60000 --every 2ms --size 64";
+    let mut sender = net.talk("send", ("udp", Family::V4), (0, 1), pace);
+    await_more(&mut sink, What::Got, 1, 0);
     let raftq = Raftq::attach(&net, RULES, &args);
-    // At once: the first phase is short.
-    let args = "--count 1500 --every 2ms --size 64";
-    let sender = net.talk("send", ("udp", Family::V4), (0, 1), args);
     let mut command = Command::new(RAFTQ);
     command.arg("lint").arg(raftq.rules()).arg("--cluster").arg(raftq.cluster());
     let output = command.output().expect("it runs");
@@ -95,7 +96,10 @@ fn packets_are_hit_when_lint_says() {
     assert!(spans.len() >= 4, "{spans:?}\n{text}");
     let ending = raftq.end();
     ending.must_be_clean(0);
-    sender.finish(LIMIT).expect("it sends");
+    // An event is reported after its send, so only the second was certainly sent after the end.
+    let sent = await_more(&mut sender, What::Sent, 2, now_us());
+    let last = *numbers(&sent, What::Sent).last().expect("it sends");
+    drop(sender);
     let lines = fs::read_to_string(&trace).expect("a trace");
     let lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let (mut dropped, mut passed) = (0, 0);
@@ -109,8 +113,11 @@ fn packets_are_hit_when_lint_says() {
     assert!(dropped >= 100 && passed >= 100, "{dropped} dropped, {passed} passed");
     assert_eq!(ending.of_rule("gusts", "acted"), dropped, "{ending}");
     assert_eq!(ending.of_rule("gusts", "activations"), spans.len() as u64, "{ending}");
-    let got = await_more(&mut sink, What::Got, 1_500 - dropped as usize, 0);
-    assert_eq!(numbers(&got, What::Got).len(), 1_500 - dropped as usize);
+    let all = u64::from(last) + 1 - dropped;
+    let came =
+        |events: &[Event]| numbers(events, What::Got).iter().filter(|n| **n <= last).count() as u64;
+    let got = sink.wait_until("all that were not dropped", LIMIT, |events| came(events) >= all);
+    assert_eq!(came(&got.expect("they come")), all);
     let starts: Vec<f64> = spans.iter().map(|span| span.0).collect();
     let ends: Vec<f64> = spans.iter().map(|span| span.1).collect();
     let printed = |words: &str| times(&ending.stderr, words);

@@ -143,7 +143,7 @@ impl Probe {
     /// Starts a server (`kind` is serve or sink) and waits until it listens.
     pub fn listen(space: &Namespace, kind: &str, transport: &str, at: SocketAddr) -> Result<Self> {
         let mut probe = Self::start(space, &[kind, transport, &at.to_string()])?;
-        probe.wait_until("a server that listens", Duration::from_secs(5), |events| {
+        probe.wait_until("a server that listens", crate::network::LIMIT, |events| {
             events.iter().any(|event| event.what == What::Listening)
         })?;
         Ok(probe)

@@ -8,6 +8,7 @@
 //! wait in a buffer of the probe. If that buffer is full, new messages are refused.
 
 use super::Transport;
+use nix::sys::socket::{setsockopt, sockopt};
 use raftq_harness::clock::Deadline;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use std::io::{self, ErrorKind, Read, Write};
@@ -230,6 +231,10 @@ pub fn listen(transport: Transport, at: SocketAddr) -> io::Result<Socket> {
     let socket = socket(transport, at)?;
     if transport == Transport::Tcp {
         socket.set_reuse_address(true)?;
+    } else {
+        // The default buffer is full after some hundred datagrams, which a stalled server would
+        // lose. Only root may enlarge it.
+        let _ = setsockopt(&socket, sockopt::RcvBufForce, &(16 << 20));
     }
     socket.bind(&SockAddr::from(at))?;
     if transport == Transport::Tcp {
