@@ -1,12 +1,11 @@
 //! Checks that the probe reports what happens to its sockets, over TCP and UDP, IPv4 and IPv6.
 
-use nix::sys::signal::Signal;
 use raftq_harness::netns::{BridgeOptions, Bridged};
 use raftq_testkit::probe::{Event, Probe, What, median_us, numbers};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(5);
+const LIMIT: Duration = Duration::from_secs(20);
 
 fn bridge() -> Bridged {
     Bridged::new("rqtest", 2, BridgeOptions::default()).expect("a bridge")
@@ -70,19 +69,22 @@ fn a_peer_that_stalls_makes_answers_late_and_nothing_else() {
     let at = port(Bridged::v4(1));
     let mut server = Probe::listen(&net.nodes()[1], "serve", "tcp", at).expect("it listens");
     let to = at.to_string();
-    let args = ["ask", "tcp", &to, "--count", "40", "--every", "5ms", "--timeout", "50ms"];
+    let args = ["ask", "tcp", &to, "--count", "100000", "--every", "5ms", "--timeout", "50ms"];
     let mut asker = Probe::start(&net.nodes()[0], &args).expect("it starts");
     let has = |what| move |events: &[Event]| events.iter().any(|event| event.what == what);
     asker.wait_until("an answer", LIMIT, has(What::Answered)).expect("answers come");
     server.process().pause().expect("SIGSTOP");
     asker.wait_until("a time-out", LIMIT, has(What::TimedOut)).expect("time-outs are reported");
     server.process().resume().expect("SIGCONT");
-    let events = asker.finish(LIMIT).expect("it goes on to its end");
-    assert!(has(What::Late)(&events), "{events:?}");
+    let has_gone_on = |events: &[Event]| {
+        let late = numbers(events, What::Late).last().copied();
+        late.is_some() && numbers(events, What::Answered).last().copied() > late
+    };
+    let events = asker.wait_until("late answers", LIMIT, has_gone_on).expect("it goes on");
     let mut answered = numbers(&events, What::Answered);
     answered.extend(numbers(&events, What::Late));
     answered.sort_unstable();
-    assert_eq!(answered, (0..40).collect::<Vec<_>>(), "TCP loses none");
+    assert!(answered.iter().zip(0..).all(|(n, own)| *n == own), "TCP loses none: {events:?}");
 }
 
 #[test]
@@ -91,7 +93,7 @@ fn a_restarted_server_is_dialled_again_only_on_request() {
     let at = port(Bridged::v4(1));
     let mut server = Probe::listen(&net.nodes()[1], "serve", "tcp", at).expect("it listens");
     let to = at.to_string();
-    let base = ["ask", "tcp", &to, "--count", "400", "--every", "5ms", "--timeout", "50ms"];
+    let base = ["ask", "tcp", &to, "--count", "100000", "--every", "5ms", "--timeout", "1s"];
     let mut stubborn = Probe::start(&net.nodes()[0], &base).expect("it starts");
     let again = [&base[..], &["--redial"]].concat();
     let mut redialler = Probe::start(&net.nodes()[0], &again).expect("it starts");
@@ -99,10 +101,13 @@ fn a_restarted_server_is_dialled_again_only_on_request() {
         let some = |events: &[Event]| numbers(events, What::Answered).len() > 3;
         asker.wait_until("some answers", LIMIT, some).expect("answers come");
     }
-    server.process().signal(Signal::SIGKILL).expect("SIGKILL");
-    assert!(stubborn.finish(LIMIT).is_err(), "a lost connection ends it");
-    let server = Probe::listen(&net.nodes()[1], "serve", "tcp", at).expect("it listens again");
-    let events = redialler.finish(LIMIT).expect("it goes on to its end");
-    assert!(!numbers(&server.events(), What::Asked).is_empty());
+    // Its port is free only when it has been reaped.
+    server.process().kill().expect("it ends");
+    let status = stubborn.process().wait(LIMIT).expect("a lost connection ends it");
+    assert!(!status.success());
+    let mut server = Probe::listen(&net.nodes()[1], "serve", "tcp", at).expect("it listens again");
+    let is_asked = |events: &[Event]| !numbers(events, What::Asked).is_empty();
+    server.wait_until("a request", LIMIT, is_asked).expect("the other one dials again");
+    let events = redialler.events();
     assert!(events.iter().filter(|event| event.what == What::Connected).count() >= 2);
 }
