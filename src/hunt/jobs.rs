@@ -88,7 +88,8 @@ impl Jobs {
         let running: usize = self.samples.iter().map(|sample| sample.running).sum();
         let each = busy * self.samples.len() as f64 / running.max(1) as f64;
         // With a quota, this process may use fewer CPUs than the host has.
-        let fits = |count: usize| count as f64 * each <= BUSY_MAX * self.range.0 as f64;
+        let room = BUSY_MAX * self.range.0 as f64;
+        let fits = |count: usize| count as f64 <= (room / each).round();
         if !new.has_memory || (!fits(self.count) && self.count >= new.running) {
             self.count = self.count.saturating_sub(1);
         } else if new.running >= self.count {
@@ -145,7 +146,7 @@ mod tests {
 
     #[test]
     fn the_jobs_fill_the_cpus_and_leave_room() {
-        assert_eq!([5, 30, 50, 150].map(|each| settled(each, true)), [12, 5, 3, 2]);
+        assert_eq!([5, 30, 50, 150].map(|each| settled(each, true)), [12, 6, 3, 2]);
         assert_eq!(settled(5, false), 2);
     }
 

@@ -300,8 +300,8 @@ impl Space {
         let is_due = run.is_multiple_of(FIRST_START_EVERY) || deck.is_empty();
         let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
         fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
-        // What is planned before an election is measured has the wrong times.
-        let episodes = if stage.is_measured || fixed.is_empty() { measured.episodes } else { 1 };
+        // Openings find the most, so no drawn episode delays those of later runs.
+        let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
         let mut fixed = fixed.iter();
         while (plan.moves.len() < episodes || fixed.len() > 0) && steps.len() < STEPS {
             let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));

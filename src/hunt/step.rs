@@ -88,7 +88,6 @@ pub(super) enum Event {
     Commit,
     WriteAnswered,
     LeaderElected,
-    ElectionStarted,
     TermChange,
     Packet(Packets),
 }
@@ -291,7 +290,6 @@ impl Event {
             Self::Commit => "commit".into(),
             Self::WriteAnswered => "write_answered".into(),
             Self::LeaderElected => "leader_elected".into(),
-            Self::ElectionStarted => "election_started".into(),
             Self::TermChange => "term_change".into(),
             Self::Packet(packets) => Value::Object(packets.json().into_iter().flatten().collect()),
         }

@@ -10,7 +10,7 @@ use crate::experiment::{PCAP, TLS_KEYS};
 use crate::observe::Event;
 use crate::report::cause::records::{self, happenings};
 use crate::results::facts::Fact;
-use crate::rules::protocol_in;
+use crate::rules::{Source, protocol_in};
 use crate::wire::Protocol;
 use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
@@ -86,7 +86,7 @@ pub(super) fn describe(adapter: &Adapter, out: &Path) -> Result<Proposal, Error>
 /// Adds the snapshots of a run to the proposal in that file. Returns their names, and the protocol.
 pub(super) fn complete(out: &Path, run: &Path) -> Option<(String, Protocol)> {
     let file = out.join(FILE);
-    let (mut text, mut names) = (fs::read_to_string(&file).ok()?, Vec::new());
+    let (mut text, mut names) = (Source::read(&file).ok()?.text().to_owned(), Vec::new());
     for event in records::wire(run) {
         if let Event::Fit(fit) = event
             && let Some(longer) = with_other(&text, &fit.unlisted)

@@ -4,6 +4,7 @@ use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{hand_over, leave_behind};
+use crate::wire::Kind;
 
 /// Separates nodes from the others in any way.
 fn separation(script: &mut Script<'_>, nodes: Nodes) -> Step {
@@ -131,8 +132,22 @@ pub(super) fn let_leader_send_some(script: &mut Script<'_>) {
 
 /// A deposed leader is elected again, with whatever it remembers, and loses its majority again.
 pub(super) fn leader_returns(script: &mut Script<'_>) {
+    let is_answered_late = script.chance(0.5);
+    leader_returns_with(script, is_answered_late);
+}
+
+/// If it is answered late, the responses of its first term arrive in its second one.
+pub(super) fn leader_returns_with(script: &mut Script<'_>, is_answered_late: bool) {
     let (leader, side) = script.side(Nodes::Leader);
     let cut = script.isolate(side);
+    let followers = side.without(leader).filter(|_| is_answered_late && script.allows(Fault::Hold));
+    let held = followers.map(|followers| {
+        let mut responses = Packets::larger_than(0);
+        if script.stage.kinds.is_some() {
+            responses = Packets::messages(&[Kind::AppendResponse]);
+        }
+        script.begin(Step::rule(responses.sent_by(followers).sent_to(leader), Action::Hold))
+    });
     // Its log is then longer than that of its successor.
     if script.allows(Fault::Idle) && script.chance(0.7) {
         script.pause(0.4, 0.4);
@@ -150,6 +165,7 @@ pub(super) fn leader_returns(script: &mut Script<'_>) {
     second.extend((script.spare() > 1).then(|| script.name(Nodes::ONE)));
     script.wake();
     let cut = script.isolate(Nodes::from_iter(second));
+    script.end(held);
     script.pause(0.1, 0.3);
     script.end(away);
     script.wait_for(Event::Commit);

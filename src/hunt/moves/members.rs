@@ -2,7 +2,7 @@
 
 use super::super::fault::Fault;
 use super::super::script::Script;
-use super::super::step::{Action, Event, Nodes, Step};
+use super::super::step::{Action, Event, Nodes, Packets, Step};
 
 fn allow(script: &mut Script<'_>) {
     // What an earlier move has changed is unknown until the cluster is healed.
@@ -45,6 +45,9 @@ pub(super) fn let_removed_run(script: &mut Script<'_>) {
 
 /// A node is replaced by an empty one, while the cluster is undisturbed or changes its leader.
 pub(super) fn replace(script: &mut Script<'_>) {
+    if script.allows(Fault::Delay) && script.chance(0.4) {
+        return replace_slowly(script);
+    }
     allow(script);
     let node = script.pick(&[Nodes::Leader, Nodes::FOLLOWER, Nodes::FOLLOWER, Nodes::FOLLOWER]);
     script.step(Step::on(node, Action::Replace));
@@ -53,6 +56,17 @@ pub(super) fn replace(script: &mut Script<'_>) {
         let rule = script.isolation(Nodes::Leader);
         script.until_elected(rule);
     }
+}
+
+/// The new node is behind a slow link, so the leader goes on, and may compact, while it joins.
+pub(super) fn replace_slowly(script: &mut Script<'_>) {
+    allow(script);
+    let node = script.name(Nodes::FOLLOWER);
+    let delay = script.delay(Packets::default().sent_to(node), 0.2, 0.3);
+    let slow = script.begin(delay);
+    script.step(Step::on(node, Action::Replace));
+    script.linger();
+    script.end([slow]);
 }
 
 /// A node comes back without a vote, and gets it while another one is cut off.

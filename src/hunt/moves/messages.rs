@@ -44,6 +44,12 @@ pub(super) fn make_late(script: &mut Script<'_>, stopped: &Stopped) -> Open {
 
 /// The message arrives after newer ones, in the same term or a later one.
 fn come_late(script: &mut Script<'_>, aim: Aim) {
+    let compacts = script.chance(0.3);
+    come_late_after(script, aim, compacts);
+}
+
+/// If its receiver compacts meanwhile, the message is about entries that are no longer in the log.
+fn come_late_after(script: &mut Script<'_>, aim: Aim, compacts: bool) {
     let stopped = aim.stop_at(script);
     let receiver = script.name(Nodes::Receiver);
     let leader = script.name(Nodes::Leader);
@@ -65,6 +71,10 @@ fn come_late(script: &mut Script<'_>, aim: Aim) {
         }
         _ => script.pause(0.4, 1.0),
     }
+    if compacts && script.allows(Fault::Compact) {
+        script.step(Step::on(receiver, Action::Compact).optional());
+        script.pause(0.02, 0.02);
+    }
     script.end([late]);
     // Otherwise the leader may repair the damage before it shows.
     let is_to_follower = matches!(aim, Aim::Of(kind) if kind.is_leaders());
@@ -73,8 +83,8 @@ fn come_late(script: &mut Script<'_>, aim: Aim) {
     }
 }
 
-pub(super) fn late_append(script: &mut Script<'_>) {
-    come_late(script, Aim::Of(Kind::Append));
+pub(super) fn late_append(script: &mut Script<'_>, compacts: bool) {
+    come_late_after(script, Aim::Of(Kind::Append), compacts);
 }
 
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.

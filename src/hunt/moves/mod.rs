@@ -27,6 +27,8 @@ use crate::wire::Kind;
 /// Moves that are also openings.
 const HALVES: &str = "split in halves";
 const RETURN: &str = "let a leader return later";
+const LEADS_AGAIN: &str = "let a leader return";
+const REPLACE: &str = "replace a member";
 const CATCH_UP: &str = "send a snapshot of an earlier term";
 
 /// One kind of move.
@@ -106,12 +108,12 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("slow down an election", 3.0, links::slow_election).for_many(),
         Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),
         Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
-        Move::new("let a leader return", 1.5, links::leader_returns).for_many(),
+        Move::new(LEADS_AGAIN, 1.5, links::leader_returns).for_many(),
         Move::new("rotate the minority", 10.0, rotation::rotate).alone(),
         Move::new("expect progress", 1.0, links::expect_progress).alone(),
         Move::new("remove members during a cut", 2.5, members::remove_during_cut).for_many(),
         Move::new("let a removed member run", 1.0, members::let_removed_run),
-        Move::new("replace a member", 3.0, members::replace),
+        Move::new(REPLACE, 3.0, members::replace),
         Move::new("add a learner", 1.0, members::add_learner),
         Move::new("end some nodes", 1.0, nodes::end_some),
         Move::new("end all nodes", 2.0, nodes::end_all),

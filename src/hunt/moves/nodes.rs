@@ -161,23 +161,40 @@ pub(super) fn slow_host(script: &mut Script<'_>) {
 
 /// Leadership is transferred, also to a node that lags, and then one of the two is lost.
 pub(super) fn hand_over(script: &mut Script<'_>) {
-    let (lags, lost) = (script.chance(0.4), script.pick(&[None, Some(0), Some(0), Some(1)]));
+    let lost = script.pick(&[Lost::Neither, Lost::OldLeader, Lost::OldLeader, Lost::Successor]);
+    let lags = script.chance(0.4);
     hand_over_and_lose(script, lags, lost);
 }
 
-/// `lost` is 0 for the old leader, and 1 for its successor.
-pub(super) fn hand_over_and_lose(script: &mut Script<'_>, lags: bool, lost: Option<usize>) {
+/// The node that is cut off during a transfer.
+#[derive(Clone, Copy)]
+pub(super) enum Lost {
+    Neither,
+    OldLeader,
+    Successor,
+}
+
+pub(super) fn hand_over_and_lose(script: &mut Script<'_>, lags: bool, lost: Lost) {
     script.require(script.stage.nodes > 2);
-    let both @ [_, heir] = [Nodes::Leader, Nodes::ONE].map(|nodes| script.name(nodes));
+    let [old, heir] = [Nodes::Leader, Nodes::ONE].map(|nodes| script.name(nodes));
     if lags && script.allows(Fault::Cut) {
         let rule = script.isolation(heir);
         script.lasting(rule, 0.1, 0.4);
     }
     target_messages::hand_over(script, heir);
-    let is_read = script.stage.kinds.is_some();
-    script.wait_for(if is_read { Event::ElectionStarted } else { Event::TermChange });
+    if script.stage.kinds.is_some() {
+        // A cut applies to this very request, so the old leader does not learn of the next term.
+        script.wait_for(Packets::messages(&[Kind::VoteRequest]).sent_by(heir));
+    } else {
+        script.wait_for(Event::TermChange);
+    }
+    let lost = match lost {
+        Lost::Neither => None,
+        Lost::OldLeader => Some(old),
+        Lost::Successor => Some(heir),
+    };
     if let Some(lost) = lost.filter(|_| script.allows(Fault::Cut)) {
-        let cut = script.isolate(both[lost]);
+        let cut = script.isolate(lost);
         script.wait_for(Event::Commit);
         script.linger();
         script.end([cut]);

@@ -4,7 +4,9 @@
 use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Step};
-use super::{CATCH_UP, HALVES, Move, RETURN, audits, links, members, messages, nodes};
+use super::{
+    CATCH_UP, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, audits, links, members, messages, nodes,
+};
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";
@@ -39,11 +41,17 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         4 => vec![new(HALVES, links::split_in_halves), new(RETURN, audits::return_later)],
         5 => vec![
             Move { needs_snapshot: true, ..new(CATCH_UP, audits::catch_up_later) },
-            new("hand over", |it| nodes::hand_over_and_lose(it, false, Some(0))),
             new(nodes::TO_ABSENT, nodes::hand_over_to_absent),
         ],
-        6 => (0..2).map(|_| new("late append_entries", messages::late_append)).collect(),
+        // Reads of a leader that has just handed over need the usual rates, which this run has.
+        6 => vec![
+            new("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
+            new("late append_entries", |it| messages::late_append(it, false)),
+            new("late append_entries", |it| messages::late_append(it, true)),
+        ],
         7 => (0..2).map(|_| new(RETURN, audits::return_later)).collect(),
+        9 => (0..2).map(|_| new(LEADS_AGAIN, |it| links::leader_returns_with(it, true))).collect(),
+        12 => (0..2).map(|_| new(REPLACE, members::replace_slowly)).collect(),
         _ => Vec::new(),
     }
 }
