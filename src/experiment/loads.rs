@@ -17,6 +17,7 @@ use raftq_harness::workloads::{Keys, Workload};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 /// Interval over which the operation rate is measured.
@@ -89,6 +90,7 @@ impl Loads {
         let lasting = run.adapter.recovers_within().max(run.scenario.recovers_within.into());
         preflight(run, cluster, lasting.max(PREFLIGHT_MIN))?;
         let (mut running, once) = (Vec::new(), written_once(run, cluster));
+        let serving = Arc::default();
         for (i, spec) in run.scenario.loads.iter().chain(&once).enumerate() {
             let path = path(run, i);
             let header = Header {
@@ -106,7 +108,7 @@ impl Loads {
             let earlier = run.scenario.loads[..i]
                 .iter()
                 .filter(|it| it.workload.name() == spec.workload.name());
-            let plan = plan(spec, earlier.count(), cluster, gate, seed, epoch);
+            let plan = plan(spec, earlier.count(), cluster, gate, &serving, seed, epoch);
             let workload = plan.workload;
             if plan.earlier > 0 && workload.description().is_exclusive {
                 let name = workload.name();
@@ -274,6 +276,7 @@ fn plan(
     earlier: usize,
     cluster: &Cluster,
     gate: &Gate,
+    serving: &Arc<AtomicUsize>,
     seed: u64,
     epoch: Duration,
 ) -> Plan {
@@ -293,6 +296,7 @@ fn plan(
         seed,
         epoch,
         gate: gate.clone(),
+        serving: Arc::clone(serving),
         netns: Some(cluster.loads_apart().map_or(cluster.clients(), |apart| apart.0).path()),
         nodes: cluster.places().iter().map(|place| place.name.clone()).collect(),
     }

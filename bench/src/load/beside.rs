@@ -87,6 +87,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
 fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> {
     let plan = Plan {
         gate: Gate::default(),
+        serving: Arc::default(),
         workload: &raftq_harness::workloads::register::Register,
         clients: options.clients,
         rate: Some(options.rate),

@@ -152,7 +152,7 @@ impl<'s> Client<'s> {
         if kind != Kind::Ok || observes {
             self.move_on(!observes && end.saturating_sub(begin) >= limit * 9 / 10);
         } else if plan.sticky == Sticky::Half {
-            shared.serving.store(self.node, Ordering::Relaxed);
+            plan.serving.store(self.node, Ordering::Relaxed);
             (self.successes, self.was_sent) = (self.successes + 1, false);
             // Where every node takes calls, the clients would otherwise gather at one.
             if self.successes.is_multiple_of(SPREAD) {
@@ -171,7 +171,8 @@ impl<'s> Client<'s> {
     /// Closes the connection, and chooses the node of the next call.
     fn move_on(&mut self, has_timed_out: bool) {
         self.session = None;
-        let (plan, serving) = (&self.shared.plan, self.shared.serving.load(Ordering::Relaxed));
+        let plan = &self.shared.plan;
+        let serving = plan.serving.load(Ordering::Relaxed);
         self.node = match plan.sticky {
             Sticky::All => self.node,
             Sticky::Half if has_timed_out && self.number.is_multiple_of(2) => self.node,

@@ -10,7 +10,7 @@ use crate::netns::enter;
 use crate::workloads::{Keys, Skew};
 use crate::{Error, Result};
 use crossbeam_channel::bounded;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
@@ -56,7 +56,6 @@ impl Load {
             stop: AtomicBool::new(false),
             processes: AtomicU64::new(threads as u64),
             answered: AtomicU64::new(0),
-            serving: AtomicUsize::new(0),
             unrecorded: AtomicU64::new(0),
             tally: Mutex::new(Tally::new()),
             plan,

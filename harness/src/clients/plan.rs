@@ -51,6 +51,9 @@ pub struct Plan {
     pub nodes: Vec<String>,
     /// Pauses the clients.
     pub gate: Gate,
+    /// The node at which a call has succeeded last. The loads of a run share it, since one with few
+    /// calls would spend them on finding the leader.
+    pub serving: Arc<AtomicUsize>,
 }
 
 /// Which clients stay with their node after a failure.
@@ -89,8 +92,6 @@ pub(super) struct Shared {
     /// The number of process numbers in use.
     pub(super) processes: AtomicU64,
     pub(super) answered: AtomicU64,
-    /// The node at which a call has succeeded last.
-    pub(super) serving: AtomicUsize,
     pub(super) unrecorded: AtomicU64,
     pub(super) tally: Mutex<Tally>,
 }

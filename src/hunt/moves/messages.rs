@@ -88,7 +88,7 @@ pub(super) fn late_append(script: &mut Script<'_>, compacts: bool) {
 }
 
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.
-fn hold(script: &mut Script<'_>, aim: Aim) {
+pub(super) fn hold(script: &mut Script<'_>, aim: Aim) {
     let stopped = aim.stop_at(script);
     let receiver = script.name(Nodes::Receiver);
     let mut such = stopped.such.clone();

@@ -29,6 +29,7 @@ const HALVES: &str = "split in halves";
 const RETURN: &str = "let a leader return later";
 const LEADS_AGAIN: &str = "let a leader return";
 const REPLACE: &str = "replace a member";
+const SLOW_ELECTION: &str = "slow down an election";
 const CATCH_UP: &str = "send a snapshot of an earlier term";
 
 /// One kind of move.
@@ -105,7 +106,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("let only a node stand that is behind", 3.0, audits::stand_alone),
         Move::new("audit a follower", 1.0, audits::any_follower),
         Move::new("lose packets", 0.5, links::lose_packets),
-        Move::new("slow down an election", 3.0, links::slow_election).for_many(),
+        Move::new(SLOW_ELECTION, 3.0, links::slow_election).for_many(),
         Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),
         Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
         Move::new(LEADS_AGAIN, 1.5, links::leader_returns).for_many(),

@@ -4,9 +4,12 @@
 use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Step};
+use super::super::target_messages::Aim;
 use super::{
-    CATCH_UP, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, audits, links, members, messages, nodes,
+    CATCH_UP, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION, audits, links, members,
+    messages, nodes,
 };
+use crate::wire::Kind;
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";
@@ -25,11 +28,12 @@ pub(in super::super) fn after_members() -> Move {
 /// the same time, and each has its own cluster (`space.rs`).
 pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
     let new = |name, write| Move::new(name, 0.0, write);
+    let with_snapshot = |name, write| Move { needs_snapshot: true, ..new(name, write) };
     match run {
         // It ends soon, and has measured an election then.
         0 => vec![new("depose the leader", depose)],
         // This run has the most writes.
-        1 => (0..2).map(|_| new("kill often", nodes::kill_often)).collect(),
+        1 => twice(&[("kill often", nodes::kill_often)]),
         2 => vec![new("remove members during a cut", members::remove_during_cut)],
         3 => vec![
             new("lose all that is not synced", lose_unsynced),
@@ -39,21 +43,37 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
         ],
         4 => vec![new(HALVES, links::split_in_halves), new(RETURN, audits::return_later)],
+        // This run has the strict disk.
         5 => vec![
-            Move { needs_snapshot: true, ..new(CATCH_UP, audits::catch_up_later) },
+            new("lose all that is not synced", lose_unsynced_snapshots),
             new(nodes::TO_ABSENT, nodes::hand_over_to_absent),
+            with_snapshot(CATCH_UP, audits::catch_up_later),
+            with_snapshot("crash at snapshot", restart_at_snapshot),
         ],
-        // Reads of a leader that has just handed over need the usual rates, which this run has.
-        6 => vec![
-            new("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
+        // A stale read needs the usual rates, which this run has.
+        6 => twice(&[
+            ("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
+            ("hold append_answer", |it| messages::hold(it, Aim::Of(Kind::AppendResponse))),
+        ]),
+        7 => vec![
             new("late append_entries", |it| messages::late_append(it, false)),
+            new(RETURN, audits::return_later),
             new("late append_entries", |it| messages::late_append(it, true)),
+            new(RETURN, audits::return_later),
         ],
-        7 => (0..2).map(|_| new(RETURN, audits::return_later)).collect(),
-        9 => (0..2).map(|_| new(LEADS_AGAIN, |it| links::leader_returns_with(it, true))).collect(),
-        12 => (0..2).map(|_| new(REPLACE, members::replace_slowly)).collect(),
+        8 => twice(&[(SLOW_ELECTION, links::slow_election)]),
+        9 => twice(&[(LEADS_AGAIN, |it| links::leader_returns_with(it, true))]),
+        12 => twice(&[(REPLACE, members::replace_slowly)]),
         _ => Vec::new(),
     }
+}
+
+/// The name of a move, and its steps.
+type Named = (&'static str, fn(&mut Script<'_>));
+
+/// Moves that depend on chance are made twice.
+fn twice(all: &[Named]) -> Vec<Move> {
+    all.iter().chain(all).map(|(name, write)| Move::new(name, 0.0, *write)).collect()
 }
 
 /// A deposed leader must not respond, whatever its clock says.
@@ -72,6 +92,22 @@ fn lose_unsynced(script: &mut Script<'_>) {
         return nodes::fail_syncs_of(script, Nodes::Any);
     }
     script.restart(Nodes::Any);
+    script.wait_for_restart();
+}
+
+/// A snapshot is stored before the log is shortened.
+fn lose_unsynced_snapshots(script: &mut Script<'_>) {
+    script.step(Step::on(Nodes::Any, Action::Compact));
+    script.pause(0.05, 0.05);
+    script.lasting(Step::on(Nodes::Any, Action::PowerFailure), 0.05, 0.05);
+    script.wait_for_restart();
+}
+
+/// A snapshot that was lost is sent again.
+fn restart_at_snapshot(script: &mut Script<'_>) {
+    let stopped = Aim::Of(Kind::Snapshot).stop_at(script);
+    script.end(stopped.cause);
+    script.restart(Nodes::Receiver);
     script.wait_for_restart();
 }
 

@@ -38,6 +38,7 @@ fn plan(workload: &'static dyn Workload) -> Plan {
         epoch: now(),
         netns: None,
         gate: Gate::default(),
+        serving: Arc::default(),
         nodes: vec!["n1".into(), "n2".into()],
     }
 }
