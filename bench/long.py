@@ -32,6 +32,7 @@ cluster:
     append_entries:
       previous: { index: index, term: last }
       entries: { each: entries, term: term, hash: command }
+      commit: commit
     append_answer: { granted: ok }
 rules:
   - { name: slow, from: n1, to: n2, do: { delay: 5ms }, at: 30s, for: 2s, every: 1m }
@@ -42,23 +43,29 @@ def lead(seconds: int, rate: int) -> None:
     """Sends half of the messages, and reads the responses."""
     peer = socket.create_connection(("10.9.0.2", PORT))
     responses = peer.makefile("rb")
-    start, index, term, last = time.monotonic(), 0, 0, 0
+
+    def exchange(lines: list[str], more: int = 0) -> None:
+        peer.sendall("".join(lines).encode())
+        for _ in range(len(lines) + more):
+            responses.readline()
+
+    start, index, term, last, commit = time.monotonic(), 0, 0, 0, 0
     for batch in range(seconds * BATCHES):
-        lines = []
         if batch % (60 * BATCHES) == 0:
             term += 1
-            lines.append(f'{{"type":"V","term":{term},"from":1,"index":{index},"last":{last}}}\n')
+            exchange([f'{{"type":"V","term":{term},"from":1,"index":{index},"last":{last}}}\n'])
+        lines = []
         for _ in range(rate // 2 // BATCHES):
             lines.append(
                 f'{{"type":"A","term":{term},"from":1,"index":{index},"last":{last},'
-                f'"entries":[{{"term":{term},"command":"put {index}"}}]}}\n'
+                f'"commit":{commit},"entries":[{{"term":{term},"command":"put {index}"}}]}}\n'
             )
             index, last = index + 1, term
-        if batch == seconds * BATCHES * 3 // 4 + BATCHES:
+        is_split = batch == seconds * BATCHES * 3 // 4 + BATCHES
+        if is_split:
             lines[-1] = lines[-1].replace("put", "lead")
-        peer.sendall("".join(lines).encode())
-        for _ in lines:
-            responses.readline()
+        exchange(lines, more=is_split)
+        commit = index
         time.sleep(max(0, start + batch / BATCHES - time.monotonic()))
 
 
@@ -72,9 +79,10 @@ def follow() -> None:
 
 def respond(line: bytes) -> bytes:
     kind, term, _ = line.split(b",", 2)
+    response = kind[:-1] + b'R",' + term + b',"from":2,"ok":true}\n'
     if b"lead" in line:
-        return line.replace(b'"from":1', b'"from":2') + b"\n"
-    return kind[:-1] + b'R",' + term + b',"from":2,"ok":true}\n'
+        return response + line.replace(b'"from":1', b'"from":2') + b"\n"
+    return response
 
 
 def measure(raftq: str, out: Path, seconds: int, rate: int) -> int:
@@ -116,7 +124,10 @@ def measure(raftq: str, out: Path, seconds: int, rate: int) -> int:
     wire = json.loads((out / "summary.json").read_text())["network"]["wire"]
     print(f"{wire['coverage']['messages']} messages, {wire['coverage']['missed']} not checked")
     print(f"{len(wire['alarms'])} violation; the report took {time.monotonic() - start:.0f} s")
-    return 0 if code == 1 and len(wire["alarms"]) == 1 else 1
+    tested = {it["invariant"]: it["times"] for it in wire["invariants"] if it["times"]}
+    print("tested:", ", ".join(f"{name} {times}" for name, times in tested.items()))
+    is_checked = not wire["coverage"]["missed"] and "majority_commits" in tested
+    return 0 if code == 1 and len(wire["alarms"]) == 1 and is_checked else 1
 
 
 def main() -> int:
