@@ -212,6 +212,11 @@ impl<'s> Script<'s> {
         self.is_starting = true;
     }
 
+    /// Compacts the logs of nodes, and waits for that. Other faults skip a node that compacts.
+    pub(super) fn compact(&mut self, nodes: Nodes) {
+        self.lasting(Step::on(nodes, Action::Compact), 0.0, 0.0);
+    }
+
     /// Waits for a commit that may need a node which is still starting.
     pub(super) fn wait_for_restart(&mut self) {
         self.is_starting = true;

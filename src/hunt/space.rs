@@ -303,12 +303,13 @@ impl Space {
         // Openings find the most, so no drawn episode delays those of later runs.
         let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
         let mut fixed = fixed.iter();
-        while (plan.moves.len() < episodes || fixed.len() > 0) && steps.len() < STEPS {
+        while steps.len() < STEPS {
             let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
             let audit = (has_changed && choice.has_openings()).then(openings::after_members);
             let opening = audit.and_then(|one| deck.fixed(&one, steps.len(), rng));
             let opening = opening.or_else(|| fixed.find_map(|it| deck.fixed(it, steps.len(), rng)));
-            let drawn = || deck.episode(measured.chosen, steps.len(), rng);
+            let has_room = plan.moves.len() < episodes;
+            let drawn = || has_room.then(|| deck.episode(measured.chosen, steps.len(), rng))?;
             let Some(mut episode) = opening.or_else(drawn) else { break };
             if self.spares_majority {
                 episode.steps.iter_mut().for_each(spare_majority);
@@ -331,6 +332,10 @@ impl Space {
                 () if self.has_protocol && !number.is_multiple_of(3) => Traffic::Light,
                 () => Traffic::Usual,
             };
+            // In a short run, a load with few calls may otherwise never meet a leader.
+            if traffic == Traffic::Light {
+                scenario["warm_up"] = "400ms".into();
+            }
             let has_snapshots = stage.stretch(SNAPSHOT) > 0;
             scenario["load"] = loads.of_run(
                 (number, traffic, has_snapshots),

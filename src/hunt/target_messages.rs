@@ -142,8 +142,8 @@ pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_
     let stretch = f64::from(script.stage.stretch(SNAPSHOT).max(1));
     if script.allows(Fault::Compact) {
         script.pause(0.4 * stretch, 0.6 * stretch);
-        script.step(Step::on(Nodes::Leader, Action::Compact));
-        script.pause(0.1, 0.1);
+        script.compact(Nodes::Leader);
+        script.pause(0.05, 0.05);
     } else {
         script.pause(1.5 * stretch, 3.0 * stretch);
     }

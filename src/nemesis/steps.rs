@@ -77,6 +77,12 @@ impl Disturb<'_> {
             self.jobs().iter().any(|job| job.fault == fault && !job.undo && job.via.is_none());
         self.under_way[fault].awaits_silence || (lasts && is_open)
     }
+
+    /// Whether this fault is a compaction that some of its nodes have not finished.
+    #[must_use]
+    pub fn is_compacting(&self, fault: usize) -> bool {
+        self.jobs().iter().any(|job| job.fault == fault && job.action == ProcessAction::Compact)
+    }
 }
 
 fn changes_host(job: &Job) -> bool {

@@ -59,6 +59,19 @@ fn the_faults_of_a_round_end_before_the_next_one() {
 }
 
 #[test]
+fn a_step_can_wait_for_a_compaction() {
+    // A fault skips a node that is compacting, and this one has to act.
+    let steps = with_steps(
+        "  - { node: n1, do: compact, for: 1ms }\n  - { node: n1, do: kill, for: 10ms }\n",
+    );
+    let ran = run(&steps, &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    let said = ran.said();
+    let [done, killed] = ["n1 compact done", "kill n1"].map(|words| said.find(words));
+    assert!(done.is_some() && done < killed, "{said}");
+}
+
+#[test]
 fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
     // Writes still succeed while the nodes are being stopped.
     for fault in ["pause", "stop"] {

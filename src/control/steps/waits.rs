@@ -264,8 +264,8 @@ impl Control<'_> {
             return Some(());
         }
         let act = waiting.step.and_then(|step| self.attached.table.steps.all[step].act.as_ref());
-        let is_pending =
-            matches!(act, Some(Act::Fault { fault, .. }) if self.disturb.is_being_done(*fault));
+        let is_open = |it| self.disturb.is_being_done(it) || self.disturb.is_compacting(it);
+        let is_pending = matches!(act, Some(Act::Fault { fault, .. }) if is_open(*fault));
         (self.is_in_force() && !is_pending).then(|| {
             waiting.until = t + waiting.until.saturating_sub(waiting.since);
             (waiting.since, waiting.in_force_at) = (t, Some(t));

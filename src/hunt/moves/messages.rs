@@ -42,25 +42,36 @@ pub(super) fn make_late(script: &mut Script<'_>, stopped: &Stopped) -> Open {
     script.begin(Step::rule(only.sent_by(Nodes::Sender).sent_to(Nodes::Receiver), Action::Late))
 }
 
-/// The message arrives after newer ones, in the same term or a later one.
-fn come_late(script: &mut Script<'_>, aim: Aim) {
-    let compacts = script.chance(0.3);
-    come_late_after(script, aim, compacts);
+/// What happens while a message is late.
+#[derive(Clone, Copy)]
+pub(super) enum Meanwhile {
+    Appends,
+    /// The message is then about entries that are no longer in its receiver's log.
+    Compaction,
+    NextLeader,
+    /// The first leader comes back, in a later term.
+    LeaderReturns,
 }
 
-/// If its receiver compacts meanwhile, the message is about entries that are no longer in the log.
-fn come_late_after(script: &mut Script<'_>, aim: Aim, compacts: bool) {
+/// The message arrives after newer ones, in the same term or a later one.
+fn come_late(script: &mut Script<'_>, aim: Aim) {
+    use Meanwhile::{Appends, Compaction, LeaderReturns, NextLeader};
+    let meanwhile =
+        script.pick(&[Appends, Appends, Appends, Compaction, NextLeader, LeaderReturns]);
+    come_after(script, aim, meanwhile);
+}
+
+fn come_after(script: &mut Script<'_>, aim: Aim, meanwhile: Meanwhile) {
     let stopped = aim.stop_at(script);
     let receiver = script.name(Nodes::Receiver);
     let leader = script.name(Nodes::Leader);
     let late = make_late(script, &stopped);
     script.wait_for(Event::Commit);
     script.end(stopped.cause);
-    match script.rng.u8(0..6) {
-        0 => script.change_leader(),
-        1 => {
+    match meanwhile {
+        Meanwhile::NextLeader => script.change_leader(),
+        Meanwhile::LeaderReturns => {
             script.change_leader();
-            // The first leader comes back, in a later term.
             if script.allows(Fault::Transfer) {
                 script.pause(0.3, 0.5);
                 hand_over(script, leader);
@@ -69,11 +80,11 @@ fn come_late_after(script: &mut Script<'_>, aim: Aim, compacts: bool) {
                 script.change_leader();
             }
         }
-        _ => script.pause(0.4, 1.0),
-    }
-    if compacts && script.allows(Fault::Compact) {
-        script.step(Step::on(receiver, Action::Compact).optional());
-        script.pause(0.02, 0.02);
+        Meanwhile::Compaction if script.allows(Fault::Compact) => {
+            script.pause(0.4, 1.0);
+            script.compact(receiver);
+        }
+        Meanwhile::Appends | Meanwhile::Compaction => script.pause(0.4, 1.0),
     }
     script.end([late]);
     // Otherwise the leader may repair the damage before it shows.
@@ -83,8 +94,8 @@ fn come_late_after(script: &mut Script<'_>, aim: Aim, compacts: bool) {
     }
 }
 
-pub(super) fn late_append(script: &mut Script<'_>, compacts: bool) {
-    come_late_after(script, Aim::Of(Kind::Append), compacts);
+pub(super) fn late_append(script: &mut Script<'_>, meanwhile: Meanwhile) {
+    come_after(script, Aim::Of(Kind::Append), meanwhile);
 }
 
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.

@@ -5,6 +5,7 @@ use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::Aim;
+use super::messages::Meanwhile;
 use super::{
     CATCH_UP, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION, audits, links, members,
     messages, nodes,
@@ -56,9 +57,9 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             ("hold append_answer", |it| messages::hold(it, Aim::Of(Kind::AppendResponse))),
         ]),
         7 => vec![
-            new("late append_entries", |it| messages::late_append(it, false)),
+            new("late append_entries", |it| messages::late_append(it, Meanwhile::Appends)),
             new(RETURN, audits::return_later),
-            new("late append_entries", |it| messages::late_append(it, true)),
+            new("late append_entries", |it| messages::late_append(it, Meanwhile::Compaction)),
             new(RETURN, audits::return_later),
         ],
         8 => twice(&[(SLOW_ELECTION, links::slow_election)]),
@@ -97,8 +98,7 @@ fn lose_unsynced(script: &mut Script<'_>) {
 
 /// A snapshot is stored before the log is shortened.
 fn lose_unsynced_snapshots(script: &mut Script<'_>) {
-    script.step(Step::on(Nodes::Any, Action::Compact));
-    script.pause(0.05, 0.05);
+    script.compact(Nodes::Any);
     script.lasting(Step::on(Nodes::Any, Action::PowerFailure), 0.05, 0.05);
     script.wait_for_restart();
 }
