@@ -1,0 +1,11 @@
+# yaml-language-server: $schema=../../tests/scenarios/schema.json
+#
+# The same on ext4, which saves the name of a file when that file is synced.
+
+about: a power failure of all nodes soon after their first start
+cluster: { adapter: consul, nodes: 3, disk: ext4 }
+load: { workload: set, clients: 2, rate: 20 }
+steps:
+  - { until: commit }
+  - { node: any, do: power_failure, for: 100ms }
+settle: 100ms
