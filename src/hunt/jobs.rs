@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::fs;
 use std::time::Duration;
 
-/// The share of the CPUs that is filled. Beyond it, nodes miss their timeouts.
+/// The share of the CPUs that is filled, to the nearest whole cluster. On full CPUs, nodes miss
+/// their timeouts.
 const BUSY_MAX: f64 = 0.85;
 
 /// The share of the memory that stays free.

@@ -300,7 +300,7 @@ impl Space {
         let is_due = run.is_multiple_of(FIRST_START_EVERY) || deck.is_empty();
         let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
         fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
-        // Openings find the most, so no drawn episode delays those of later runs.
+        // A run with openings has nothing else, so that the openings of later runs begin soon.
         let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
         let mut fixed = fixed.iter();
         while steps.len() < STEPS {

@@ -40,7 +40,7 @@ impl Aim {
     }
 
     /// Its packets. `None` if the cluster sends no such message.
-    fn conditions(self, script: &Script<'_>) -> Option<Packets> {
+    pub(super) fn conditions(self, script: &Script<'_>) -> Option<Packets> {
         use Kind::{
             Append, AppendResponse, Other, Snapshot, TimeoutNow, VoteRequest, VoteResponse,
         };

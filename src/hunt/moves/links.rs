@@ -3,7 +3,7 @@
 use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Packets, Step};
-use super::super::target_messages::{hand_over, leave_behind};
+use super::super::target_messages::{Aim, hand_over, leave_behind};
 use crate::wire::Kind;
 
 /// Separates nodes from the others in any way.
@@ -141,11 +141,8 @@ pub(super) fn leader_returns_with(script: &mut Script<'_>, is_answered_late: boo
     let (leader, side) = script.side(Nodes::Leader);
     let cut = script.isolate(side);
     let followers = side.without(leader).filter(|_| is_answered_late && script.allows(Fault::Hold));
-    let held = followers.map(|followers| {
-        let mut responses = Packets::larger_than(0);
-        if script.stage.kinds.is_some() {
-            responses = Packets::messages(&[Kind::AppendResponse]);
-        }
+    let responses = Aim::Of(Kind::AppendResponse).conditions(script);
+    let held = followers.zip(responses).map(|(followers, responses)| {
         script.begin(Step::rule(responses.sent_by(followers).sent_to(leader), Action::Hold))
     });
     // Its log is then longer than that of its successor.
