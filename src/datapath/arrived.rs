@@ -70,9 +70,9 @@ impl Arrived {
     ) {
         let ports = self.ports(link);
         ports.note(nodes, link, view.proto, [view.src.port, view.dst.port], segments);
-        // Counts have no flags, but the reset of a closed port has only the two headers.
-        let reset = if view.src.socket_addr().is_ipv4() { 40 } else { 60 };
-        ports.note_process(view.proto == Proto::Udp || bytes > segments * reset);
+        // Counts have no flags, but resets and acknowledgements have only headers and a timestamp.
+        let bare = if view.src.socket_addr().is_ipv4() { 52 } else { 72 };
+        ports.note_process(view.proto == Proto::Udp || bytes > segments * bare);
     }
 
     /// The peer ports that were used on a link.

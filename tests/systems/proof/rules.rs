@@ -1,11 +1,12 @@
 //! Nodes are seen, and rules and steps act.
 
 use super::played;
+use raftq_harness::clock::wait_for;
 use raftq_harness::netns::Bridged;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::cli;
 use raftq_testkit::experiment::{Ran, run_text};
-use raftq_testkit::network::{Ending, Family, NOTHING, Net, Raftq, Shape};
+use raftq_testkit::network::{Ending, Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape};
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
@@ -63,6 +64,32 @@ fn a_wrong_port_is_found_although_its_node_dials_the_others() {
         assert!(ending.stderr.contains(words), "{ending}");
         let never_dialled = exchange(&net, 7000, &both[1..], args);
         assert_eq!(never_dialled.code, 0, "{never_dialled}");
+    }
+}
+
+#[test]
+fn acknowledgements_on_a_closed_connection_do_not_show_its_node() {
+    for args in [&[][..], &["--inline"]] {
+        let net = Net::new(Shape::Namespaces, 2);
+        let [_running, ending] = [0, 1].map(|i| {
+            let listener = net.node(i).inside(|| TcpListener::bind(net.peer(i, Family::V4)));
+            listener.expect("inside").expect("the port is free")
+        });
+        let client = net.node(0).inside(|| TcpStream::connect(net.peer(1, Family::V4)));
+        let mut client = client.expect("inside").expect("a connection");
+        drop((ending.accept().expect("a connection"), ending));
+        assert_eq!(client.read(&mut [0]).expect("it is closed"), 0);
+        let cluster = net.cluster().replace("  optional: any\n", "");
+        let mut raftq = Raftq::start_with(&cluster, Vec::new(), None, NOTHING, args);
+        raftq.await_line("attached to ");
+        drop(client);
+        let is_closed = || {
+            let open = net.node(0).run("ss", &["-Htn", "state", "last-ack"]).expect("ss");
+            open.stdout.is_empty().then_some(())
+        };
+        wait_for("the acknowledgement of the FIN", LIMIT, STEP, is_closed).expect("it is sent");
+        let ending = raftq.interrupt();
+        assert!(ending.code == 2 && ending.stderr.contains("n2 is down"), "{ending}");
     }
 }
 

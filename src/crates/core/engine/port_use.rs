@@ -14,7 +14,8 @@ pub struct PortUse {
     pub from: Count,
     /// TCP segments to a port of the receiver. Its kernel responds to them.
     pub requests: Count,
-    /// 1 after a packet that is no reset. A kernel sends resets also if the node is down.
+    /// 1 after a datagram, a SYN or data. The kernel of a node that is down still sends resets, and
+    /// acknowledgements on the connections that the process has left.
     pub has_process: Count,
 }
 

@@ -13,7 +13,7 @@ use super::random::{self, Draw};
 use super::silence::Silence;
 use super::stalls::Stalled;
 use super::{Decision, Engine, Extras, Facts, Keep, Reached, Verdict};
-use crate::packet::tcp_flags::RST;
+use crate::packet::{Proto, tcp_flags::SYN};
 use crate::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Dropped, LossModel, Order, Part, Reject, Trigger,
 };
@@ -178,7 +178,8 @@ impl Engine {
         let &Facts { link, proto, src_port, dst_port, segments, .. } = facts;
         let ports = &self.plan.counters.link(link).ports;
         ports.note(&self.plan.table.nodes, link, proto, [src_port, dst_port], segments.into());
-        ports.note_process(facts.flags & RST == 0);
+        ports
+            .note_process(proto == Proto::Udp || facts.payload_len() > 0 || facts.flags & SYN != 0);
     }
 
     fn drop_silenced(&self, facts: Facts) -> Decision {
