@@ -59,6 +59,19 @@ pub fn count(net: &Net, node: usize, name: &str) -> u64 {
     Stats::of(net.node(node)).get(name)
 }
 
+/// Waits until every TCP segment that a node has sent has arrived at another, except for `lost`.
+/// raftq must have split all GSO packets, which the receiver would count as one.
+pub fn await_segments(net: &Net, (from, to): (usize, usize), lost: u64) -> Result<(), String> {
+    let missing = || {
+        let sender = Stats::of(net.node(from));
+        let sent = sender.get("TcpOutSegs") + sender.get("TcpRetransSegs");
+        sent.cast_signed() - count(net, to, "TcpInSegs").cast_signed()
+    };
+    let arrived = || (missing() == lost.cast_signed()).then_some(());
+    let all = wait_for("the last segments", LIMIT, STEP, arrived);
+    all.map_err(|_| format!("{} segments are missing, not {lost}", missing()))
+}
+
 /// Prevents retransmissions that only a slow answer of a busy machine causes, and lets one
 /// CPU receive all packets of a link, so that only the rules of a test reorder them.
 pub fn be_patient(net: &Net, nodes: usize) {

@@ -1,7 +1,8 @@
 //! Damage: the kernel detects a wrong checksum; with a right one the program gets the damaged data.
 
 use raftq_testkit::measure::{
-    FROM, Got, Moved, Sink, Stats, await_nothing_held, be_patient, count, pattern, send, transfer,
+    FROM, Got, Moved, Sink, Stats, await_nothing_held, await_segments, be_patient, count, pattern,
+    send, transfer,
 };
 use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use std::time::Duration;
@@ -49,10 +50,7 @@ fn is_sent_again(net: &Net, family: Family, what: &str, delays: bool) {
     assert!((25..=100).contains(&acted), "1 % of 5,800 are 58\n{ending}");
     assert_eq!(discarded(net, 1), (acted, 0), "{ending}");
     assert!(again >= acted, "{again} sent again of {acted}\n{ending}");
-    let twice = count(net, 1, "TcpExtTCPDSACKOldSent") + count(net, 1, "TcpExtTCPDSACKOfoSent");
-    // The receiver counts reports, and one of them can cover all segments of a GSO packet.
-    let twice = twice.max(count(net, 0, "TcpExtTCPDSACKRecvSegs"));
-    assert!(again - acted <= twice, "{again} again, {acted} damaged, {twice} twice\n{ending}");
+    assert_eq!(await_segments(net, (0, 1), 0), Ok(()), "{ending}");
 }
 
 #[test]

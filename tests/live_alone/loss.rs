@@ -1,6 +1,6 @@
 //! Loss, measured by TCP's own statistics and by numbered datagrams.
 
-use raftq_testkit::measure::{FROM, Sink, count, numbers, send, transfer};
+use raftq_testkit::measure::{FROM, Sink, await_segments, count, numbers, send, transfer};
 use raftq_testkit::network::{Ending, Family, Net, Raftq, Shape};
 use std::time::Duration;
 
@@ -20,22 +20,13 @@ fn loses_of_bulk(shape: Shape, family: Family) {
     ending.must_be_clean(0);
     let (matched, lost) = (ending.of_rule("lose", "matched"), ending.of_rule("lose", "acted"));
     let again = count(&net, 0, "TcpRetransSegs");
-    // The receiver counts reports, and one of them can cover several segments.
-    let twice = dsacks_sent(&net, 1).max(count(&net, 0, "TcpExtTCPDSACKRecvSegs"));
-    println!("{shape:?} {family:?}: {matched} matched, {lost} lost, {again} again, {twice} DSACKs");
+    println!("{shape:?} {family:?}: {matched} matched, {lost} lost, {again} sent again");
     // Segments are judged one by one, although they arrived as a few large packets.
     assert!(matched >= BULK as u64 / MSS, "{ending}");
     assert!(within(matched, 0.01, lost), "{lost} of {matched}\n{ending}");
     assert_eq!(ending.link("n1", "n2", "dropped"), lost, "{ending}");
-    // Each lost segment had to be retransmitted. A segment that was retransmitted without being
-    // lost arrived twice, and the receiver reports each of those in a DSACK.
     assert!(again >= lost, "{again} were sent again, {lost} lost\n{ending}");
-    assert!(again - lost <= twice, "{again} again, {lost} lost, {twice} arrived twice\n{ending}");
-}
-
-/// The number of segments that the receiver reported as duplicates to its peer.
-fn dsacks_sent(net: &Net, node: usize) -> u64 {
-    count(net, node, "TcpExtTCPDSACKOldSent") + count(net, node, "TcpExtTCPDSACKOfoSent")
+    assert_eq!(await_segments(&net, (0, 1), lost), Ok(()), "{ending}");
 }
 
 /// Whether a number of hits fits a random share: only one of 16,000 seeds is off by more than four
