@@ -1,4 +1,4 @@
-# Copy this to .github/workflows/raftq.yml. docs/ci.md explains it.
+# Copy this to .github/workflows/raftq.yml. docs/results.md explains it.
 name: raftq
 on: [push, pull_request]
 

@@ -1,4 +1,4 @@
-# Copy this into .gitlab-ci.yml, or include it. docs/ci.md explains it.
+# Copy this into .gitlab-ci.yml, or include it. docs/results.md explains it.
 raftq:
   image: rust:1
   # A runner with `privileged = true`: raftq needs NFQUEUE.

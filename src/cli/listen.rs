@@ -16,7 +16,7 @@ const TOKEN_MIN: usize = 16;
 /// Where the API is served beside the control socket.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(super) struct ListenArgs {
-    /// Also serve the HTTP API (docs/api.md) at this loopback address
+    /// Also serve the HTTP API (docs/control.md) at this loopback address
     #[arg(long, value_name = "127.0.0.1:PORT")]
     listen: Option<SocketAddr>,
     /// Require the token in this file for requests to --listen: `Authorization: Bearer TOKEN`.

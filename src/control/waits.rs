@@ -135,7 +135,7 @@ impl Control<'_> {
         let is_done = |call: &mut FaultCall| call.response.is_some() && self.disturb.is_idle();
         let done: Vec<_> = self.waits.faults.extract_if(.., is_done).collect();
         for FaultCall { id, failure, response, .. } in done {
-            let hint = "the result is undecided; see docs/topologies.md for process faults";
+            let hint = "the result is undecided; see docs/attach.md for process faults";
             let failure = failure.map(|why| Response::error(409, &why, hint));
             failure.or(response).into_iter().for_each(|response| self.answer(id, response));
         }
