@@ -15,6 +15,10 @@ scripts sh | xargs -r shellcheck --external-sources
 scripts py | xargs -r .tools/linters/bin/ruff check --quiet --no-cache --line-length 100 --extend-select E,B
 scripts py | grep -vE '^(clients|examples|tests)/' |
     xargs -r python3 -m mypy --strict --cache-dir /dev/null
+tools/keys.py | diff docs/keys.md - || {
+    echo 'docs/keys.md is outdated: tools/keys.py > docs/keys.md' >&2
+    exit 1
+}
 
 tools/clients.sh
 more=tests/systems/test_code
