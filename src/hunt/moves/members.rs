@@ -19,6 +19,8 @@ pub(super) fn remove_during_cut(script: &mut Script<'_>) {
     let nodes = script.name(Nodes::Random(2));
     let cut = script.isolate(Nodes::from_iter(side));
     script.step(Step::on(nodes, Action::Remove).via(leader));
+    // A leader that wrongly commits by itself must not end the cut before it has a rival.
+    script.wait_for(Event::LeaderElected);
     script.wait_for(Event::Commit);
     script.linger();
     script.end([cut]);
