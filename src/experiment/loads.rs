@@ -145,13 +145,15 @@ impl Loads {
         Some(Error::new(format!("{failed}; nothing was judged: {help}")))
     }
 
-    /// Stops the clients, reads all their keys a last time, and closes the histories.
+    /// Stops the clients, reads all their keys a last time, and closes the histories. A run that
+    /// `is_violated` already does not wait until stale reads are current.
     pub(crate) fn end(
         self,
         cluster: &Cluster,
         sessions: &Sessions,
         epoch: Duration,
         limit: Duration,
+        is_violated: bool,
     ) -> Result<Vec<LoadResults>, Error> {
         let names: Vec<String> = cluster.places().iter().map(|p| p.name.clone()).collect();
         let netns = cluster.clients().path();
@@ -177,8 +179,8 @@ impl Loads {
             drop(recorder);
             writer.finish()?;
             let is_marked = matches!(read, Ok(true));
-            if limit > MUTE && read.is_ok() && needs_barrier(cluster.adapter(), workload, is_marked)
-            {
+            let has_time = limit > MUTE && !is_violated;
+            if has_time && read.is_ok() && needs_barrier(cluster.adapter(), workload, is_marked) {
                 let (calls, lasting) = (workload.final_calls(keys), self.lasting);
                 Barrier { workload, calls, sessions, from, process, limit, lasting }
                     .read_into(&path)?;

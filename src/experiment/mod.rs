@@ -345,7 +345,7 @@ impl RunState<'_> {
             findings.recovery = Some(self.settle(&cluster, &probe, healed, &loads)?);
         }
         findings.is_dead = recovery::is_dead(&cluster) && lost().is_none();
-        let ended = self.read_back(&cluster, &sessions, loads, marker, &mut findings)?;
+        let ended = self.read_back(&cluster, &sessions, loads, marker, &known, &mut findings)?;
         let undisturbed = cluster.host().course().counted_from(epoch);
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| undisturbed.within(from, to).starved_ns;
@@ -423,6 +423,7 @@ impl RunState<'_> {
         sessions: &Sessions,
         loads: Loads,
         marker: Option<data_loss::Marker>,
+        known: &StepFindings,
         findings: &mut Findings,
     ) -> Result<Vec<LoadResults>, Error> {
         self.enter("reading everything back");
@@ -437,7 +438,7 @@ impl RunState<'_> {
             data_loss::prepare_again(cluster)?;
         }
         let from = since(self.epoch);
-        let ended = loads.end(cluster, sessions, self.epoch, limit)?;
+        let ended = loads.end(cluster, sessions, self.epoch, limit, known.is_violated)?;
         findings.final_reads_ns = (from, since(self.epoch));
         if let Some(marker) = marker {
             findings.is_gone = marker.is_gone(cluster, sessions)?;
