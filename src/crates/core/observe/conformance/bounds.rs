@@ -268,6 +268,13 @@ impl Cluster {
         }
     }
 
+    /// The deposed leader of a term has sent a node entries of its successors.
+    pub(super) fn pass_on_later_entries(&mut self, term: u64, to: NodeId) {
+        for later in self.terms.range_mut(term..).skip(1).filter_map(|(_, it)| it.leader.as_mut()) {
+            later.followers.entry(to).or_default().has_unlisted = true;
+        }
+    }
+
     /// Lets a message have its effect on its receiver.
     pub(super) fn deliver(&mut self, sent: &Sent, credit: Credit) {
         let seen = || Arc::clone(&sent.seen);

@@ -32,8 +32,8 @@ pub(super) fn request(
         return Credit::None;
     };
     check_reaction(leader.followers.entry(sent.to).or_default(), sent, term, judge);
+    let mut shown = message.previous.into_iter().chain(entries.iter().map(|entry| entry.at));
     if is_latest {
-        let shown = message.previous.into_iter().chain(entries.iter().map(|entry| entry.at));
         let own = shown.filter(|at| at.term == term).map(|at| at.index);
         leader.own_from = own.chain(leader.own_from).min();
         if let Some(index) = end.filter(|end| *end > leader.end) {
@@ -48,6 +48,8 @@ pub(super) fn request(
         if let Some(commit) = message.commit {
             check_commit(cluster, sent, term, commit, judge);
         }
+    } else if shown.any(|at| at.term > term) {
+        cluster.pass_on_later_entries(term, sent.to);
     }
     let is_unknown = end.is_none() && message.entries > 0;
     Credit::Request { term, end: if is_unknown { Some(u64::MAX) } else { end } }

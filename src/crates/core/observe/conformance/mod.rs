@@ -22,7 +22,7 @@ mod voters;
 
 use super::alarm::Context;
 use super::model::{OpenRequests, Request, end_of};
-use super::{Alarm, Event, Invariant, Seen, adopted_term};
+use super::{Alarm, Event, Invariant, Seen, WATCHED_MAX, adopted_term};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Quirks, Way};
@@ -34,9 +34,6 @@ use std::sync::Arc;
 
 /// Limit of the messages that wait for their delivery. The oldest then counts as delivered.
 const WITHHELD_MAX: usize = 4_096;
-
-/// Limit of the groups that are judged.
-const GROUPS_MAX: usize = 64;
 
 /// How long after a gap the terms that are seen may have begun before its end.
 const SETTLING: Nanos = Nanos::from_secs(1);
@@ -165,7 +162,8 @@ impl Conformance {
         let Some((from, to)) = ends.filter(|_| message.group != Group::UNKNOWN) else {
             return self.begin_again(seen.at);
         };
-        if self.clusters.len() == GROUPS_MAX && !self.clusters.contains_key(&message.group) {
+        // The observer counts the messages of further groups as a gap.
+        if self.clusters.len() == WATCHED_MAX && !self.clusters.contains_key(&message.group) {
             return;
         }
         let first = *self.first.get_or_insert(seen.at);

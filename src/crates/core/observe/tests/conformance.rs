@@ -33,6 +33,16 @@ fn a_leader_needs_votes_of_its_term_that_were_delivered() {
 }
 
 #[test]
+fn each_of_many_groups_is_checked() {
+    let others: Vec<_> = (0..100).map(|group| format!("n1>n2 beat 1 in g{group}")).collect();
+    let unelected = "n2>n1 vote 4 last 3/2 in last; n2>n3 vote 4 last 3/2 in last; \
+                     n3>n2 refused 4 in last; n2>n3 beat 4 in last";
+    let observer = watch(&after(&format!("{}; {unelected}", others.join("; "))));
+    let violated: Vec<_> = observer.alarms().iter().map(|alarm| alarm.invariant).collect();
+    assert_eq!(violated, [Invariant::MajorityElects]);
+}
+
+#[test]
 fn a_commit_needs_acknowledgements_that_were_delivered() {
     let said = "n1, leader of term 2, declared index 3 committed at 9.000 s, although no majority \
                 had acknowledged it in that term; of those that were asked for votes, n2 up to 2, \
@@ -77,6 +87,21 @@ fn a_follower_accepts_nothing_behind_an_entry_that_it_never_got() {
     violates(&script(format!("{append} !")), Invariant::AcceptsMatch, &[11, 12], said);
     healthy(&script(append.into()));
     healthy(&script("n1>n3 snap 2 at 3/2".into()));
+}
+
+#[test]
+fn a_deposed_leader_may_have_sent_the_entries_of_its_successor() {
+    let violated = |entries: &str| -> Vec<_> {
+        let observer = watch(&after(&format!(
+            "n2>n1 vote 3 last 3/2; n1>n2 granted 3; n2>n1 append 3 at 3/2 + 4/3c commit 2; \
+             n1>n3 append 2 at 1/1 + {entries} commit 2; n3>n1 took 2 3; \
+             n2>n1 vote 4 last 4/3; n1>n2 granted 4; \
+             n2>n3 append 4 at 4/3 + 5/4d commit 2; n3>n2 took 4 5"
+        )));
+        observer.alarms().iter().map(|alarm| alarm.invariant).collect()
+    };
+    assert_eq!(violated("2/2a 3/2b"), [Invariant::AcceptsMatch]);
+    assert!(!violated("2/2a 3/2b 4/3c").contains(&Invariant::AcceptsMatch));
 }
 
 #[test]
