@@ -9,8 +9,8 @@
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
 //! wire_gaps                    what was not read on the wire
 //! hosts                        the hosts of a fleet
-//! summary words timeline       the same as text; words for verdicts; clocks and phases
-//! recorder facts happened      events.jsonl
+//! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
+//! recorder facts event         events.jsonl
 //! sampler                      logs.jsonl, and the roles of nodes
 //! recipe                       run.json: what is needed to repeat the run
 //! repeat_stored statistics     repeat.json: several runs

@@ -105,10 +105,11 @@ pub(in crate::rules) struct Where {
     /// Whether a response grants the vote, or accepts the entries.
     #[schemars(with = "Option<bool>")]
     pub(in crate::rules) granted: Option<At<bool>>,
-    /// etcd and the embedded node: whether the message is sent for a linearizable read.
+    /// Whether the message is sent for a linearizable read: in etcd, the embedded node, and
+    /// descriptions with a `read` field.
     #[schemars(with = "Option<bool>")]
     pub(in crate::rules) for_read: Option<At<bool>>,
-    /// NATS: the Raft group of the message, such as `_meta_`. `S-R3F-*` means all groups whose
+    /// The Raft group of the message, such as `_meta_` in NATS. `S-R3F-*` means all groups whose
     /// names start with `S-R3F-`.
     #[schemars(with = "Option<String>")]
     pub(in crate::rules) group: Option<At<String>>,
