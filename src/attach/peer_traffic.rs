@@ -52,7 +52,7 @@ impl<'a> PeerTraffic<'a> {
         all.filter(|node| self.table.optional_nodes & 1 << node == 0).map(NodeId::at)
     }
 
-    /// Their ports that no packet has used, or only those of a kernel without the node.
+    /// Their ports that no packet has used, and all ports of a node that may be down.
     pub(crate) fn unused_ports(&self) -> Vec<(NodeId, u16)> {
         let all = self.required().flat_map(|node| self.ports(node).map(move |port| (node, port)));
         all.filter(|(node, port)| !self.is_used(*node, *port) || !self.has_run(*node)).collect()

@@ -178,8 +178,8 @@ impl Engine {
         let &Facts { link, proto, src_port, dst_port, segments, .. } = facts;
         let ports = &self.plan.counters.link(link).ports;
         ports.note(&self.plan.table.nodes, link, proto, [src_port, dst_port], segments.into());
-        ports
-            .note_process(proto == Proto::Udp || facts.payload_len() > 0 || facts.flags & SYN != 0);
+        let is_syn = facts.flags & SYN != 0;
+        ports.note_process(proto == Proto::Udp || is_syn || facts.payload_len() > 0);
     }
 
     fn drop_silenced(&self, facts: Facts) -> Decision {

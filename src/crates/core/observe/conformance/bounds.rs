@@ -268,7 +268,8 @@ impl Cluster {
         }
     }
 
-    /// The deposed leader of a term has sent a node entries of its successors.
+    /// The deposed leader of a term has sent a node entries of its successors. The node may then
+    /// have any entry of a later leader.
     pub(super) fn pass_on_later_entries(&mut self, term: u64, to: NodeId) {
         for later in self.terms.range_mut(term..).skip(1).filter_map(|(_, it)| it.leader.as_mut()) {
             later.followers.entry(to).or_default().has_unlisted = true;
