@@ -4,6 +4,7 @@
 //! Each kind of death is tested a few times; `make test-deaths` does it twenty times each and
 //! prints the measured gaps.
 
+use crate::stall::watched;
 use nix::sys::signal::Signal;
 use raftq_harness::clock::{now, wait_for};
 use raftq_testkit::shutdown;
@@ -63,13 +64,16 @@ impl<'p> Scene<'p> {
     /// Kills or stops raftq, and checks that the cluster continues in time.
     fn survive(&mut self, death: impl FnOnce()) {
         self.load.take();
-        let since = now();
-        death();
-        let gap = self.load.await_write(since, SOON);
-        assert!(gap <= GAP_MAX, "the first write succeeded after {gap:?}");
+        let ((gap, silence), stall) = watched(|| {
+            let since = now();
+            death();
+            let gap = self.load.await_write(since, SOON);
+            (gap, self.load.longest_silence(since, WATCHED))
+        });
+        let most = GAP_MAX + stall;
+        assert!(gap <= most, "the first write succeeded after {gap:?}, not within {most:?}");
         self.gaps.push(gap);
-        let silence = self.load.longest_silence(since, WATCHED);
-        assert!(silence <= GAP_MAX, "no write succeeded for {silence:?}");
+        assert!(silence <= most, "no write succeeded for {silence:?}, more than {most:?}");
         self.silences.push(silence);
     }
 

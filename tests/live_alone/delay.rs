@@ -4,7 +4,7 @@
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{
-    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, median_after, now_us,
+    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, median_after, now_us,
 };
 use raftq_testkit::probe::{Probe, What, numbers};
 
@@ -170,11 +170,9 @@ fn the_end_of_a_delay_leaves_what_is_held_to_its_time() {
     let rules = "rules: [{ name: late, from: n1, to: n2, do: { delay: 2s }, for: 1s }]\n";
     let mut raftq = Raftq::attach(&net, rules, &["--json"]);
     let args = "--count 100 --every 20ms";
-    let mut sender = net.talk("send", ("udp", Family::V4), (0, 1), args);
+    let due_us = now_us() + 2_000_000;
+    let _sender = net.talk("send", ("udp", Family::V4), (0, 1), args);
     raftq.await_ended("late");
-    let end_us = now_us();
-    await_more(&mut sender, What::Sent, 1, end_us);
-    assert_eq!(numbers(&sink.events(), What::Got), Vec::<u32>::new(), "nothing is due yet");
     let ending = raftq.end();
     assert!(
         wait_for("the sink", LIMIT, STEP, || {
@@ -183,7 +181,8 @@ fn the_end_of_a_delay_leaves_what_is_held_to_its_time() {
         })
         .is_ok_and(|got| got == (0..100).collect::<Vec<_>>())
     );
-    drop(await_more(&mut sink, What::Got, 100, 0));
+    let got = await_more(&mut sink, What::Got, 100, 0);
+    assert_eq!(between(&got, What::Got, 0, due_us), Vec::<u32>::new(), "nothing was due yet");
     ending.must_be_clean(0);
     assert!(ending.of_rule("late", "acted") > 10, "{ending}");
     assert!(ending.link("n1", "n2", "delayed") > ending.of_rule("late", "acted"), "{ending}");

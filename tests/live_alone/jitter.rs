@@ -65,7 +65,7 @@ fn free_jitter_reorders_bulk() {
     }
 }
 
-/// The delays of many datagrams in ms, by number; and the order of their arrival.
+/// The delays in ms of many datagrams that were sent on time; and the order of arrival of all.
 fn measured(delay: &str, shape: Shape, family: Family, n: u32) -> (Vec<f64>, Vec<u32>) {
     let net = Net::new(shape, 2);
     let rules = format!(
@@ -83,7 +83,11 @@ fn measured(delay: &str, shape: Shape, family: Family, n: u32) -> (Vec<f64>, Vec
     assert_eq!(ending.of_rule("shaky", "acted"), u64::from(n), "{ending}");
     assert_eq!(ending.link("n1", "n2", "delayed"), u64::from(n), "{ending}");
     let took = |got: &Got| got.at.saturating_sub(sent[got.number as usize]).as_secs_f64() * 1e3;
-    (got.iter().map(took).collect(), numbers(&got))
+    // After a stall of the machine the sender catches up in one burst, which queues before raftq.
+    let on_time = |got: &&Got| {
+        sent[got.number as usize] < sent[0] + Duration::from_millis(u64::from(got.number) + 50)
+    };
+    (got.iter().filter(on_time).map(took).collect(), numbers(&got))
 }
 
 /// Compares delays with a distribution: none may be earlier, by the Kolmogorov-Smirnov distance,

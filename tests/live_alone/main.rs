@@ -10,6 +10,7 @@ mod jitter;
 mod loss;
 mod rate;
 mod replay;
+mod stall;
 mod starved;
 mod switch_bulk;
 mod trigger;

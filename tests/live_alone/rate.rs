@@ -1,6 +1,7 @@
 //! Bottlenecks and slots: the rate that passes, the packets that wait or are dropped, and how
 //! packets that are delivered in bunches arrive.
 
+use crate::stall::watched;
 use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, await_nothing_held, be_patient, count, numbers, send, transfer,
     transfers,
@@ -15,18 +16,24 @@ fn one_rule(name: &str, of: &str, what: &str) -> String {
     format!("rules:\n  - {{ name: {name}, from: n1, to: n2, {of}do: {what} }}\n")
 }
 
+/// The share of `took` in which the machine ran. A link does not make up for the rest.
+fn running(took: Duration, stall: Duration) -> f64 {
+    took.saturating_sub(stall).as_secs_f64() / took.as_secs_f64()
+}
+
 /// Bulk data in the direction of the rule uses the full rate of the link.
 fn fills(shape: Shape, family: Family) {
     let net = Net::new(shape, 2);
     let raftq = Raftq::attach(&net, &one_rule("narrow", "", "{ rate: 100mbit }"), &["--json"]);
-    let moved = transfer(&net, (0, 1), family, BULK);
+    let (moved, stall) = watched(|| transfer(&net, (0, 1), family, BULK));
     let ending = raftq.interrupt();
     moved.must_be_intact(BULK);
     ending.must_be_clean(0);
     let filled = moved.rate() / 100e6;
     let lost = ending.link("n1", "n2", "dropped");
     println!("{shape:?} {family:?}: {:.1} % are payload; {lost} dropped", filled * 100.0);
-    assert!((0.9..=1.0).contains(&filled), "{filled} of it\n{ending}");
+    let least = 0.9 * running(moved.took, stall);
+    assert!((least..=1.0).contains(&filled), "{filled} of it, stall {stall:?}\n{ending}");
     assert!(ending.of_rule("narrow", "acted") >= (BULK / 1_460) as u64, "{ending}");
     assert!(ending.of_rule("narrow", "matched") >= ending.of_rule("narrow", "acted"), "{ending}");
 }
@@ -47,7 +54,7 @@ fn bulk_fills_a_bottleneck_with_little_room_too() {
         let what = "{ rate: { bits: 4mbit, limit: 30ms } }";
         let raftq = Raftq::attach(&net, &one_rule("narrow", "", what), &["--json"]);
         let len = 1 << 20;
-        let moved = transfer(&net, (0, 1), Family::V4, len);
+        let (moved, stall) = watched(|| transfer(&net, (0, 1), Family::V4, len));
         let ending = raftq.interrupt();
         moved.must_be_intact(len);
         ending.must_be_clean(0);
@@ -59,38 +66,44 @@ fn bulk_fills_a_bottleneck_with_little_room_too() {
         );
         assert!(again >= lost && lost > 0, "{again} sent again, {lost} dropped\n{ending}");
         // A retransmission timeout costs TCP 0.2 s of about 2 s, and there may be two of them.
-        assert!((0.75..=1.0).contains(&filled), "{filled} of it\n{ending}");
+        let least = 0.75 * running(moved.took, stall);
+        assert!((least..=1.0).contains(&filled), "{filled} of it, stall {stall:?}\n{ending}");
     }
 }
 
-/// Transfers data on two connections at the same time, from n1 to n2.
-fn two(per: &str) -> Vec<Moved> {
+/// Transfers data on two connections at the same time, from n1 to n2. Also returns the longest
+/// stall of the machine.
+fn two(per: &str) -> (Vec<Moved>, Duration) {
     let net = Net::new(Shape::Namespaces, 2);
     let what = format!("{{ rate: {{ bits: 40mbit, per: {per} }} }}");
     let raftq = Raftq::attach(&net, &one_rule("narrow", "", &what), &["--json"]);
     let len = BULK / 4;
-    let both = transfers(&net, (0, 1), Family::V4, len, 2);
+    let (both, stall) = watched(|| transfers(&net, (0, 1), Family::V4, len, 2));
     let ending = raftq.interrupt();
     for moved in &both {
         moved.must_be_intact(len);
     }
     ending.must_be_clean(0);
     assert!(ending.of_rule("narrow", "acted") >= (2 * len / 1_460) as u64, "{ending}");
-    both
+    (both, stall)
 }
 
 #[test]
 fn each_flow_has_a_bottleneck_of_its_own_or_all_share_one() {
-    let own: Vec<f64> = two("flow").iter().map(|moved| moved.rate() / 40e6).collect();
-    println!("per flow: {own:.3?} of 40 Mbit/s");
-    assert!(own.iter().all(|share| (0.9..=1.0).contains(share)), "{own:?}");
-    let shared = two("link");
+    let (own, stall) = two("flow");
+    for moved in &own {
+        let (share, least) = (moved.rate() / 40e6, 0.9 * running(moved.took, stall));
+        println!("per flow: {share:.3} of 40 Mbit/s");
+        assert!((least..=1.0).contains(&share), "{share}, stall {stall:?}");
+    }
+    let (shared, stall) = two("link");
     // Both start together, and until the slower one has ended all data passes the same bottleneck.
     let longest = shared.iter().map(|moved| moved.took).max().expect("two");
     let all: usize = shared.iter().map(|moved| moved.bytes.len()).sum();
     let share = all as f64 * 8.0 / longest.as_secs_f64() / 40e6;
     println!("per link: {share:.3} of 40 Mbit/s in all");
-    assert!((0.9..=1.05).contains(&share), "{share}");
+    let least = 0.9 * running(longest, stall);
+    assert!((least..=1.05).contains(&share), "{share}, stall {stall:?}");
 }
 
 /// Sends datagrams of 1,000 bytes, including headers, at once through 1 Mbit/s: 8 ms each.
@@ -202,8 +215,9 @@ fn a_slot_delivers_in_bunches() {
             all.iter().map(|b| b.1).collect::<Vec<_>>()
         );
         // A slot begins 60 ms after the first datagram that waits for it, which arrives about a
-        // millisecond after the slot before.
-        let span = sent[899].saturating_sub(sent[0]).as_secs_f64() / 0.061;
+        // millisecond after the slot before. There are no slots while the sender stands still.
+        let gaps = sent.windows(2).map(|pair| pair[1].saturating_sub(pair[0]).as_secs_f64());
+        let span: f64 = gaps.map(|gap| (gap / 0.061).min(1.0)).sum();
         assert!((all.len() as f64 - span).abs() <= 3.0, "{} bunches in {span} slots", all.len());
         let first = &got[0];
         assert!(first.at.saturating_sub(sent[0]) >= Duration::from_millis(60));
@@ -218,7 +232,7 @@ fn a_slot_delivers_in_bunches() {
 
 #[test]
 fn a_slot_takes_no_more_packets_than_it_has_room_for() {
-    let (got, _) = slotted("{ slot: { every: 40ms, packets: 5 } }", Shape::Namespaces, 50);
+    let (got, sent) = slotted("{ slot: { every: 40ms, packets: 5 } }", Shape::Namespaces, 50);
     let all = bunches(&got, Duration::from_millis(15));
     println!("{:?}", all.iter().map(|b| b.1).collect::<Vec<_>>());
     for five in got.chunks(5) {
@@ -227,12 +241,11 @@ fn a_slot_takes_no_more_packets_than_it_has_room_for() {
         assert!(spread < Duration::from_millis(35), "one bunch over {spread:?}");
     }
     // Slot n is due n times 40 ms after the first datagram, and no datagram is early.
-    for (i, two) in got.chunks(5).collect::<Vec<_>>().windows(2).enumerate() {
-        let apart = two[1][4].at.saturating_sub(two[0][0].at);
-        assert!(apart >= Duration::from_millis(25), "slots {i} and the next are {apart:?} apart");
+    for one in &got {
+        let due = Duration::from_millis(40) * (one.number / 5 + 1);
+        let after = one.at.saturating_sub(sent[0]);
+        assert!(after >= due, "number {} came after {after:?}, before {due:?}", one.number);
     }
-    let whole = got[49].at.saturating_sub(got[0].at);
-    assert!(whole >= Duration::from_millis(9 * 40 - 15), "ten slots within {whole:?}");
 }
 
 /// Twenty segments of a GSO packet count as twenty packets in a slot.
@@ -244,14 +257,15 @@ fn bulk_in_slots_keeps_its_order_and_its_rate() {
         let rules = one_rule("slots", "", "{ slot: { every: 10ms, packets: 20 } }");
         let raftq = Raftq::attach(&net, &rules, &["--json"]);
         let len = BULK / 8;
-        let moved = transfer(&net, (0, 1), Family::V4, len);
+        let (moved, stall) = watched(|| transfer(&net, (0, 1), Family::V4, len));
         let ending = raftq.interrupt();
         moved.must_be_intact(len);
         ending.must_be_clean(0);
         // Segments of 1,448 bytes each.
         let filled = moved.rate() / (20.0 * 1_448.0 * 8.0 / 0.010);
         println!("{shape:?}: {:.1} % of what slots take", filled * 100.0);
-        assert!((0.8..=1.02).contains(&filled), "{filled}\n{ending}");
+        let least = 0.8 * running(moved.took, stall);
+        assert!((least..=1.02).contains(&filled), "{filled}, stall {stall:?}\n{ending}");
         assert_eq!(count(&net, 0, "TcpRetransSegs"), 0, "{ending}");
         assert_eq!(count(&net, 1, "TcpExtTCPOFOQueue"), 0, "{ending}");
         assert!(ending.of_rule("slots", "acted") >= (len / 1_460) as u64, "{ending}");
