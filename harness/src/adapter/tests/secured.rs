@@ -62,18 +62,17 @@ fn serve(directory: &Path, asks: bool, answers: Vec<String>) -> (u16, JoinHandle
         let (stream, _) = listener.accept().expect("a call");
         let connection = ServerConnection::new(Arc::clone(&config)).expect("a connection");
         let mut stream = StreamOwned::new(connection, stream);
-        let (mut request, mut block) = (Vec::new(), [0; 4096]);
-        while !request.windows(4).any(|end| end == b"\r\n\r\n") {
-            match stream.read(&mut block) {
-                Ok(n) if n > 0 => request.extend_from_slice(&block[..n]),
-                // A client that refuses the certificate sends no request.
-                _ => return String::new(),
-            }
+        let mut first = [0_u8; 1];
+        // A client that refuses the certificate sends no request.
+        if stream.read_exact(&mut first).is_err() {
+            return String::new();
         }
+        // Closing with an unread body would reset the connection, and could lose the response.
+        let request = asked(&mut first.as_slice().chain(&mut stream));
         let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", answer.len());
         stream.write_all((head + &answer).as_bytes()).expect("an answer");
         stream.flush().expect("an answer");
-        String::from_utf8_lossy(&request).into_owned()
+        request
     };
     (port, std::thread::spawn(move || answers.into_iter().map(one).collect()))
 }
