@@ -48,6 +48,9 @@ fn a_restarted_node_is_still_that_node() {
             (dials(&etcd, leader) && dials(&etcd, other)).then_some(())
         })
         .expect("it connects, and gets no answer");
+        // Its first restart may have made it the leader, and a write that is sent to it is lost.
+        let agreed = || etcd.cluster.roles().agreed(&[leader, other]);
+        wait_for("a leader of the majority", LIMIT, STEP, agreed).expect("there is one");
         for n in 0..10 {
             let lost = etcd.start_write(victim, "lost", &n.to_string(), CALL_MAX / 4);
             etcd.write(other, "k", &n.to_string(), LIMIT).expect("the majority goes on");

@@ -186,7 +186,12 @@ fn a_run_is_scraped_and_a_violation_is_seen() {
     assert!(term >= 1.0);
     let prometheus = Prometheus::start(&at);
     run.await_word("violated on the wire: ");
-    let all = look();
+    // Between two leaders, the metrics of the leader and its term are left out.
+    let all = wait_for("a leader", LIMIT, STEP, || {
+        let all = look();
+        all.get("raftq_term", &[]).is_some().then_some(all)
+    });
+    let all = all.expect("there is a leader");
     let violations = all.samples.iter().filter(|one| one.name == "raftq_violations_total");
     let violations: f64 = violations.map(|one| one.value).sum();
     assert!(violations >= 1.0, "{}", all.text);

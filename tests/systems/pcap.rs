@@ -3,11 +3,12 @@
 //! limits.
 
 use raftq_testkit::experiment;
-use raftq_testkit::measure::await_nothing_held;
+use raftq_testkit::measure::{await_matched, await_nothing_held};
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape, await_more, now_us};
 use raftq_testkit::probe::{Probe, What};
 use raftq_testkit::sockets::{Pair, RESET, pair, read_all};
-use serde_json::Value;
+use raftq_testkit::switching::{must_switch, socket};
+use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -267,21 +268,26 @@ fn what_was_dropped_is_seen_to_come_again() {
     }
 }
 
-/// Only the packets of a moment are queued, but all are captured, in order and once.
+/// Packets are queued only once a rule is switched on, but all are captured, in order and once.
 #[test]
 fn packets_that_are_not_queued_are_captured_as_well() {
-    let rules = "rules:\n  \
-        - { name: slow, at: 2s, for: 300ms, from: n1, to: n2, do: { delay: 5ms } }\n";
+    let rules = "rules: [{ name: slow, at: switch, from: n1, to: n2, do: { delay: 5ms } }]\n";
     everywhere(|net, family| {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("wire.pcapng");
         let file = path.to_str().expect("UTF-8");
-        let mut raftq = Raftq::attach(net, rules, &["--json", "--pcap", file, "--capture", "all"]);
+        let raftq = Raftq::attach(net, rules, &["--json", "--pcap", file, "--capture", "all"]);
         let mut pair = pair(net, (0, 1), family);
-        datagrams(net, family, 1_100);
         say(&mut pair, 20);
-        raftq.await_ended("slow");
-        drop(pair);
+        // Datagrams flow while their link begins to be queued.
+        let at = net.peer(1, family);
+        let mut sink = Probe::listen(net.node(1), "sink", "udp", at).expect("it listens");
+        let send = net.talk("send", ("udp", family), (0, 1), "--count 60000 --every 2ms");
+        await_more(&mut sink, What::Got, 200, 0);
+        must_switch(&socket(&raftq), "slow", &json!({ "switch": "on" }));
+        await_matched(&raftq, "slow", 150);
+        drop(send);
+        await_nothing_held(&raftq);
         let ending = raftq.interrupt();
         ending.must_be_clean(0);
         let frames = frames(&path);

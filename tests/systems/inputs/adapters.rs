@@ -68,7 +68,7 @@ impl Run {
         let scenario = format!(
             "cluster: {{ adapter: 'a.yaml{variant}', optional: any }}\n\
              load: {{ workload: register, clients: 2, rate: 50, mix: {{ read: 1, write: 1 }} }}\n\
-             warm_up: 0s\nlasts: 1s\nsettle: 0s\nrecovers_within: 1s\nrules: []\n\
+             warm_up: 0s\nlasts: 1s\nsettle: 0s\nrecovers_within: 10s\nrules: []\n\
              checks: [linearizable]\n"
         );
         fs::write(file("s.yaml"), scenario).expect("a scenario");

@@ -143,7 +143,14 @@ fn a_slow_system_that_stops_is_not_available() {
     let ran = slow("rules: [{ name: still, node: n1, do: pause, at: 500ms, for: 12s }]\n");
     is_not_available(&ran, "nothing");
     let shown = detail(&ran, "available");
-    assert!(shown.contains("since the undisturbed system took up to"), "{shown}");
+    // The limit leaves out starved time. If little else remains, it is the shortest possible one.
+    let summary = ran.summary();
+    let limit = &summary["availability_limit"];
+    let with_starved = limit["undisturbed"]["starved_p90_ns"].as_u64();
+    let was_starved = limit["from"] == "floor" && with_starved >= Some(90_000_000);
+    let words =
+        if was_starved { "0.25 s are allowed" } else { "since the undisturbed system took up to" };
+    assert!(shown.contains(words), "{shown}\n{limit}");
 }
 
 #[test]
