@@ -61,6 +61,11 @@ struct Etcd {
 
 impl Etcd {
     fn start(fleet: &Fleet) -> Self {
+        Self::start_with(fleet, &[])
+    }
+
+    /// The same with more arguments for each node.
+    fn start_with(fleet: &Fleet, more: &[&str]) -> Self {
         let url = |i: usize, port: u16| format!("http://{}:{port}", Bridged::v4(i));
         let all = (0..fleet.hosts.len()).map(|i| format!("n{}={}", i + 1, url(i, 2380)));
         let all = all.collect::<Vec<_>>().join(",");
@@ -78,7 +83,9 @@ impl Etcd {
                 ("--initial-cluster", &all),
             ];
             let args = args.iter().flat_map(|(option, value)| [*option, value.as_str()]);
-            host.start("etcd", &[program].into_iter().chain(args).collect::<Vec<_>>())
+            let mut command: Vec<&str> = [program].into_iter().chain(args).collect();
+            command.extend_from_slice(more);
+            host.start("etcd", &command)
         };
         let nodes: Vec<Process> = fleet.hosts.iter().enumerate().map(start).collect();
         let serve =
@@ -102,7 +109,8 @@ fn named(line: &str, before: &str) -> String {
 #[test]
 fn the_leader_is_cut_off_paused_and_killed_on_whatever_host_it_is() {
     let fleet = Fleet::new(3);
-    let _etcd = Etcd::start(&fleet);
+    // An election has to fit into each fault, also after a split vote or a stall of the host.
+    let _etcd = Etcd::start_with(&fleet, &raftq_testkit::etcd::QUICK);
     let rules = "rules:
   - { name: cut, between: [leader, rest], do: drop, at: 1s, for: 3s }
   - { name: pause, node: leader, do: pause, at: 5s, for: 3s }
