@@ -107,11 +107,15 @@ fn bands_agree_with_events(story: &Value, events: &[Value]) {
 /// Each node reported as elected is shown as leader from then on, in that term, and no other node
 /// is.
 fn roles_agree_with_elections(story: &Value, events: &[Value]) {
-    let mut elected = 0;
-    for event in events.iter().filter(|event| event["rule"] == "wire") {
+    let (mut elected, mut later) = (0, None);
+    for event in events.iter().rev().filter(|event| event["rule"] == "wire") {
         let what = event["what"].as_str().expect("words");
         let Some((name, term)) = what.split_once(" leads in term ") else { continue };
         let moment = number(&event["run_ns"]) / 1_000;
+        // All elections before the rules have the time of their start, when the last one counts.
+        if later.replace(moment) == Some(moment) {
+            continue;
+        }
         let term: i64 = term.parse().expect("a term");
         for node in list(&story["nodes"]) {
             let role = at(&node["roles"], moment);

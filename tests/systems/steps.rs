@@ -1,6 +1,6 @@
 //! Steps in experiments, on the example server.
 
-use crate::verdict::exceeds_limit;
+use crate::verdict::{detail, exceeds_limit};
 use raftq_testkit::experiment::{Ran, root, run_text};
 use serde_json::Value;
 use std::fs;
@@ -77,7 +77,11 @@ fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
     for fault in ["pause", "stop"] {
         let step = format!("{{ node: followers, do: {fault}, expect: commit, within: 2s }}");
         let ran = run(&with_steps(&format!("  - {step}\n  - {{ for: 1h }}\n")), &[]);
-        exceeds_limit(&ran, "progress", "no write succeeded for 2.");
+        exceeds_limit(&ran, "progress", "no write succeeded for ");
+        // The time is measured, so a stall of the host adds to it.
+        let said = detail(&ran, "progress");
+        let waited = said.split(' ').find_map(|word| word.parse::<f64>().ok());
+        assert!(waited.is_some_and(|seconds| (2.0..6.0).contains(&seconds)), "{said}");
     }
 }
 

@@ -116,6 +116,10 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
         let term = election["term"].as_u64().expect("a term");
         assert!(term > before, "{wire}");
         before = term;
+        // Events end with the rules, at 2.8 s, but the wire is read until the run ends.
+        if election["at_s"].as_f64() > Some(2.5) {
+            continue;
+        }
         // The leader and the first candidate, as reported by the loop and by the watcher.
         let said = |who: &Value, what: &str| {
             let words = format!("{} {what} term {term}", who.as_str().unwrap_or_default());

@@ -40,10 +40,10 @@ def until(condition: Callable[[], object]) -> None:
         time.sleep(0.02)
 
 
-def get(url: str, body: object = None) -> Any:
+def get(url: str, body: object = None, timeout: float = 30) -> Any:
     """Returns the response, or an empty one after an error."""
     try:
-        with urlopen(url, json.dumps(body).encode() if body else None, timeout=1) as response:
+        with urlopen(url, json.dumps(body).encode() if body else None, timeout) as response:
             return json.load(response)
     except OSError:
         return {}
@@ -75,7 +75,8 @@ class Nodes:
 
     def write(self) -> None:
         call = {"do": "write", "key": "k", "value": "v"}
-        until(lambda: any(get(f"{url}/call", call) for url in self.urls.values()))
+        # A node that is cut off may never respond.
+        until(lambda: any(get(f"{url}/call", call, timeout=1) for url in self.urls.values()))
 
     def stop(self) -> None:
         for process in self.processes.values():

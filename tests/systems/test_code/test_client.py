@@ -59,7 +59,7 @@ print(client.url)"""
             until(lambda: is_paused(nodes, "n2"))
         finally:
             test.kill()
-    until(lambda: not get(f"{url}/v1/status") and not is_paused(nodes, "n2"))
+    until(lambda: not get(f"{url}/v1/status", timeout=1) and not is_paused(nodes, "n2"))
     nodes.write()
     commit = max(nodes.status(name).get("commit", 0) for name in nodes.urls)
     until(lambda: all(nodes.status(name).get("commit", 0) >= commit for name in nodes.urls))

@@ -49,9 +49,10 @@ progress: { within: 1s }
 
 #[test]
 fn leases_under_a_fast_clock_are_undecided() {
+    // No lock is released, so that the jump meets a lease and a renewal notices its end.
     let scenario = "
 cluster: { adapter: etcd }
-load: { workload: lock, clients: 2, keys: 2, rate: 20, timeout: 2s, mix: { renew: 20, release: 1 } }
+load: { workload: lock, clients: 2, keys: 2, rate: 20, timeout: 2s, mix: { renew: 1 } }
 rules:
   - { name: ahead, node: leader, do: { clock: { jump: +10s, which: both } }, at: 1s, for: 2s }
 settle: 1s
