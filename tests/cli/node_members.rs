@@ -33,7 +33,8 @@ fn address(node: usize, port: u16) -> SocketAddr {
 /// Sends one request. Returns status and JSON, or `None` without a response.
 fn call(node: usize, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
     let mut stream = TcpStream::connect_timeout(&client(node), Duration::from_secs(1)).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(6))).ok()?;
+    // A node that cannot decide responds only after 5 s.
+    stream.set_read_timeout(Some(LIMIT)).ok()?;
     let body = body.to_string();
     let head = format!("{method} {path} HTTP/1.1\r\nHost: n\r\nConnection: close\r\n");
     write!(stream, "{head}Content-Length: {}\r\n\r\n{body}", body.len()).ok()?;
@@ -198,13 +199,14 @@ fn members_change_while_a_client_writes() {
     assert_eq!(leader(&[1, 2, 3, 4]), to);
     let moved = admin(&[1, 2, 3, 4], "transfer", &json!({}));
     assert_ne!(moved["leader"], format!("n{to}"));
-    writer.goes_on();
 
     // n2 is removed. If it leads, it first transfers leadership, so that a later request goes to
     // another leader.
     if leader(&[1, 2, 3, 4]) == 2 {
         admin(&[1, 2, 3, 4], "transfer", &json!({ "to": "n1" }));
     }
+    // A new leader can tell n2 of its removal only once n2 has responded to it.
+    writer.goes_on();
     admin(&[1, 3, 4], "remove", &json!({ "name": "n2" }));
     admin(&[1, 3, 4], "remove", &json!({ "name": "n2" }));
     wait_for("n2", LIMIT, STEP, || (status(2)["role"] == "removed").then_some(()))

@@ -2,6 +2,7 @@
 //! namespaces: matching packets are affected, and others are not.
 
 use nix::sys::socket::{setsockopt, sockopt};
+use raftq_testkit::bulk;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, Shape, await_more};
 use raftq_testkit::probe::{Probe, What, numbers};
 use raftq_testkit::sockets;
@@ -161,6 +162,8 @@ fn offset_cuts_a_stream_after_so_many_bytes() {
     const LIMIT_DATA: usize = 1_000_000;
     for (family, mss) in [(V4, 1_448), (Family::V6, 1_428)] {
         let net = two();
+        // A segment beyond the limit must not overtake those before it.
+        bulk::one_cpu(&net, 2);
         let raftq = attach(&net, "offset: \">=1000000\"", "reset");
         let mut pair = pair(&net, (0, 1), family);
         let writer = std::thread::spawn(move || {

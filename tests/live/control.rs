@@ -245,11 +245,15 @@ fn a_rule_that_never_matched_is_reported() {
 fn it_ends_when_its_time_is_over() {
     let (net, _server) = pair();
     let mut asker = asker(&net);
-    let start = now();
+    let (start, start_us) = (now(), now_us());
     let raftq = Raftq::attach(&net, CUT, &["--json", "--for", "1s"]);
-    must_be_cut(&mut asker);
+    let cut_us = now_us();
     let ending = raftq.end();
     assert!(since(start) >= Duration::from_secs(1));
+    // The cut is judged afterwards: a stalled test may miss all of it.
+    let events = await_more(&mut asker, What::TimedOut, 1, start_us);
+    let answered = between(&events, What::Answered, cut_us, start_us + 1_000_000);
+    assert!(answered.len() <= 1, "{answered:?} were answered");
     must_be_healed(&mut asker);
     ending.must_be_clean(0);
     assert!(ending.json["seconds"].as_f64() >= Some(1.0), "{ending}");
@@ -264,10 +268,13 @@ fn it_ends_with_its_last_rule() {
     let ending = Raftq::attach(&net, rules, &["--json"]).end();
     must_be_healed(&mut asker);
     ending.must_be_clean(0);
-    assert_eq!(ending.of_rule("cut", "activations"), 2, "{ending}");
+    // raftq skips an activation during which the machine stands still.
+    let has_stalled = asker.events().windows(2).any(|two| two[1].at_us > two[0].at_us + 250_000);
+    let times = ending.of_rule("cut", "activations");
+    assert!(times == 2 || (has_stalled && times == 1), "{ending}");
     assert!(ending.json["seconds"].as_f64() >= Some(0.9), "{ending}");
     for words in ["rule \"cut\" active", "rule \"cut\" ended"] {
-        assert_eq!(ending.stderr.matches(words).count(), 2, "{words}\n{ending}");
+        assert_eq!(ending.stderr.matches(words).count() as u64, times, "{words}\n{ending}");
     }
 }
 

@@ -2,10 +2,13 @@
 //! that were held or that waited for their sender. Bits outside the mask are kept.
 
 use raftq_harness::netns::Namespace;
+use raftq_testkit::measure::await_matched;
 use raftq_testkit::network;
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, Shape};
 use raftq_testkit::probe::{Event, Probe, What, numbers};
 use raftq_testkit::sockets::{REFUSED, await_errno};
+use raftq_testkit::switching::{must_switch, socket};
+use serde_json::json;
 
 const MANY: u64 = 20;
 
@@ -60,6 +63,10 @@ fn marked(net: &Net, family: Family, rule: &str) -> Ending {
     raftq.await_active("mark");
     let args = format!("--count {MANY} --every 1ms");
     let _sender = net.send(family, (0, 1), &args);
+    if rule.contains("hold") {
+        await_matched(&raftq, "mark", MANY as u32);
+        must_switch(&socket(&raftq), "mark", &json!({ "switch": "off" }));
+    }
     let mut sink = sink;
     let got = network::await_more(&mut sink, What::Got, MANY as usize, 0);
     assert_eq!(numbers(&got, What::Got), (0..MANY as u32).collect::<Vec<_>>());
@@ -90,7 +97,7 @@ fn a_mark_is_seen_behind_and_its_mask_keeps_the_other_bits() {
             ] {
                 let mut rule = rule(do_);
                 if do_.contains("hold") {
-                    rule = rule.replace("hold]", "{ hold: { until: 1s } }]");
+                    rule = rule.replace("hold]", "{ hold: { release: in_order } }], for: 1h");
                 }
                 let ending = marked(&net, family, &rule);
                 wanted[has] += MANY;

@@ -6,21 +6,9 @@ use raftq_testkit::network::{Family, Net, Raftq, Shape, await_more, now_us};
 use raftq_testkit::probe::{Probe, What};
 
 /// A node of the shared stack that sends requests to the third node.
-fn ask(net: &Net, listens: &str, to: &str) -> Probe {
-    let args = [
-        "ask",
-        "tcp",
-        to,
-        "--as",
-        listens,
-        "--count",
-        "100000",
-        "--every",
-        "10ms",
-        "--timeout",
-        "100ms",
-    ];
-    Probe::start(net.node(0), &[&args[..], &["--redial"]].concat()).expect("it starts")
+fn ask(net: &Net, listens: &str, to: &str, options: &str) -> Probe {
+    let args = format!("ask tcp {to} --as {listens} --count 100000 --every 10ms {options}");
+    Probe::start(net.node(0), &args.split(' ').collect::<Vec<_>>()).expect("it starts")
 }
 
 #[test]
@@ -37,8 +25,9 @@ fn a_sender_on_a_shared_stack_is_found_by_the_queue_of_another() {
         own = net.node(1).name(),
     );
     let _third = net.serve(1, "tcp", Family::V4);
-    let mut cut = ask(&net, &n1, &n3);
-    let mut spared = ask(&net, &n2, &n3);
+    // Both keep their sockets. Packets wait while raftq attaches, and a closed socket has no owner.
+    let mut cut = ask(&net, &n1, &n3, "--timeout 100ms");
+    let mut spared = ask(&net, &n2, &n3, "--timeout 20s");
     for probe in [&mut cut, &mut spared] {
         await_more(probe, What::Answered, 5, 0);
     }
@@ -48,9 +37,11 @@ fn a_sender_on_a_shared_stack_is_found_by_the_queue_of_another() {
     raftq.await_line("attached to ");
     raftq.await_active("cut");
     let from = now_us();
+    let mut dialler = ask(&net, &n1, &n3, "--redial");
     await_more(&mut spared, What::Answered, 50, from);
+    await_more(&mut cut, What::TimedOut, 3, from);
     // Connecting during the cut is the harder case: the third node's queue receives the SYNs.
-    await_more(&mut cut, What::Failed, 2, from);
+    await_more(&mut dialler, What::Failed, 2, from);
     let ending = raftq.interrupt();
     assert_eq!(ending.code, 0, "{ending}");
     assert_eq!(ending.of_rule("cut", "leaked"), 0, "{ending}");
@@ -58,5 +49,5 @@ fn a_sender_on_a_shared_stack_is_found_by_the_queue_of_another() {
     assert!(ending.link("n1", "n3", "dropped") > 0, "{ending}");
     assert_eq!(ending.link("n2", "n3", "dropped"), 0, "{ending}");
     assert!(ending.link("n2", "n3", "packets") > 50, "{ending}");
-    await_more(&mut cut, What::Answered, 1, now_us());
+    await_more(&mut dialler, What::Answered, 1, now_us());
 }

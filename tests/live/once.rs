@@ -12,6 +12,8 @@ fn datagrams(shape: Shape, args: &[&str]) {
     let net = Net::new(shape, 3);
     let raftq = Raftq::attach(&net, NOTHING, &[args, &["--json"]].concat());
     let families = net.families();
+    // On a shared stack raftq finds a sender by its socket, some time after its first packet.
+    let mut senders = Vec::new();
     for family in families {
         let sink = |i: usize| {
             let at = net.peer(i, *family);
@@ -22,14 +24,16 @@ fn datagrams(shape: Shape, args: &[&str]) {
         let mut other = Probe::listen(net.node(1), "sink", "udp", away).expect("it listens");
         // On a loopback a sender without a peer port is not a node, and is counted as unattributed.
         let no_peer = ["send", "udp", &away.to_string(), "--every", "1ms", "--count", "50"];
-        let _senders = [(1, 200), (2, 70)]
-            .map(|(to, count)| net.send(*family, (0, to), &format!("--every 1ms --count {count}")));
+        for (to, count) in [(1, 200), (2, 70)] {
+            senders.push(net.send(*family, (0, to), &format!("--every 1ms --count {count}")));
+        }
         Probe::start(net.node(0), &no_peer).expect("it starts").finish(LIMIT).expect("it sends");
         await_more(&mut sinks[0], What::Got, 200, 0);
         await_more(&mut sinks[1], What::Got, 70, 0);
         await_more(&mut other, What::Got, 50, 0);
     }
     let ending = raftq.interrupt();
+    drop(senders);
     ending.must_be_clean(0);
     let times = families.len() as u64;
     assert_eq!(ending.total("packets"), 270 * times, "{shape:?}\n{ending}");

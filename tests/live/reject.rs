@@ -112,13 +112,14 @@ fn an_open_connection_is_ended_only_by_a_rst() {
             let _server = net.serve(1, "tcp", family);
             let rules = |word: &str| {
                 format!(
-                    "rules: [{{ name: no, from: n1, to: n2, where: {{ payload: \">0\" }}, at: 1s, \
+                    "rules: [{{ name: no, from: n1, to: n2, where: {{ payload: \">0\" }}, \
                      do: {{ reject: {word} }} }}]\n"
                 )
             };
-            let mut raftq = Raftq::attach(&net, &rules("host_unreachable"), &["--json"]);
             let args = "--count 1000 --every 20ms --timeout 100ms";
             let mut asker = net.talk("ask", ("tcp", family), (0, 1), args);
+            network::await_more(&mut asker, What::Answered, 1, 0);
+            let mut raftq = Raftq::attach(&net, &rules("host_unreachable"), &["--json"]);
             raftq.await_active("no");
             network::await_more(&mut asker, What::TimedOut, 2, network::now_us());
             assert!(numbers(&asker.events(), What::Failed).is_empty());

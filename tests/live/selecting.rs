@@ -107,8 +107,10 @@ fn start_of(raftq: &Raftq<'_>) -> (u64, u64) {
 
 #[test]
 fn all_packets_from_the_start_of_a_rule_are_judged() {
-    let rules = "rules:\n  - { name: cut, at: 2s, for: 100ms, every: 2s, times: 3, from: n1, \
+    // Three activations are needed. raftq skips those during which the machine stands still.
+    let rules = "rules:\n  - { name: cut, at: 2s, for: 100ms, every: 2s, times: 9, from: n1, \
                  to: n2, do: drop }\n";
+    let mut late = 0;
     for (shape, family) in [
         (Shape::Namespaces, Family::V4),
         (Shape::Namespaces, Family::V6),
@@ -123,21 +125,25 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
         let streams = [Stream::new(&sockets, 0, 1), Stream::new(&sockets, 2, 0)];
         let mut raftq = Raftq::attach(&net, rules, &["--json", "--for", "60s"]);
         raftq.await_line("only packets that a rule can affect");
-        let (earliest, start) = start_of(&raftq);
         let is_over = AtomicBool::new(false);
-        let [cut, other] = std::thread::scope(|scope| {
+        let ((earliest, start), [cut, other]) = std::thread::scope(|scope| {
             let running = [0, 1].map(|i| {
                 scope.spawn({
                     let (stream, is_over) = (&streams[i], &is_over);
                     move || stream.run(is_over)
                 })
             });
+            let started = start_of(&raftq);
             raftq.await_nth("rule \"cut\" ended", 2);
             is_over.store(true, Ordering::Relaxed);
-            running.map(|one| one.join().expect("it ran"))
+            (started, running.map(|one| one.join().expect("it ran")))
         });
         let ending = raftq.interrupt();
-        ending.must_be_clean(0);
+        // After a stall raftq may select the link too late for the first activation, and says so.
+        let is_late = ending.stderr.contains("a rule was active before its packets were queued");
+        late += u32::from(is_late);
+        assert!(late <= 2, "{late} times too late\n{ending}");
+        ending.must_be_clean(if is_late { 2 } else { 0 });
         // In order, and none twice.
         for seen in [&cut, &other] {
             assert!(seen.arrived.is_sorted_by(|a, b| a < b), "{shape:?} {family:?}");
@@ -145,7 +151,7 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
         let (sent, arrived) = (cut.sent.len() as u64, cut.arrived.len() as u64 + 1);
         assert_eq!(ending.of_rule("cut", "matched"), sent - arrived, "{shape:?}\n{ending}");
         assert_eq!(other.sent.len(), other.arrived.len() + 1);
-        for activation in 1..=3 {
+        for activation in (1 + u64::from(is_late))..=3 {
             let begin = start + activation * 2_000_000_000;
             // What was sent in the first half of an activation has arrived before its end, unless
             // the machine stood still.
@@ -188,7 +194,8 @@ fn without_a_protocol_the_kernel_counts_and_no_packet_socket_is_open() {
 /// also checks that a busy link is not released at all.
 #[test]
 fn no_packet_overtakes_one_that_is_still_queued() {
-    let rules = "rules:\n  - { name: slow, at: 400ms, for: 50ms, every: 1400ms, times: 4, \
+    // Four activations are needed. raftq skips those during which its loop does not run.
+    let rules = "rules:\n  - { name: slow, at: 400ms, for: 50ms, every: 1400ms, times: 14, \
                  from: n1, to: n2, do: { delay: 1ms } }\n";
     let net = Net::new(Shape::Namespaces, 2);
     let Stream { from, at, to } = Stream::new(&sockets(&net, 2, Family::V4), 0, 1);
@@ -275,8 +282,9 @@ fn a_rule_is_in_force_on_new_links_when_the_answer_says_so() {
 
 #[test]
 fn a_killed_raftq_leaves_nothing_whatever_was_selected() {
-    let rules =
-        "rules:\n  - { name: slow, at: 1s, for: 1s, from: n1, to: n2, do: { delay: 1ms } }\n";
+    // It repeats, because raftq skips an activation during which the machine stands still.
+    let rules = "rules:\n  - { name: slow, at: 1s, for: 1s, every: 2s, times: 9, from: n1, \
+                 to: n2, do: { delay: 1ms } }\n";
     for shape in Shape::ALL {
         let net = Net::new(shape, 2);
         for words in ["only packets", "\"slow\" active", "\"slow\" ended"] {

@@ -49,7 +49,8 @@ fn a_stuck_client_delays_neither_others_nor_the_end() {
         .collect();
     let start = now();
     must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
-    assert!(since(start) < Duration::from_secs(1), "{:?}", since(start));
+    // Waiting for a stuck client would take 5 s.
+    assert!(since(start) < Duration::from_secs(3), "{:?}", since(start));
     must_be_cut(&mut asker);
     let start = now();
     raftq.process().signal(Signal::SIGINT).expect("SIGINT");

@@ -54,8 +54,10 @@ def spin(seconds):
     """Works for some time. Returns its share of a processor, and the pauses above 30 ms."""
     used, pauses = time.process_time(), 0
     began = last = right()
-    while last < began + seconds:
+    while seconds > 0:
         before, last = last, right()
+        # A stall of the machine uses up only a part of the time.
+        seconds -= min(last - before, 0.3)
         pauses += last - before > 0.03
     return (time.process_time() - used) / (last - began), pauses
 

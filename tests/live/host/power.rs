@@ -245,15 +245,17 @@ fn a_torn_write_does_not_copy_the_disk_into_memory() {
 
 #[test]
 fn a_power_failure_loses_names_without_any_other_disk_fault() {
+    // `expect` waits until the command is done.
     let scenario = "cluster: { adapter: embedded, nodes: 1 }
 load: { workload: set, clients: 2, keys: 1, rate: 50 }
 warm_up: 300ms
 settle: 300ms
-lasts: 1s
 checks: [durable]
-rules:
+steps:
   - { node: n1, do: { command: 'cd $NODE_DATA && mkdir d && sync . && touch d/f && sync d/f' } }
-  - { node: n1, do: power_failure, at: 500ms, for: 100ms }
+  - { expect: commit, within: 20s }
+  - { node: n1, do: power_failure, for: 100ms }
+  - { until: commit }
 ";
     let ran = run_text(scenario, &[]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
