@@ -268,13 +268,10 @@ fn it_ends_with_its_last_rule() {
     let ending = Raftq::attach(&net, rules, &["--json"]).end();
     must_be_healed(&mut asker);
     ending.must_be_clean(0);
-    // raftq skips an activation during which the machine stands still.
-    let has_stalled = asker.events().windows(2).any(|two| two[1].at_us > two[0].at_us + 250_000);
-    let times = ending.of_rule("cut", "activations");
-    assert!(times == 2 || (has_stalled && times == 1), "{ending}");
+    assert_eq!(ending.of_rule("cut", "activations"), 2, "{ending}");
     assert!(ending.json["seconds"].as_f64() >= Some(0.9), "{ending}");
     for words in ["rule \"cut\" active", "rule \"cut\" ended"] {
-        assert_eq!(ending.stderr.matches(words).count() as u64, times, "{words}\n{ending}");
+        assert_eq!(ending.stderr.matches(words).count(), 2, "{words}\n{ending}");
     }
 }
 

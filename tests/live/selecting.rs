@@ -110,7 +110,6 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
     // Three activations are needed. raftq skips those during which the machine stands still.
     let rules = "rules:\n  - { name: cut, at: 2s, for: 100ms, every: 2s, times: 9, from: n1, \
                  to: n2, do: drop }\n";
-    let mut late = 0;
     for (shape, family) in [
         (Shape::Namespaces, Family::V4),
         (Shape::Namespaces, Family::V6),
@@ -139,11 +138,7 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
             (started, running.map(|one| one.join().expect("it ran")))
         });
         let ending = raftq.interrupt();
-        // After a stall raftq may select the link too late for the first activation, and says so.
-        let is_late = ending.stderr.contains("a rule was active before its packets were queued");
-        late += u32::from(is_late);
-        assert!(late <= 2, "{late} times too late\n{ending}");
-        ending.must_be_clean(if is_late { 2 } else { 0 });
+        ending.must_be_clean(0);
         // In order, and none twice.
         for seen in [&cut, &other] {
             assert!(seen.arrived.is_sorted_by(|a, b| a < b), "{shape:?} {family:?}");
@@ -151,7 +146,7 @@ fn all_packets_from_the_start_of_a_rule_are_judged() {
         let (sent, arrived) = (cut.sent.len() as u64, cut.arrived.len() as u64 + 1);
         assert_eq!(ending.of_rule("cut", "matched"), sent - arrived, "{shape:?}\n{ending}");
         assert_eq!(other.sent.len(), other.arrived.len() + 1);
-        for activation in (1 + u64::from(is_late))..=3 {
+        for activation in 1..=3 {
             let begin = start + activation * 2_000_000_000;
             // What was sent in the first half of an activation has arrived before its end, unless
             // the machine stood still.

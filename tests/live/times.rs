@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use std::fs;
 use std::process::Command;
 
-/// `late` has both links queued from the start, so a stall cannot delay their selection.
 const RULES: &str = "seed: 11\n\
     phases:\n  \
     - { name: calm, for: 300ms..600ms }\n  \
@@ -16,7 +15,7 @@ const RULES: &str = "seed: 11\n\
     rules:\n  \
     - { name: gusts, in: storm, at: 50ms..200ms, for: 100ms..250ms, every: 300ms..500ms, \
         from: n1, to: n2, do: drop }\n  \
-    - { name: late, in: calm, between: [n1, n2], do: { delay: 1ms } }\n  \
+    - { name: late, in: calm, from: n1, to: n2, do: { delay: 1ms } }\n  \
     - { name: once, at: 1s..2s, for: 300ms..900ms, from: n2, to: n1, do: drop, \
         optional: true }\n";
 
@@ -67,13 +66,12 @@ fn times(stderr: &str, words: &str) -> Vec<f64> {
 }
 
 /// Checks that each was reported at its time or shortly after: a busy machine is late, but never
-/// early. It may be later only if it stood still, so that no packet was `judged` meanwhile.
-fn must_match(what: &str, times: &[f64], planned: &[f64], judged: &[f64]) {
+/// early.
+fn must_match(what: &str, times: &[f64], planned: &[f64]) {
     assert_eq!(times.len(), planned.len(), "{what}: {times:?}, planned {planned:?}");
     for (times, planned) in times.iter().zip(planned) {
         let late = times - planned;
-        let has_run = judged.iter().any(|t| (planned + 0.001..times - 0.001).contains(t));
-        assert!(late >= -0.001 && (late < 0.5 || !has_run), "{what}: {times} for {planned}");
+        assert!((-0.001..0.5).contains(&late), "{what}: {times} for {planned}");
     }
 }
 
@@ -94,7 +92,7 @@ fn packets_are_hit_when_lint_says() {
     command.arg("lint").arg(raftq.rules()).arg("--cluster").arg(raftq.cluster());
     let output = command.output().expect("it runs");
     let text = String::from_utf8(output.stdout).expect("text");
-    let mut spans = said(&text);
+    let spans = said(&text);
     assert!(spans.len() >= 4, "{spans:?}\n{text}");
     let ending = raftq.end();
     ending.must_be_clean(0);
@@ -105,25 +103,14 @@ fn packets_are_hit_when_lint_says() {
     let lines = fs::read_to_string(&trace).expect("a trace");
     let lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let (mut dropped, mut passed) = (0, 0);
-    let mut judged = Vec::new();
     for line in lines.filter(|line| line["from"] == "n1" && line.get("len").is_some()) {
         let t = line["t"].as_f64().expect("a time");
-        judged.push(t);
         let inside = spans.iter().any(|(from, to)| t >= *from && t < *to);
         assert_eq!(line["verdict"] == "drop", inside, "{line}, and {spans:?}");
         *(if inside { &mut dropped } else { &mut passed }) += 1;
     }
     eprintln!("{dropped} dropped in {spans:?}, {passed} passed");
-    let has_stalled = judged.windows(2).any(|two| two[1] - two[0] > 0.1);
-    let enough = if has_stalled { 1 } else { 100 };
-    assert!(dropped >= enough && passed >= enough, "{dropped} dropped, {passed} passed");
-    let printed = |words: &str| times(&ending.stderr, words);
-    let began = printed("rule \"gusts\" active");
-    // raftq may have stood still for all of a gust in which it judged no packet, and skipped it.
-    spans.retain(|&(from, to)| {
-        began.iter().any(|t| (from - 0.001..to + 0.001).contains(t))
-            || judged.iter().any(|t| (from..to).contains(t))
-    });
+    assert!(dropped >= 100 && passed >= 100, "{dropped} dropped, {passed} passed");
     assert_eq!(ending.of_rule("gusts", "acted"), dropped, "{ending}");
     assert_eq!(ending.of_rule("gusts", "activations"), spans.len() as u64, "{ending}");
     let all = u64::from(last) + 1 - dropped;
@@ -133,16 +120,16 @@ fn packets_are_hit_when_lint_says() {
     assert_eq!(came(&got.expect("they come")), all);
     let starts: Vec<f64> = spans.iter().map(|span| span.0).collect();
     let ends: Vec<f64> = spans.iter().map(|span| span.1).collect();
-    must_match("a gust begins", &began, &starts, &judged);
-    must_match("a gust ends", &printed("rule \"gusts\" ended"), &ends, &judged);
+    let printed = |words: &str| times(&ending.stderr, words);
+    must_match("a gust begins", &printed("rule \"gusts\" active"), &starts);
+    must_match("a gust ends", &printed("rule \"gusts\" ended"), &ends);
     for phase in ["calm", "storm"] {
         let line = text.lines().find_map(|line| line.strip_prefix(&format!("phase {phase}: ")));
         let (from, to) = line.and_then(|line| line.split_once(" to ")).expect("a phase");
         let words = |what: &str| printed(&format!("\"{phase}\" phase {what}"));
-        must_match("a phase begins", &words("begins"), &[seconds(from)], &judged);
+        must_match("a phase begins", &words("begins"), &[seconds(from)]);
         // Nothing happens in the rest of the last phase, so raftq ends before it is over.
-        let is_over = phase == "calm" || (has_stalled && !words("ends").is_empty());
-        let ends = if is_over { &[seconds(to)][..] } else { &[] };
-        must_match("a phase ends", &words("ends"), ends, &judged);
+        let ends = if phase == "calm" { &[seconds(to)][..] } else { &[] };
+        must_match("a phase ends", &words("ends"), ends);
     }
 }
