@@ -250,6 +250,10 @@ impl Reader {
             let now = clock::now_ns();
             let until = if over { now } else { now.saturating_sub(LATEST) };
             self.wall.update(now, since_1970());
+            // One tap may have lost the causes of what the others still have.
+            if self.missed() > self.arrived.missed.get() {
+                self.decoding.iter_mut().for_each(|it| it.doubt_until(now));
+            }
             self.read(until, (!over).then_some(now));
             self.read_counters(now);
             // First, because after a loss nothing is known of the connections.
@@ -424,9 +428,13 @@ impl Reader {
         }
     }
 
-    fn count_missed(&mut self, now: Nanos) {
+    fn missed(&mut self) -> u64 {
         let lost = self.sources.iter_mut().map(|source| source.tap.lost().unwrap_or_default());
-        let missed = self.missed_before + lost.sum::<u64>();
+        self.missed_before + lost.sum::<u64>()
+    }
+
+    fn count_missed(&mut self, now: Nanos) {
+        let missed = self.missed();
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
             if let Some(decoding) = &mut self.decoding {

@@ -97,6 +97,11 @@ impl MessageReader {
         self.listener.reader().mark_gap(now);
     }
 
+    /// Records that messages may be missing before those of the packets up to this time.
+    pub fn doubt_until(&mut self, until: Nanos) {
+        self.uncertain.0 = self.uncertain.0.max(until);
+    }
+
     /// Reads a packet. Returns the messages that it completes, and their entries.
     #[inline]
     pub fn listen(
@@ -127,7 +132,7 @@ impl MessageReader {
             self.deliver(now, |direction, _| Some(direction) == last);
         }
         if passage == Passage::Changed {
-            self.uncertain.0 = now;
+            self.doubt_until(now);
         }
         let link = link.map(|link| <[NodeId; 2]>::from(link.ends(self.nodes)));
         if let Some([from, to]) = link {
@@ -175,7 +180,7 @@ impl MessageReader {
         self.confirmed = at;
         let (unread, misread) = self.listener.reader().last_gap();
         if misread > self.uncertain.1 {
-            self.uncertain = (at, misread);
+            self.uncertain = (self.uncertain.0.max(at), misread);
         }
         self.ring.send_note(at, &Note::ReadAll { since: unread.max(self.uncertain.0), at });
     }
@@ -186,7 +191,7 @@ impl MessageReader {
         let reader = self.listener.reader();
         reader.set_start(self.origin.zero().unwrap_or_default(), self.origin.reset());
         reader.catch_up(since, now, &mut |link, origin, message, entries| {
-            self.uncertain.0 = now;
+            self.uncertain.0 = self.uncertain.0.max(now);
             self.ring.send(now, link, (*origin, *message, entries), false);
         });
         self.ring.send_fit(reader.fit(), true);

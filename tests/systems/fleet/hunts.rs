@@ -1,7 +1,8 @@
 //! A hunt whose runs are made by the agents of a fleet.
 
-use raftq_testkit::experiment::RAFTQ;
+use raftq_testkit::experiment::{RAFTQ, wire_lines};
 use raftq_testkit::fleet::Fleet;
+use serde_json::Value;
 use std::process::{Child, Command, Output, Stdio};
 
 /// The first run is the scenario as it is.
@@ -53,6 +54,12 @@ fn a_violation_on_another_host_is_kept_here() {
     for file in ["report.html", "wire.jsonl.gz", "history.jsonl", "nodes/n1.log"] {
         assert!(std::path::Path::new(run).join(file).is_file(), "{file}: {found}");
     }
+    // The host has a time namespace, whose offset the kernel's stamps do not have.
+    let lines = wire_lines(run.as_ref());
+    let events = lines.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let times: Vec<_> =
+        events.filter(|it| it["event"] == "seen").filter_map(|it| it["at"].as_i64()).collect();
+    assert!(times.first() < times.last(), "from {:?} to {:?}", times.first(), times.last());
     assert!(!fleet.hosts[0].list("/dev/shm").iter().any(|name| name.starts_with("rq")));
 }
 

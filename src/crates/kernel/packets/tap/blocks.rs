@@ -43,8 +43,9 @@ pub(super) struct BlockRing {
     block: usize,
     /// Offset of the next packet in it, and how many are left. `None` before it was handed over.
     next: Option<(usize, u32)>,
-    /// The times of its packets, the last one first.
-    stamps: Vec<u64>,
+    /// The times of its packets, the last one first, each with whether the packet had it before it
+    /// got its place.
+    stamps: Vec<(u64, bool)>,
     lost: u64,
 }
 
@@ -114,7 +115,7 @@ impl BlockRing {
         // SAFETY: the kernel wrote the sender behind the header, in the same block.
         let sender = unsafe { &*self.block().byte_add(offset + SENDER).cast::<sockaddr_ll>() };
         let leaves = sender.sll_pkttype == libc::PACKET_OUTGOING;
-        let wall = Nanos(self.stamps[left as usize - 1]);
+        let wall = Nanos(self.stamps[left as usize - 1].0);
         Some(Copied { at: arrival(wall), bytes, len: header.tp_len, leaves })
     }
 
@@ -126,7 +127,8 @@ impl BlockRing {
         for _ in 0..count {
             // SAFETY: as in `peek`.
             let header = unsafe { &*self.block().byte_add(offset).cast::<tpacket3_hdr>() };
-            self.stamps.push(u64::from(header.tp_sec) * 1_000_000_000 + u64::from(header.tp_nsec));
+            let stamp = u64::from(header.tp_sec) * 1_000_000_000 + u64::from(header.tp_nsec);
+            self.stamps.push((stamp, header.tp_status & libc::TP_STATUS_TS_SOFTWARE != 0));
             offset += header.tp_next_offset as usize;
         }
         last_first(&mut self.stamps);
@@ -199,13 +201,16 @@ impl Drop for BlockRing {
 }
 
 /// Reverses the stamps of a block, and makes none later than that of a packet behind it. The kernel
-/// reads its clock after it has given a packet its place, and may be interrupted in between.
-fn last_first(stamps: &mut [u64]) {
+/// reads its clock after it has given a packet its place, and may be interrupted in between. A
+/// stamp that a packet has brought along may be older than the causes of those before it.
+fn last_first(stamps: &mut [(u64, bool)]) {
     stamps.reverse();
     let mut earliest = u64::MAX;
-    for stamp in stamps {
-        earliest = earliest.min(*stamp);
-        *stamp = earliest;
+    for (stamp, is_brought) in stamps {
+        *stamp = earliest.min(*stamp);
+        if !*is_brought {
+            earliest = *stamp;
+        }
     }
 }
 
@@ -222,8 +227,15 @@ mod tests {
 
     #[test]
     fn a_late_stamp_holds_up_no_packet_behind_it() {
-        let mut stamps = [1, 9, 3, 4, 12, 10];
+        let mut stamps = [1, 9, 3, 4, 12, 10].map(|stamp| (stamp, false));
         last_first(&mut stamps);
-        assert_eq!(stamps, [10, 10, 4, 3, 3, 1]);
+        assert_eq!(stamps.map(|it| it.0), [10, 10, 4, 3, 3, 1]);
+    }
+
+    #[test]
+    fn a_packet_that_has_waited_with_its_stamp_makes_no_other_one_earlier() {
+        let mut stamps = [(50, false), (1, true), (60, false)];
+        last_first(&mut stamps);
+        assert_eq!(stamps.map(|it| it.0), [60, 1, 50]);
     }
 }

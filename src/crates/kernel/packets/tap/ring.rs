@@ -48,6 +48,8 @@ pub(super) struct Ring {
     producer: Shared,
     page: usize,
     size: u64,
+    /// How far this process's monotonic clock is ahead of the one with which the program stamps.
+    clock_ahead: i64,
     /// Both positions, as last seen.
     read: u64,
     written: u64,
@@ -96,6 +98,7 @@ impl Ring {
             producer: Shared::map(&ring, page, page + 2 * size, false)?,
             page,
             size: size as u64,
+            clock_ahead: clock_ahead()?,
             read: 0,
             written: 0,
         })
@@ -117,7 +120,7 @@ impl Ring {
         if self.read == self.written || word(0) & BUSY != 0 {
             return None;
         }
-        let (at, lengths) = (Nanos(word(1)), word(2));
+        let (at, lengths) = (Nanos(word(1).saturating_add_signed(self.clock_ahead)), word(2));
         // SAFETY: the record is complete, and its room is not given back while it is borrowed.
         let bytes = unsafe { self.producer.bytes(offset + 8 + RECORD, (lengths >> 40) as usize) };
         Some(Copied { at, bytes, len: lengths as u32, leaves: lengths >> 32 & 0xff != 0 })
@@ -138,5 +141,35 @@ impl Ring {
 
     pub(super) fn lost(&self) -> u64 {
         self.lost.words()[0].load(Relaxed)
+    }
+}
+
+/// The offset of this process's time namespace in nanoseconds, which BPF programs do not have.
+fn clock_ahead() -> io::Result<i64> {
+    match std::fs::read_to_string("/proc/self/timens_offsets") {
+        Ok(offsets) => monotonic_offset(&offsets)
+            .ok_or_else(|| io::Error::other("the offset of the time namespace cannot be read")),
+        // The kernel has no time namespaces.
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(0),
+        Err(e) => Err(e),
+    }
+}
+
+fn monotonic_offset(offsets: &str) -> Option<i64> {
+    let line = offsets.lines().find_map(|line| line.strip_prefix("monotonic"))?;
+    let mut numbers = line.split_whitespace().map(|word| word.parse::<i64>().ok());
+    numbers.next()??.checked_mul(1_000_000_000)?.checked_add(numbers.next()??)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_offset_of_a_time_namespace_has_a_sign() {
+        let ahead = "monotonic        1000         0\nboottime            7         0\n";
+        assert_eq!(monotonic_offset(ahead), Some(1_000_000_000_000));
+        assert_eq!(monotonic_offset("monotonic -2 500000000\n"), Some(-1_500_000_000));
+        assert_eq!(monotonic_offset("boottime 7 0\n"), None);
     }
 }
