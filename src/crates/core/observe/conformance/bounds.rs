@@ -63,7 +63,7 @@ pub(super) struct Term {
 
 #[derive(Debug)]
 pub(super) struct Candidate {
-    /// Its first request, which has the end of its log.
+    /// Its first request with the newest log, which has the end of that log.
     pub(super) request: Arc<Seen>,
     /// Itself and those that it has asked. `None` while the members change.
     pub(super) asked: Option<Nodes>,

@@ -25,6 +25,10 @@ pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, 
         votes: own,
         refusals: Nodes::default(),
     });
+    // A node that has lost its data may stand in a term again. A vote may answer either request.
+    if last.map(rank) > candidate.request.message.previous.map(rank) {
+        candidate.request = Arc::clone(&sent.seen);
+    }
     candidate.asked.iter_mut().for_each(|asked| asked.add(sent.to));
     // It may have won before its last request is seen.
     let leader = state.leader.as_mut().filter(|leader| leader.node == sent.from);

@@ -1,5 +1,5 @@
-//! The state of the nodes, as their messages and their own reports have shown it. The checks, the
-//! live view, the report, `cause.txt` and the hunt all read it from here.
+//! The state of the nodes, as their messages and their own reports have shown it. The checks and
+//! the live view use that of a node; the report, `cause.txt` and the hunt that of the cluster.
 //!
 //! ```text
 //! node.rs      the role, term and vote of one node, and how a message or a report changes them

@@ -59,6 +59,9 @@ fn a_vote_goes_only_to_a_log_that_is_up_to_date() {
     let script = after("n3>n2 vote 3 last 1/1; n2>n3 granted 3");
     violates(&script, Invariant::VotesUpToDate, &[6, 8, 9], said);
     healthy(&after("wipe n2; start n2; n3>n2 vote 3 last 1/1; n2>n3 granted 3"));
+    // The candidate is replaced, catches up, and reaches the same term again.
+    let again = "n3>n2 vote 3 last 1/1; wipe n3; start n3; n3>n2 vote 3 last 3/2; n2>n3 granted 3";
+    healthy(&after(again));
 }
 
 #[test]
