@@ -71,11 +71,15 @@ impl ProcessTree {
             if let Err(error) = self.signal(Signal::SIGSTOP) {
                 return Some(Err(error));
             }
-            let first = Stat::of(self.first.pid()).filter(|stat| stat.lives());
-            let others = self.others();
-            let others = others.iter().filter_map(|(pid, _)| Stat::of(*pid));
+            let pids = self.others().into_iter().map(|(pid, _)| pid).chain([self.first.pid()]);
+            let stats: Vec<_> = pids.filter_map(|pid| Some((pid, Stat::of(pid)?))).collect();
             let is_stopped = |stat: Stat| stat.is_stopped() || stat.is_held_by_tracer();
-            first.into_iter().chain(others).all(is_stopped).then_some(Ok(()))
+            // After `vfork` a parent is blocked until its child, which is stopped, calls `exec`.
+            let has_child = |pid: u32| stats.iter().any(|(_, other)| other.parent == pid);
+            let stands = |&(pid, stat): &(u32, Stat)| {
+                !stat.lives() || is_stopped(stat) || (stat.is_blocked() && has_child(pid))
+            };
+            stats.iter().all(stands).then_some(Ok(()))
         })?
     }
 
@@ -226,4 +230,35 @@ fn mark_of(pid: u32) -> Option<String> {
     let mut said = environment.split(|byte| *byte == 0);
     let mark = said.find_map(|one| one.strip_prefix(MARK.as_bytes())?.strip_prefix(b"="))?;
     String::from_utf8(mark.to_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parent_that_waits_for_the_exec_of_its_child_is_paused() {
+        let directory = owner::Scratch::new("rqunit").expect("a directory");
+        // The child opens a pipe that has no writer, so it never reaches `exec`.
+        let script = "import os, sys; os.mkfifo(sys.argv[1]); os.posix_spawn('/bin/sh', ['sh'], \
+                      {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, sys.argv[1], os.O_RDONLY, 0)])";
+        let file = |name: &str| directory.path().join(name);
+        let tree = ProcessTree::spawn(Launch {
+            name: "script".into(),
+            program: "python3".into(),
+            args: vec!["-c".into(), script.into(), file("pipe").into()],
+            env: Vec::new(),
+            netns: None,
+            stdout: file("out"),
+            stderr: file("err"),
+            ended_by: Signal::SIGKILL,
+        });
+        let tree = tree.expect("it starts");
+        let child = || tree.others().first().map(|it| it.0).filter(|_| file("pipe").exists());
+        wait_for("its child", Duration::from_mins(1), STEP, child).expect("it has one");
+        tree.pause().expect("both stand");
+        let is_stopped = |(pid, _): &(u32, OwnedFd)| Stat::of(*pid).is_some_and(Stat::is_stopped);
+        assert!(tree.others().iter().all(is_stopped));
+        assert!(Stat::of(tree.first.pid()).is_some_and(|it| it.is_blocked() || it.is_stopped()));
+    }
 }

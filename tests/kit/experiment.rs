@@ -252,7 +252,7 @@ pub fn clean() -> String {
 /// `directory`. Returns its path.
 #[must_use]
 pub fn script_adapter(directory: &Scratch) -> PathBuf {
-    let stubborn = "trap '' TERM; while :; do sleep 1; done";
+    let stubborn = "trap '' TERM; while :; do sleep 1000; done";
     let script = directory.path().join("node.sh");
     let text = format!(
         "sh -c \"{stubborn}\" &\nsetsid sh -c \"{stubborn}\" &\n'{RAFTQ}' \"$@\" &\nwait\n"

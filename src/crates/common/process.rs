@@ -70,6 +70,12 @@ impl Stat {
         self.state == b'T'
     }
 
+    /// Whether it sleeps in the kernel, where no signal wakes it.
+    #[must_use]
+    pub fn is_blocked(self) -> bool {
+        self.state == b'D'
+    }
+
     /// Whether it is stopped and traced. A signal stops a traced process only in this way.
     #[must_use]
     pub fn is_held_by_tracer(self) -> bool {
