@@ -57,7 +57,8 @@ fn a_cluster_in_containers_is_delayed_and_cut() {
         let acted = count(&result["rules"], |one| one["name"] == rule, what);
         assert!(acted > 0, "{rule}\n{said}\n{result:#}");
     }
-    assert!(said.matches(" leads in term ").count() >= 2, "a new leader is elected\n{said}");
+    let is_elected = |line: &&str| line.contains(" leads in term ") && !line.contains("bound");
+    assert!(said.lines().filter(is_elected).count() >= 2, "a new leader is elected\n{said}");
 }
 
 /// Starts the killed container of n2 again, and switches on the rule `alone` for a while.

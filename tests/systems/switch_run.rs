@@ -56,6 +56,28 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
     wait_for(what, LIMIT, STEP, || is_so().then_some(())).unwrap_or_else(|e| panic!("{e}"));
 }
 
+/// Waits until the wire shows a leader of a later term. Returns its name and its term. A leader
+/// without a term is only a node's own report, which may be that of a deposed one.
+fn leader_after(socket: &Path, term: u64) -> (String, u64) {
+    let later = || {
+        let leader = status(socket)["leader"].take();
+        let own = leader["term"].as_u64().filter(|own| *own > term)?;
+        Some((leader["node"].as_str()?.to_owned(), own))
+    };
+    wait_for("a leader of a later term", LIMIT, STEP, later).unwrap_or_else(|e| panic!("{e}"))
+}
+
+/// The same for a leader that is another node than this one.
+fn successor(socket: &Path, (former, mut term): (String, u64)) -> (String, u64) {
+    loop {
+        let leader = leader_after(socket, term);
+        if leader.0 != former {
+            return leader;
+        }
+        term = leader.1;
+    }
+}
+
 /// The times of a run's events for a rule.
 fn times(events: &str, name: &str, words: &str) -> Vec<u64> {
     let lines = events.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -73,18 +95,14 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
     let mut run = Run::start(directory, &file, &["--seed", "1"]);
     run.await_word("attached to");
     let socket = socket(&run, run.process.pid());
-    until("a leader", || !status(&socket)["leader"].is_null());
-    let leader = status(&socket)["leader"]["node"].as_str().expect("it leads").to_owned();
+    let leader = leader_after(&socket, 0);
     let on = switch(&socket, "alone", "on");
     let cut = rule(&socket, "alone");
     let links: Vec<&str> =
         cut["links"].as_array().expect("links").iter().filter_map(Value::as_str).collect();
     assert_eq!(links.len(), 4, "{cut}");
-    assert!(links.iter().all(|link| link.split(" -> ").any(|end| end == leader)), "{cut}");
-    until("another leader", || {
-        let now = &status(&socket)["leader"]["node"];
-        now.is_string() && *now != json!(leader)
-    });
+    assert!(links.iter().all(|link| link.split(" -> ").any(|end| end == leader.0)), "{cut}");
+    successor(&socket, leader);
     assert!(rule(&socket, "alone")["acted"].as_u64() > Some(0));
     let off = switch(&socket, "alone", "off");
     // A rule that follows an event and is switched off and on by a user applies to the current
@@ -92,12 +110,9 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
     switch(&socket, "follows", "off");
     switch(&socket, "follows", "on");
     until("it to act", || rule(&socket, "follows")["acted"].as_u64() > Some(0));
-    let victim = status(&socket)["leader"]["node"].as_str().expect("it leads").to_owned();
+    let victim = leader_after(&socket, 0);
     let killed = switch(&socket, "gone", "on");
-    until("another node to lead", || {
-        let now = &status(&socket)["leader"]["node"];
-        now.is_string() && *now != json!(victim)
-    });
+    successor(&socket, victim);
     assert_eq!(rule(&socket, "gone")["state"], "active");
     // No rules can be loaded while the action is in progress.
     let other = "rules: [{ name: moved, at: switch, node: random 1 followers, do: transfer }]\n";
@@ -109,12 +124,9 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
     let events = || fs::read_to_string(run.out.join("events.jsonl")).expect("events");
     until("it to run again", || !times(&events(), "gone", "started again").is_empty());
     until("other rules", || call(&socket, "PUT", "/v1/rules", Some(other)).0 == 200);
-    let leads = status(&socket)["leader"]["node"].clone();
+    let leads = leader_after(&socket, 0);
     switch(&socket, "moved", "on");
-    until("another to lead", || {
-        let now = &status(&socket)["leader"]["node"];
-        now.is_string() && *now != leads
-    });
+    successor(&socket, leads);
     let events = events();
     for (name, words, answer) in [
         ("alone", "switched on by uid 0", &on),
