@@ -9,6 +9,7 @@ mod doctor;
 mod exec;
 mod fleet;
 mod get;
+mod help;
 mod hunt;
 mod lint;
 mod listen;
@@ -28,7 +29,7 @@ use crate::attach::guardian;
 use crate::control::status;
 use crate::results::outcome::BAD_INPUT;
 use crate::results::ownership;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use log::LevelFilter;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
@@ -51,6 +52,11 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Apply a rule file to a running cluster; `raftq --rules FILE` does the same
+    ///
+    /// It ends when the last rule has ended, --for is over, or with Ctrl-C. The firewall is then as
+    /// it was before.
+    Attach(Box<attach::AttachArgs>),
     /// Cut the leader, or another node, off a cluster that runs in containers or pods
     Cut(attach::CutArgs),
     /// Check rule files and show what they mean; needs no root
@@ -117,7 +123,7 @@ enum Command {
 /// All commands and options, for manual pages and completions.
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().name("raftq")
+    help::complete(Cli::command().name("raftq"))
 }
 
 /// The command's entry.
@@ -139,7 +145,7 @@ pub fn main() -> ExitCode {
 }
 
 fn dispatch() -> ExitCode {
-    match Cli::try_parse() {
+    match command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(Cli { command: Some(Command::Cut(args)), .. }) => attach::cut(args),
         Ok(Cli { command: Some(Command::Exec(args)), .. }) => exec::run(&args),
         Ok(Cli { command: Some(Command::ExecAs(args)), .. }) => exec::inner(&args),
@@ -168,8 +174,9 @@ fn dispatch() -> ExitCode {
         Ok(Cli { command: Some(Command::Node(args)), .. }) => node::run(&args),
         Ok(Cli { command: Some(Command::Guardian), .. }) => guardian::main(),
         Ok(Cli { command: Some(Command::Host(args)), .. }) => raftq_host::main(&args),
+        Ok(Cli { command: Some(Command::Attach(args)), .. }) => attach::run(&args),
         Ok(Cli { command: None, attach }) => attach::run(&attach),
-        // The help is long. A user who only typed the name wants to know where to begin.
+        // A user who only typed the name wants to know where to begin.
         Err(_) if std::env::args_os().len() == 1 && io::stderr().is_terminal() => {
             bad_input(&welcome::text())
         }

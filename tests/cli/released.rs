@@ -123,11 +123,17 @@ fn every_command_and_flag_is_there() {
             part.split_once('\n').expect("help")
         };
         let mut args: Vec<&str> = command.split(' ').filter(|word| !word.is_empty()).collect();
+        // The flags of raftq without a command are listed there.
+        let is_root = args.is_empty();
+        args.extend(is_root.then_some("attach"));
         args.push("--help");
         let now = raftq(&args);
         assert!(now.status.success(), "{command}: {now:?}");
         let now = String::from_utf8(now.stdout).expect("text");
-        let has = |flag: &str| now.split([' ', '\n', ',', '=', '[']).any(|word| word == flag);
+        let has = |flag: &str| match flag {
+            "-V" | "--version" if is_root => raftq(&[flag]).status.success(),
+            _ => now.split([' ', '\n', ',', '=', '[']).any(|word| word == flag),
+        };
         for line in help.lines().map(str::trim_start).filter(|line| line.starts_with('-')) {
             for flag in line.split([' ', ',', '=', '[', ':']).filter(|word| word.starts_with('-')) {
                 assert!(has(flag), "`raftq {command}` has no {flag} any more");
