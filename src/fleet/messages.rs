@@ -137,6 +137,16 @@ pub(super) struct Work {
     pub(super) number: u64,
     pub(super) scenario: String,
     pub(super) timeout: Duration,
+    pub(super) pace: Option<Pace>,
+}
+
+/// The times that a hunt gives to a run.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Pace {
+    /// How long it begins new episodes.
+    pub episodes_for: Duration,
+    /// The shortest time between two probes of a node.
+    pub poll_every: Duration,
 }
 
 /// A run of a hunt that has ended on an agent's host.

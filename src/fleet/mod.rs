@@ -36,6 +36,8 @@ mod signed;
 mod validate;
 mod wire;
 
+pub use messages::Pace;
+
 pub use self_check::check;
 pub use validate::PATIENCE_MIN;
 

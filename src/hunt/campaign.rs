@@ -12,6 +12,7 @@ use super::{page, situations, survey};
 use crate::control::status::{self, Status};
 use crate::experiment::notes::IN_MEMORY;
 use crate::experiment::running::Wanted;
+use crate::fleet::Pace;
 use crate::fleet::controller::Settings;
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::nemesis::permission::ONLY_MINORITY;
@@ -96,18 +97,45 @@ impl Hunt {
         result
     }
 
-    /// The further options of the next run, if the hunt has this much time left.
-    fn options(&self, space: &Space, state: &State, left: Duration) -> Vec<String> {
-        let poll_ms = (state.election_ms().unwrap_or(0) / POLLS).clamp(1, POLL_MAX_MS);
-        let mut options = vec![
-            format!("--episodes-for={}ms", left.as_millis().max(1)),
-            format!("--poll-every={poll_ms}ms"),
-        ];
-        let Some((wanted, own)) = &self.running else { return options };
-        options.extend(own.iter().cloned());
-        options.push(format!("--write-max={}B", wanted.budget.left()));
-        options.extend(space.spares_majority.then(|| ONLY_MINORITY.into()));
-        options
+    /// Starts a run, if the hunt has this much time left.
+    fn start(
+        &self,
+        runs: &mut Runs<Plan>,
+        plan: &Plan,
+        (space, state): (&Space, &State),
+        left: Duration,
+    ) -> Result<(), Error> {
+        let poll_ms = (state.election_ms().unwrap_or(0) / POLLS).min(POLL_MAX_MS);
+        runs.pace = Some(Pace { episodes_for: left, poll_every: Duration::from_millis(poll_ms) });
+        runs.options.clear();
+        if let Some((wanted, own)) = &self.running {
+            runs.options.clone_from(own);
+            runs.options.push(format!("--write-max={}B", wanted.budget.left()));
+            runs.options.extend(space.spares_majority.then(|| ONLY_MINORITY.into()));
+        }
+        runs.start(plan.clone(), &plan.scenario)
+    }
+
+    /// Plans another run. `None` if each move would only show a bug again that was found.
+    fn plan(
+        &self,
+        space: &Space,
+        state: &mut State,
+        left: Duration,
+        rng: &mut Rng,
+    ) -> Result<Option<Plan>, Error> {
+        let plan = space.plan(&mut state.measured(left), &self.choice, rng)?;
+        if plan.is_none() && state.found.is_empty() {
+            return Err(Error::input_with_hint(
+                "none of the moves is possible with this adapter and these faults",
+                "name other --moves, or fewer faults in --without",
+            ));
+        }
+        if plan.is_none() {
+            state.adjustments.insert("no other move was left, so the hunt ended early".into());
+        }
+        state.planned.extend(plan.clone());
+        Ok(plan)
     }
 
     fn search(&self, space: &mut Space, status: &mut Status) -> Result<u8, Error> {
@@ -143,15 +171,12 @@ impl Hunt {
             let left = self.lasts.saturating_sub(since(began));
             jobs.measure(now(), runs.count());
             while runs.count() < runs.capacity().unwrap_or(jobs.count()) && !left.is_zero() {
-                let plan = if let Some(plan) = waiting.pop_front() {
-                    plan
-                } else {
-                    let plan = space.plan(&mut state.measured(left), &self.choice, &mut rng)?;
-                    state.planned.push(plan.clone());
-                    plan
+                let plan = match waiting.pop_front() {
+                    None => self.plan(space, &mut state, left, &mut rng)?,
+                    resumed => resumed,
                 };
-                runs.options = self.options(space, &state, left);
-                runs.start(plan.clone(), &plan.scenario)?;
+                let Some(plan) = plan else { break };
+                self.start(&mut runs, &plan, (space, &state), left)?;
             }
             if !runs.is_active() {
                 break;
@@ -430,13 +455,21 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     }
     // A fault is used again when its bug has turned out not to need it.
     space.spent_faults.clear();
+    space.repeats_first_start = false;
     for (bug, all) in finds::by_bug(&state.found) {
         let runs = all.last().map_or(0, |found| found.run());
         let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
         let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
-        let faults = match Fault::named(family) {
+        let is_strict = all.iter().all(|found| found.is_strict == Some(true));
+        let faults: &[Fault] = match Fault::named(family) {
+            Some(Fault::FirstStart)
+                if is_strict && state.first_starts_on_ext4 == 0 && space.chooses_disk() =>
+            {
+                space.repeats_first_start = true;
+                &[]
+            }
             Some(Fault::FirstStart) => &[Fault::FirstStart],
-            _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk][..],
+            _ if is_strict => &[Fault::StrictDisk],
             _ if is_frequent => finds::faults_of(family),
             _ => &[],
         };

@@ -103,7 +103,7 @@ impl Found {
             moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             after: family(blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
-            is_strict: has_lost_power.then(|| plan.scenario["cluster"]["disk"].is_null()),
+            is_strict: has_lost_power.then(|| plan.has_strict_disk()),
             panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
         })
     }

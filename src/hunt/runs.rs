@@ -5,6 +5,7 @@ use crate::control::{end_of, status};
 use crate::discover::pinned;
 use crate::experiment::running::keys;
 use crate::experiment::signal_watch::Listening;
+use crate::fleet::Pace;
 use crate::fleet::agent::hunting::launch;
 use crate::fleet::controller::Settings;
 use crate::fleet::controller::hunting::{Hunters, Returned};
@@ -62,8 +63,10 @@ pub(super) struct Runs<T> {
     running: Vec<(T, Run)>,
     /// The time limit of every run; by default each has its own.
     timeout: Option<Duration>,
-    /// Further options of every `raftq run`.
+    /// Further options of every `raftq run` on this host.
     pub(super) options: Vec<String>,
+    /// The times of the next run, on any host.
+    pub(super) pace: Option<Pace>,
     started: u64,
     /// The hosts that make the runs, if not this one, and the runs that they have not returned.
     hunters: Option<Hunters>,
@@ -116,6 +119,7 @@ impl<T> Runs<T> {
             running: Vec::new(),
             timeout,
             options: Vec::new(),
+            pace: None,
             started: 0,
             hunters: None,
             ordered: BTreeMap::new(),
@@ -150,9 +154,9 @@ impl<T> Runs<T> {
         let timeout = self.timeout.map_or_else(|| time_limit(scenario), Ok)?;
         if let Some(hunters) = &self.hunters {
             self.ordered.insert(self.started, tag);
-            return hunters.order(self.started, yaml::text(scenario), timeout);
+            return hunters.order(self.started, yaml::text(scenario), timeout, self.pace);
         }
-        let mut launch = launch(&file, &directory)?;
+        let mut launch = launch(&file, &directory, self.pace)?;
         launch.args.extend(self.options.iter().map(Into::into));
         launch.env.push(pinned::variable());
         let process = Process::spawn(launch)?;

@@ -4,7 +4,7 @@ use super::attempts::{Reach, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place, Traffic};
 use super::move_choice::{Chosen, Deck, MoveSelection};
-use super::moves::openings;
+use super::moves::{Move, openings};
 use super::script::Stage;
 use super::step::{self, Effect, Nodes, Step};
 use super::survivable::{Harm, survives};
@@ -15,6 +15,7 @@ use crate::scenario::Scenario;
 use crate::wire::{Kind, Protocol};
 use fastrand::Rng;
 use raftq_common::Error;
+use raftq_common::host_fault::FileSystem;
 use raftq_harness::adapter::{Adapter, in_full, shipped};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -68,8 +69,10 @@ pub(super) struct Space {
     pub(super) spares_majority: bool,
     /// Whether the runs use the variant with short timeouts.
     pub(super) is_quick: bool,
-    /// Whether the adapter has chosen the file system of its nodes.
-    has_own_disk: bool,
+    /// The file system of the nodes, if their adapter has chosen one.
+    own_disk: Option<FileSystem>,
+    /// Whether a find after the first start is still to be tried on ext4.
+    pub(super) repeats_first_start: bool,
     /// Moves that only show a known bug again.
     pub(super) spent: BTreeSet<String>,
     /// The same for faults.
@@ -105,6 +108,12 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Whether its power failures meet raftq's strict disk.
+    pub(super) fn has_strict_disk(&self) -> bool {
+        let disk = &self.scenario["cluster"]["disk"];
+        disk.is_null() || *disk == json!(FileSystem::Own)
+    }
+
     /// Its adapter, with the variants.
     pub(super) fn variant(&self) -> &str {
         self.scenario["cluster"]["adapter"].as_str().unwrap_or_default()
@@ -257,7 +266,8 @@ impl Space {
             loads: None,
             spares_majority: false,
             is_quick: false,
-            has_own_disk: adapter.clone().with_disk(None, &[]).disk().is_some(),
+            own_disk: adapter.clone().with_disk(None, &[]).disk().map(|it| it.kind),
+            repeats_first_start: false,
             spent: BTreeSet::new(),
             spent_faults: BTreeSet::new(),
             started: BTreeSet::new(),
@@ -267,17 +277,17 @@ impl Space {
         }
     }
 
-    /// The next run.
+    /// The next run. `None` if no move is possible.
     pub(super) fn plan(
         &self,
         measured: &mut Measured<'_>,
         choice: &MoveSelection,
         rng: &mut Rng,
-    ) -> Result<Plan, Error> {
+    ) -> Result<Option<Plan>, Error> {
         let number = usize::try_from(measured.planned).unwrap_or_default();
         let is_given = self.loads.is_none();
         if is_given && measured.planned == 0 {
-            return Ok(Plan { scenario: self.setups[0].clone(), ..Plan::default() });
+            return Ok(Some(Plan { scenario: self.setups[0].clone(), ..Plan::default() }));
         }
         let run = measured.planned - u64::from(is_given);
         // Disks of their own make nodes slower, so only some runs have faults of hosts.
@@ -290,18 +300,21 @@ impl Space {
             |it: &Stage| choice.includes(&at_start) && it.faults.contains(&Fault::FirstStart);
         let is_usable = |it: &Stage| !Deck::new(it, choice, &self.spent).is_empty();
         let found = stages.find(|(_, (_, stage))| is_usable(stage) || wants_start(stage));
-        let (turn, (mut plan, stage)) = found.ok_or_else(|| {
-            Error::input_with_hint(
-                "none of the moves is possible with this adapter and these faults",
-                "name other --moves, or fewer faults in --without",
-            )
-        })?;
+        let Some((turn, (mut plan, stage))) = found else { return Ok(None) };
         let (deck, mut steps) = (Deck::new(&stage, choice, &self.spent), Vec::new());
-        let is_due = run.is_multiple_of(FIRST_START_EVERY) || deck.is_empty();
+        let is_strict = run.is_multiple_of(5);
+        let is_due = run.is_multiple_of(FIRST_START_EVERY)
+            || deck.is_empty()
+            || (self.repeats_first_start && !is_strict);
         let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
         fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
         // A run with openings has nothing else, so that the openings of later runs begin soon.
         let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
+        // Those that have missed their situation are made again.
+        let is_open = |it: &Move| measured.reach.is_open(plan.variant(), it.situation());
+        if fixed.is_empty() && choice.has_openings() {
+            fixed.extend(openings::never_drawn().filter(is_open));
+        }
         let mut fixed = fixed.iter();
         while steps.len() < STEPS {
             let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
@@ -318,7 +331,7 @@ impl Space {
             plan.moves.push(episode.moves);
             plan.faults.push(episode.faults);
         }
-        self.choose_disk(&mut plan, run.is_multiple_of(5));
+        self.choose_disk(&mut plan, is_strict);
         let scenario = &mut plan.scenario;
         drop_checks_of_calm(scenario);
         if !steps.is_empty() {
@@ -344,7 +357,7 @@ impl Space {
             );
         }
         yaml::load(scenario)?;
-        Ok(plan)
+        Ok(Some(plan))
     }
 
     /// A run of a setup that has no steps yet, and what its episodes have to know.
@@ -394,10 +407,14 @@ impl Space {
         }
         let is_strict =
             is_strict && (&self.faults - &self.spent_faults).contains(&Fault::StrictDisk);
-        if has(Fault::PowerFailure) && !is_strict && !self.has_own_disk && cluster["disk"].is_null()
-        {
-            cluster["disk"] = "ext4".into();
+        if has(Fault::PowerFailure) && cluster["disk"].is_null() {
+            cluster["disk"] = json!(self.own_disk.or((!is_strict).then_some(FileSystem::Ext4)));
         }
+    }
+
+    /// Whether neither the adapter nor the scenario has chosen the file system.
+    pub(super) fn chooses_disk(&self) -> bool {
+        self.own_disk.is_none() && self.setups[0]["cluster"]["disk"].is_null()
     }
 }
 
@@ -452,9 +469,64 @@ mod tests {
             let (chosen, reach) = (&mut Chosen::new(), &Reach::default());
             let mut measured =
                 Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen, reach };
-            space.plan(&mut measured, &MoveSelection::default(), &mut rng).expect("a plan").scenario
+            space
+                .plan(&mut measured, &MoveSelection::default(), &mut rng)
+                .expect("a plan")
+                .expect("a move")
+                .scenario
         };
         (0..8).map(run).collect()
+    }
+
+    fn embedded() -> Space {
+        let space = Space::of_adapter("embedded", &[]).expect("a space");
+        Space { faults: Fault::all().filter(|it| *it != Fault::Upgrade).collect(), ..space }
+    }
+
+    fn nth(space: &Space, planned: u64, only: &[&str], reach: &Reach) -> Option<Plan> {
+        let (election_ms, response_ms, kinds) = Default::default();
+        let chosen = &mut Chosen::new();
+        let mut measured =
+            Measured { planned, election_ms, response_ms, kinds, episodes: 3, chosen, reach };
+        let only = only.iter().map(ToString::to_string).collect();
+        let choice = MoveSelection { only, is_random: false };
+        space.plan(&mut measured, &choice, &mut Rng::with_seed(1)).expect("it is valid")
+    }
+
+    #[test]
+    fn a_find_after_the_first_start_is_tried_on_ext4_and_then_left_out() {
+        let (mut space, reach) = (embedded(), &Reach::default());
+        let first_start = |space: &Space, run| {
+            let plan = nth(space, run, &[], reach).expect("a plan");
+            plan.faults[0].contains(&Fault::FirstStart).then(|| plan.has_strict_disk())
+        };
+        assert_eq!([0, 13].map(|run| first_start(&space, run)), [Some(true), None]);
+        space.repeats_first_start = true;
+        assert_eq!(first_start(&space, 13), Some(false));
+        space.leave_out_faults(&[Fault::FirstStart]);
+        assert_eq!(nth(&space, 14, &["first start"], reach), None);
+    }
+
+    #[test]
+    fn the_disk_of_an_adapter_counts_for_a_find() {
+        for (disk, is_strict) in [(FileSystem::Own, true), (FileSystem::Ext4, false)] {
+            let space = Space { own_disk: Some(disk), ..embedded() };
+            for run in [0, 3] {
+                let plan = nth(&space, run, &["first start"], &Reach::default()).expect("a plan");
+                assert_eq!(plan.has_strict_disk(), is_strict);
+            }
+        }
+    }
+
+    #[test]
+    fn an_opening_that_has_missed_its_situation_is_made_again() {
+        let (space, mut reach, name) = (embedded(), Reach::default(), "depose the leader");
+        let variant = nth(&space, 14, &[], &reach).expect("a plan").variant().to_owned();
+        for came in [false, true] {
+            reach.learn(&variant, name, 1, came);
+            let moves = nth(&space, 14, &[], &reach).expect("a plan").moves;
+            assert_eq!(moves[0] == [name], !came, "{moves:?}");
+        }
     }
 
     fn has_step(run: &Value, is_it: fn(&Value) -> bool) -> bool {

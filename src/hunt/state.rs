@@ -72,6 +72,8 @@ pub(super) struct State {
     pub(super) known: Known,
     /// How many episodes have cut the power on ext4.
     on_ext4: u64,
+    /// How many of them have done so before the first start was synced.
+    pub(super) first_starts_on_ext4: u64,
     /// The kinds of messages that were seen.
     kinds: BTreeSet<String>,
     elections_ms: Vec<u64>,
@@ -189,9 +191,12 @@ impl State {
             }
             self.learn_reach(plan, moves, *came);
         }
-        let faults = plan.faults.iter().take(shown.episodes.len());
-        let failures = faults.filter(|all| all.contains(&Fault::PowerFailure)).count() as u64;
-        self.on_ext4 += if plan.scenario["cluster"]["disk"] == "ext4" { failures } else { 0 };
+        if plan.scenario["cluster"]["disk"] == "ext4" {
+            for faults in plan.faults.iter().take(shown.episodes.len()) {
+                self.on_ext4 += u64::from(faults.contains(&Fault::PowerFailure));
+                self.first_starts_on_ext4 += u64::from(faults.contains(&Fault::FirstStart));
+            }
+        }
         self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
         self.episodes += shown.episodes.len() as u64;
         self.leaders += shown.leaders.saturating_sub(1);
@@ -204,7 +209,8 @@ impl State {
     /// A move that has missed its situation does not count for its share, and is made again.
     fn learn_reach(&mut self, plan: &Plan, names: &[String], came: bool) {
         let nodes = plan.scenario["cluster"]["nodes"].as_u64().unwrap_or_default();
-        let own = moves::all().into_iter().filter(|one| names.contains(&one.name));
+        let all = moves::all().into_iter().chain(moves::openings::never_drawn());
+        let own = all.filter(|one| names.contains(&one.name));
         // Of two moves, either may have missed.
         for one in own.filter(|_| came || names.len() == 1) {
             let (variant, situation) = (plan.variant(), one.situation());
@@ -299,13 +305,14 @@ impl State {
     fn disk_text(&self, all: &[&Found]) -> Option<String> {
         let is_strict =
             all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
-        Some(if is_strict && self.on_ext4 == 0 {
-            "seen with raftq's strict disk; the power has not yet failed on ext4".into()
+        let is_at_start = all.iter().all(|it| Fault::named(&it.after) == Some(Fault::FirstStart));
+        let on_ext4 = if is_at_start { self.first_starts_on_ext4 } else { self.on_ext4 };
+        Some(if is_strict && on_ext4 == 0 {
+            "seen with raftq's strict disk, and not yet tried on ext4".into()
         } else if is_strict {
             format!(
                 "seen only with raftq's strict disk, which loses each name that was not synced; \
-                 not in {} power failures on ext4",
-                self.on_ext4
+                 not in {on_ext4} such power failures on ext4"
             )
         } else {
             "it needs no stricter file system than ext4".into()
@@ -327,9 +334,12 @@ impl State {
                 .map(|note| format!("  note      {}", whole_line(note))),
         );
         if self.new_finds() == 0 && self.episodes > 0 {
-            let made: Vec<_> =
-                self.moves.iter().map(|(name, it)| format!("{name} ({})", it.0)).collect();
-            lines.push(format!("\nTried: {}", made.join(", ")));
+            let made: Vec<_> = self
+                .moves
+                .iter()
+                .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
+                .collect();
+            lines.push(format!("\nMoves that reached their situation: {}", made.join(", ")));
             let unreached = self.unreached().join("; ");
             lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
             let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());

@@ -1,7 +1,7 @@
 //! Takes runs of a hunt from the work queue, and makes each as a `raftq run` on this host.
 
 use super::{left, part, say};
-use crate::fleet::messages::{Finished, Part, Work, decode, error};
+use crate::fleet::messages::{Finished, Pace, Part, Work, decode, error};
 use crate::fleet::{lock, signed, validate};
 use crate::results::directory::REPORT;
 use nix::sys::signal::Signal;
@@ -10,6 +10,7 @@ use raftq_common::Error;
 use raftq_harness::clock::{Deadline, pause};
 use raftq_harness::process::{Launch, Process};
 use std::collections::{BTreeMap, HashSet};
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -130,14 +131,14 @@ impl Worker {
             job.finish();
             return Err(error("the controller has not signed it for this hunt"));
         };
-        let Work { number, scenario, timeout } = decode(body)?;
+        let Work { number, scenario, timeout, pace } = decode(body)?;
         if !taken.insert(number) {
             return Ok(None);
         }
         let directory = self.directory.join(number.to_string());
         let file = directory.join("scenario.yaml");
         fs::create_dir(&directory).and_then(|()| fs::write(&file, scenario)).map_err(error)?;
-        let process = Process::spawn(launch(&file, &directory)?)?;
+        let process = Process::spawn(launch(&file, &directory, pace)?)?;
         say(&format!("making run {number} of the hunt"));
         Ok(Some(Running { number, job, process, deadline: Deadline::after(timeout) }))
     }
@@ -163,14 +164,24 @@ impl Worker {
 }
 
 /// The process that runs a scenario, into `run` in a directory.
-pub(crate) fn launch(scenario: &Path, directory: &Path) -> Result<Launch, Error> {
-    let words = ["run", "--quiet", "--capture=none", "--out"].map(Into::into);
+pub(crate) fn launch(
+    scenario: &Path,
+    directory: &Path,
+    pace: Option<Pace>,
+) -> Result<Launch, Error> {
+    let mut args: Vec<OsString> =
+        ["run", "--quiet", "--capture=none", "--out"].map(Into::into).into();
+    args.extend([directory.join("run").into(), scenario.into()]);
+    if let Some(Pace { episodes_for, poll_every }) = pace {
+        args.push(format!("--episodes-for={}ms", episodes_for.as_millis().max(1)).into());
+        args.push(format!("--poll-every={}ms", poll_every.as_millis().max(1)).into());
+    }
     let program =
         std::env::current_exe().map_err(|e| error(format!("cannot find raftq itself: {e}")))?;
     Ok(Launch {
         name: "raftq run".into(),
         program,
-        args: words.into_iter().chain([directory.join("run").into(), scenario.into()]).collect(),
+        args,
         env: Vec::new(),
         netns: None,
         stdout: "/dev/null".into(),

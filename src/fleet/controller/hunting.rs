@@ -3,7 +3,7 @@
 use super::link::{ACT, ANSWER, Link, ask_each};
 use super::{Fleet, Settings};
 use crate::control::status;
-use crate::fleet::messages::{Finished, Part, RequestBody, Work, encode, error};
+use crate::fleet::messages::{Finished, Pace, Part, RequestBody, Work, encode, error};
 use crate::fleet::validate;
 use crate::results::recipe::RULES;
 use crate::time::Nanos;
@@ -75,9 +75,16 @@ impl Hunters {
     }
 
     /// Adds a run to the queue.
-    pub fn order(&self, number: u64, scenario: String, timeout: Duration) -> Result<(), Error> {
+    pub fn order(
+        &self,
+        number: u64,
+        scenario: String,
+        timeout: Duration,
+        pace: Option<Pace>,
+    ) -> Result<(), Error> {
         let subject = format!("work.{}", self.fleet.run);
-        let sealed = self.fleet.signer.seal(&subject, &encode(&Work { number, scenario, timeout }));
+        let work = Work { number, scenario, timeout, pace };
+        let sealed = self.fleet.signer.seal(&subject, &encode(&work));
         self.queue.put(&subject, sealed)
     }
 

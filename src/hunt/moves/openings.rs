@@ -11,6 +11,10 @@ use super::{
     messages, nodes,
 };
 use crate::wire::Kind;
+use std::collections::BTreeSet;
+
+/// The last run with openings.
+const LAST_RUN: u64 = 12;
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";
@@ -64,9 +68,15 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         ],
         8 => twice(&[(SLOW_ELECTION, links::slow_election)]),
         9 => twice(&[(LEADS_AGAIN, |it| links::leader_returns_with(it, true))]),
-        12 => twice(&[(REPLACE, members::replace_slowly)]),
+        LAST_RUN => twice(&[(REPLACE, members::replace_slowly)]),
         _ => Vec::new(),
     }
+}
+
+/// The openings that are no ordinary moves, and so are not drawn later.
+pub(in super::super) fn never_drawn() -> impl Iterator<Item = Move> {
+    let mut names: BTreeSet<String> = super::all().into_iter().map(|it| it.name).collect();
+    (0..=LAST_RUN).flat_map(of_run).filter(move |it| names.insert(it.name.clone()))
 }
 
 /// The name of a move, and its steps.
