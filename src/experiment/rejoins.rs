@@ -235,7 +235,14 @@ impl Inspection<'_> {
         };
         if !roles.follows(node, leader) {
             let (leader, reported) = (self.cluster.name(leader), roles.last_word(node));
-            return Some(Absence::Late(format!("{name} does not follow {leader} ({reported})")));
+            let why = format!("{name} does not follow {leader} ({reported})");
+            // Some systems report a leader from a record that Raft itself does not keep.
+            let is_connected = roles.fresh(node).is_some_and(|it| it.leads) && self.writes(node);
+            return Some(if is_connected {
+                Absence::Unknown(format!("{why}, although it takes writes"))
+            } else {
+                Absence::Late(why)
+            });
         }
         let adapter = self.cluster.adapter();
         let is_local = adapter.has(Extra::LocalRead);

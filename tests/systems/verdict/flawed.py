@@ -4,6 +4,7 @@
 n1 always leads and has the data; the other nodes ask it. It is no Raft.
 
 no-status    /state fails
+names-n3     /state names n3 as the leader
 no-reads     reads of the workload's keys fail
 no-replica   local reads find nothing
 sealed       after its next start, the node answers every request with 503
@@ -40,7 +41,8 @@ def respond(path, body):
     if "sealed" in flaws_at_start:
         return 503, b""
     if path == "/state":
-        state = json.dumps({"leads": name == "n1", "leader": "n1"}).encode()
+        named = "n3" if has("names-n3") else "n1"
+        state = json.dumps({"leads": name == named, "leader": named}).encode()
         return (500, b"") if has("no-status") else (200, state)
     if path.startswith("/local/"):
         return (404, b"") if has("no-replica") else respond(path.removeprefix("/local"), None)

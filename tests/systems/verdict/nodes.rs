@@ -12,6 +12,14 @@ fn a_node_that_stays_behind_is_named() {
 }
 
 #[test]
+fn a_node_that_takes_writes_is_not_accused_for_an_outdated_claim_to_lead() {
+    let ran = run_flawed("names-n3", "[n2, n3]", "");
+    assert_eq!((ran.code, ran.check("rejoins").as_str()), (Some(2), "undecided"), "{}", ran.said());
+    let said = detail(&ran, "rejoins");
+    assert!(said.contains("n1 does not follow n3") && said.contains("it takes writes"), "{said}");
+}
+
+#[test]
 fn one_write_after_healing_is_no_recovery() {
     let rule = "  - { node: n1, do: restart, at: 500ms }\nchecks: [recovers]\n";
     exceeds_limit(&run_flawed("one-write", "n1", rule), "recovers", "did not go on succeeding");
