@@ -15,7 +15,7 @@ use crate::control::{self, Progress, Run};
 use crate::datapath::monitor::counts::Tally;
 use crate::nemesis::allowed_faults::Reach;
 use crate::nemesis::cluster_host::check_offered;
-use crate::nemesis::host::Host;
+use crate::nemesis::host::{Host, MEMBER_CHANGES};
 use crate::nemesis::{Happened, Hosted};
 use crate::results::facts::Fact;
 use crate::rules::{Diagnostic, Report, Table};
@@ -67,6 +67,32 @@ impl Cuts {
     }
 }
 
+/// The commits that steps have expected.
+#[derive(Default)]
+struct Expectations {
+    all: Vec<Expected>,
+    /// Whether a change of members has failed, perhaps halfway.
+    are_members_unknown: bool,
+}
+
+impl Expectations {
+    fn see(&mut self, happened: &Happened) {
+        match &happened.fact {
+            Some(Fact::Done { action, failed: true, .. }) => {
+                self.are_members_unknown |= MEMBER_CHANGES.iter().any(|it| it.name() == action);
+            }
+            &Some(Fact::Waited { took_ns, came, expected: true, .. }) => self.all.push(Expected {
+                step: happened.rule.clone(),
+                to: happened.t,
+                took: Nanos(took_ns),
+                came,
+                are_members_unknown: self.are_members_unknown,
+            }),
+            _ => {}
+        }
+    }
+}
+
 impl RunState<'_> {
     /// Runs the fault phase.
     pub(super) fn disturb(
@@ -91,18 +117,16 @@ impl RunState<'_> {
         let fast_clocks = RefCell::new(FastClocks::new(&table));
         let since = (!table.rules.is_empty()).then_some(Nanos::ZERO);
         let cuts = Cell::new(Cuts { since, until: None });
-        let expected = RefCell::new(Vec::new());
+        let expected = RefCell::new(Expectations::default());
         let has_steps = !table.steps.is_empty();
         let notifier = attached.births().filter(|_| self.run.running.is_none());
         let on_event = |happened: &Happened| {
-            if let Some(Fact::Waited { what, took_ns, came, expected: is_due }) = &happened.fact {
-                let (step, to, took, came) =
-                    (happened.rule.clone(), happened.t, Nanos(*took_ns), *came);
-                expected.borrow_mut().extend(is_due.then_some(Expected { step, to, took, came }));
-                if what == "heal" {
-                    cuts.set(cuts.get().after_heal(to, took, came));
-                    notifier.iter().filter(|_| came).for_each(|it| it.members(false));
-                }
+            expected.borrow_mut().see(happened);
+            if let Some(Fact::Waited { what, took_ns, came, .. }) = &happened.fact
+                && what == "heal"
+            {
+                cuts.set(cuts.get().after_heal(happened.t, Nanos(*took_ns), *came));
+                notifier.iter().filter(|_| *came).for_each(|it| it.members(false));
             }
             episodes.known().is_violated |=
                 has_steps && matches!(happened.fact, Some(Fact::Violated { .. }));
@@ -173,7 +197,7 @@ impl RunState<'_> {
         }
         let start = recorder.timeline().rules_start_ns.unwrap_or_default();
         let (done, partitions) = (done.take(), reach.take().partitions(start));
-        let (cuts, expected, fast_clocks) = (cuts.get(), expected.take(), fast_clocks.take());
+        let (cuts, expected, fast_clocks) = (cuts.get(), expected.take().all, fast_clocks.take());
         let known = episodes.known().clone();
         Ok(Disturbed { observing, partitions, done, fast_clocks, cuts, expected, known })
     }

@@ -27,6 +27,12 @@ use raftq_harness::cluster::{Cluster, NodeAction, NodeState};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+/// The actions that change the members.
+pub const MEMBER_CHANGES: [ProcessAction; 5] = {
+    use ProcessAction::{Add, AddLearner, Promote, Remove, Replace};
+    [Add, AddLearner, Promote, Remove, Replace]
+};
+
 /// Judges a cluster while its steps are taken.
 pub trait Judge: Send + Sync {
     /// Whether a write was acknowledged that was sent at this time of the host's clock, or later.
@@ -167,9 +173,9 @@ impl Host {
     /// Reports a job after which a correct node may send what it otherwise must not.
     fn announce(&self, job: &Job) {
         use HostAction::{Command, Damage};
-        use ProcessAction::{Add, AddLearner, Host, Promote, Remove, Replace};
+        use ProcessAction::Host;
         let Some(notifier) = self.notifier.get() else { return };
-        if matches!(job.action, Add | AddLearner | Promote | Remove | Replace | Host(Command)) {
+        if MEMBER_CHANGES.contains(&job.action) || job.action == Host(Command) {
             notifier.members(true);
         }
         if matches!(job.action, Host(Command | Damage)) {

@@ -72,6 +72,18 @@ fn a_step_can_wait_for_a_compaction() {
 }
 
 #[test]
+fn no_commit_is_demanded_after_a_change_of_members_has_failed() {
+    // Without a majority n3 cannot be removed, and raftq does not know whether it will be.
+    let steps = "  - { name: apart, between: [any, any], do: cut }
+  - { node: n3, do: remove }
+  - { expect: commit, within: 1s }
+";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.check("progress"), "undecided", "{}", ran.said());
+    assert!(detail(&ran, "progress").contains("change of members had failed"), "{}", ran.said());
+}
+
+#[test]
 fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
     // Writes still succeed while the nodes are being stopped.
     for fault in ["pause", "stop"] {

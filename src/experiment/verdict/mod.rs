@@ -64,6 +64,8 @@ pub struct Expected {
     pub took: Nanos,
     /// Whether the commit came.
     pub came: bool,
+    /// Whether a change of members had failed, so that the step may have left no majority.
+    pub are_members_unknown: bool,
 }
 
 /// All findings, from which the verdict is derived. Times are on the run's clock.

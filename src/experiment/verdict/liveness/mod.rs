@@ -137,6 +137,10 @@ pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, 
     if found.availability.succeeded == 0 {
         return Some((CheckVerdict::Undecided, format!("{sentence}, nor at any other time")));
     }
+    if slowest.are_members_unknown {
+        let why = "but a change of members had failed, so the step may have left no majority";
+        return Some((CheckVerdict::Undecided, format!("{sentence}, {why}")));
+    }
     let from = to.saturating_sub(took);
     if found.availability.pauses.within(from, to) > 0 {
         return Some((CheckVerdict::Undecided, format!("{sentence}, but {PAUSED}")));

@@ -56,7 +56,13 @@ fn recovery_in_time_holds_and_a_late_one_is_a_violation_however_long_the_run_wen
 fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
     let verdict = |found| {
         let (to, took) = (Nanos(9 * S), Nanos(8 * S));
-        let missing = vec![super::super::Expected { step: "cut".into(), to, took, came: false }];
+        let missing = vec![super::super::Expected {
+            step: "cut".into(),
+            to,
+            took,
+            came: false,
+            are_members_unknown: false,
+        }];
         expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
     };
     assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
