@@ -4,7 +4,7 @@
 # Then the power fails.
 
 about: syncs fail on all nodes, and then the power
-cluster: { adapter: "rabbitmq:short-limits", disk: ext4, nodes: 3, sync_after_start: true }
+cluster: { adapter: rabbitmq, disk: ext4, nodes: 3, sync_after_start: true }
 load: { workload: queue, clients: 2, keys: 2, rate: 4, timeout: 2s }
 warm_up: 100ms
 steps:
