@@ -7,12 +7,12 @@ use super::report;
 use super::running::RunningArgs;
 use crate::control::status;
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
-use crate::experiment::Hunted;
 use crate::experiment::repeat::TIMES_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::running::{Running, Wanted};
 use crate::experiment::verdict::Summary;
 use crate::experiment::{Experiment, verdict_text};
+use crate::fleet::Pace;
 use crate::fleet::controller::Settings;
 use crate::kernel::control_socket::listener::Listen;
 use crate::kernel::process::rootless;
@@ -141,7 +141,7 @@ pub(super) struct Job {
     /// Whether it only captures packets, from which a protocol is proposed.
     pub(super) is_survey: bool,
     /// How it fits into a hunt, which writes the report itself.
-    pub(super) hunted: Option<Hunted>,
+    pub(super) hunted: Option<Pace>,
     /// Whether the secrets of TLS are written.
     pub(super) writes_tls_keys: bool,
     /// Where the API is also served during the fault phase.
@@ -195,7 +195,7 @@ impl RunOptions {
             repeats: None,
             trace: self.trace,
             is_survey: self.survey,
-            hunted: self.episodes_for.map(|time| Hunted {
+            hunted: self.episodes_for.map(|time| Pace {
                 episodes_for: time.into(),
                 poll_every: self.poll_every.unwrap_or_default().into(),
             }),

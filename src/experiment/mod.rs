@@ -41,6 +41,7 @@ use crate::experiment::loads::{LoadResults, Loads};
 use crate::experiment::progress::ProgressLine;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{Findings, Judged, Summary};
+use crate::fleet::Pace;
 use crate::fleet::controller::{Fleet, Settings};
 use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::firewall::restore::Flavour;
@@ -101,15 +102,6 @@ pub use fault_phase::HAPPENED_MAX;
 /// The file with the secrets of TLS, if the user has asked for it.
 pub const TLS_KEYS: &str = "tls-keys.log";
 
-/// What a hunt asks of each of its runs.
-#[derive(Clone, Copy, Debug)]
-pub struct Hunted {
-    /// After this time, the next `heal` is the last step.
-    pub episodes_for: Duration,
-    /// The probe and the status requests call each node at most this often.
-    pub poll_every: Duration,
-}
-
 /// An experiment, and its options.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 #[derive(Debug)]
@@ -132,7 +124,7 @@ pub struct Experiment {
     /// Whether it only captures packets, from which a protocol is proposed.
     pub is_survey: bool,
     /// How the run fits into a hunt, if it is part of one.
-    pub hunted: Option<Hunted>,
+    pub hunted: Option<Pace>,
     /// Whether the secrets of TLS between the nodes are written to the directory.
     pub writes_tls_keys: bool,
     /// A loopback address at which the API is served during the fault phase.
@@ -404,8 +396,7 @@ impl RunState<'_> {
         };
         let probe = Probe::start(cluster.size(), &probed, Some(&netns), epoch, gate.clone())?;
         // The limit of an outage is derived from the usual pace.
-        if let Some(Hunted { poll_every, .. }) =
-            run.hunted.filter(|_| !run.scenario.limits_outages())
+        if let Some(Pace { poll_every, .. }) = run.hunted.filter(|_| !run.scenario.limits_outages())
         {
             probe.slow_down(poll_every);
             cluster.roles().slow_down(poll_every);

@@ -140,12 +140,12 @@ pub(super) struct Work {
     pub(super) pace: Option<Pace>,
 }
 
-/// The times that a hunt gives to a run.
+/// What a hunt asks of each of its runs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Pace {
-    /// How long it begins new episodes.
+    /// After this time, the next `heal` is the last step.
     pub episodes_for: Duration,
-    /// The shortest time between two probes of a node.
+    /// The probe and the status requests call each node at most this often.
     pub poll_every: Duration,
 }
 

@@ -37,7 +37,6 @@ mod validate;
 mod wire;
 
 pub use messages::Pace;
-
 pub use self_check::check;
 pub use validate::PATIENCE_MIN;
 

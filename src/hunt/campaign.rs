@@ -97,7 +97,7 @@ impl Hunt {
         result
     }
 
-    /// Starts a run, if the hunt has this much time left.
+    /// Starts a run. The hunt has this much time left.
     fn start(
         &self,
         runs: &mut Runs<Plan>,
@@ -125,7 +125,8 @@ impl Hunt {
         rng: &mut Rng,
     ) -> Result<Option<Plan>, Error> {
         let plan = space.plan(&mut state.measured(left), &self.choice, rng)?;
-        if plan.is_none() && state.found.is_empty() {
+        let has_left_out = !state.found.is_empty() && !state.adjustments.is_empty();
+        if plan.is_none() && !has_left_out {
             return Err(Error::input_with_hint(
                 "none of the moves is possible with this adapter and these faults",
                 "name other --moves, or fewer faults in --without",

@@ -310,7 +310,7 @@ impl Space {
         fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
         // A run with openings has nothing else, so that the openings of later runs begin soon.
         let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
-        // Those that have missed their situation are made again.
+        // An opening that has missed its situation is repeated in a run without openings.
         let is_open = |it: &Move| measured.reach.is_open(plan.variant(), it.situation());
         if fixed.is_empty() && choice.has_openings() {
             fixed.extend(openings::never_drawn().filter(is_open));

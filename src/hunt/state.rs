@@ -312,7 +312,7 @@ impl State {
         } else if is_strict {
             format!(
                 "seen only with raftq's strict disk, which loses each name that was not synced; \
-                 not in {on_ext4} such power failures on ext4"
+                 on ext4 in 0 of {on_ext4} such power failures"
             )
         } else {
             "it needs no stricter file system than ext4".into()

@@ -43,8 +43,8 @@ pub(super) struct BlockRing {
     block: usize,
     /// Offset of the next packet in it, and how many are left. `None` before it was handed over.
     next: Option<(usize, u32)>,
-    /// The times of its packets, the last one first, each with whether the packet had it before it
-    /// got its place.
+    /// The times of its packets, the last one first, each with whether the kernel had stamped the
+    /// packet before it reached this socket.
     stamps: Vec<(u64, bool)>,
     lost: u64,
 }
@@ -202,7 +202,7 @@ impl Drop for BlockRing {
 
 /// Reverses the stamps of a block, and makes none later than that of a packet behind it. The kernel
 /// reads its clock after it has given a packet its place, and may be interrupted in between. A
-/// stamp that a packet has brought along may be older than the causes of those before it.
+/// packet that was stamped earlier, and then waited, says nothing about those before it.
 fn last_first(stamps: &mut [(u64, bool)]) {
     stamps.reverse();
     let mut earliest = u64::MAX;
