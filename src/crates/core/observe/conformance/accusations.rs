@@ -3,8 +3,10 @@
 //! invariant undecided.
 
 use super::Judge;
-use crate::observe::alarm::{ALARMS_MAX, Alarm, Context, Key};
-use crate::observe::{Invariant, Seen, alarm_text};
+use super::bounds::Cluster;
+use super::checks::{self, Act, Charge, Check, Facts, Findings, Reads};
+use crate::observe::alarm::{ALARMS_MAX, Alarm, Context};
+use crate::observe::{Seen, alarm_text};
 use crate::time::Nanos;
 use crate::wire::{Invariants, Kind, Message, Quirks};
 use std::sync::Arc;
@@ -26,13 +28,9 @@ const APPENDS: &str = "violated, unless `granted` of `append_answer` is wrong; s
 
 #[derive(Debug)]
 struct Accusation {
-    invariant: Invariant,
-    key: Key,
-    /// The last one is the message that is not justified.
-    evidence: Vec<Arc<Seen>>,
-    said: String,
-    /// Whether it would stand if each response to a vote request were a vote.
-    is_unanswered: bool,
+    check: &'static Check,
+    /// Its evidence ends with the message that is not justified.
+    charge: Charge,
     /// Whether no message is missing before it, so that a later gap does not excuse it.
     is_confirmed: bool,
 }
@@ -88,12 +86,12 @@ impl Accusations {
         self.has_marks
     }
 
-    /// Why an invariant cannot be checked.
-    pub(super) fn obstacle(&self, invariant: Invariant) -> Option<&'static str> {
-        Some(match invariant {
+    /// Why a check cannot be made.
+    pub(super) fn obstacle(&self, check: &Check) -> Option<&'static str> {
+        Some(match check.reads {
             _ if self.has_gap && !self.has_marks => "the record has gaps",
-            Invariant::MajorityElects if !self.has_vote_responses => "no `vote_answer` was read",
-            Invariant::MajorityElects => return None,
+            Reads::Votes if !self.has_vote_responses => "no `vote_answer` was read",
+            Reads::Votes => return None,
             _ if !self.has_entries => "no `entries` with their `previous` were read",
             _ if !self.has_append_responses => "no `append_answer` was read",
             _ => return None,
@@ -101,16 +99,15 @@ impl Accusations {
     }
 
     /// Why an accusation proves nothing so far.
-    fn doubt(&self, one: &Accusation) -> Option<&'static str> {
-        use Invariant::{CommitsOwnTerm, MajorityCommits, MajorityElects, VotesUpToDate};
-        match one.invariant {
-            MajorityElects | MajorityCommits | CommitsOwnTerm if self.has_unknown_members => {
-                Some(MEMBERS)
+    fn doubt(&self, Accusation { check, charge, .. }: &Accusation) -> Option<&'static str> {
+        Some(match check.reads {
+            _ if check.needs_members && self.has_unknown_members => MEMBERS,
+            Reads::Votes | Reads::Both if !self.has_votes && !charge.is_unanswered => VOTES,
+            Reads::Appends | Reads::Both if self.has_refusals && !self.has_acknowledgements => {
+                APPENDS
             }
-            MajorityElects => (!self.has_votes && !one.is_unanswered).then_some(VOTES),
-            VotesUpToDate if !self.has_votes => Some(VOTES),
-            _ => (self.has_refusals && !self.has_acknowledgements).then_some(APPENDS),
-        }
+            _ => return None,
+        })
     }
 
     /// The accusations that are in doubt, each with the reason.
@@ -119,12 +116,25 @@ impl Accusations {
         unchecked: Invariants,
     ) -> impl Iterator<Item = (Alarm, &'static str)> + '_ {
         let is_checked = move |one: &&Accusation| {
-            !unchecked.covers(one.invariant) && self.obstacle(one.invariant).is_none()
+            !unchecked.covers(one.check.invariant) && self.obstacle(one.check).is_none()
         };
         self.waiting.iter().filter(is_checked).filter_map(|one| {
-            let evidence = one.evidence.iter().map(|seen| Seen::clone(seen)).collect();
-            Some((Alarm::new(one.invariant, evidence, one.said.clone()), self.doubt(one)?))
+            let evidence = one.charge.evidence.iter().map(|seen| Seen::clone(seen)).collect();
+            let alarm = Alarm::new(one.check.invariant, evidence, one.charge.said.clone());
+            Some((alarm, self.doubt(one)?))
         })
+    }
+
+    /// Keeps a charge against a message, unless its violation is known.
+    fn add(&mut self, check: &'static Check, mut charge: Charge, seen: &Arc<Seen>) {
+        let mut alike = self.waiting.iter().filter(|it| it.check.invariant == check.invariant);
+        if (alike.clone().count() as u64) < ALARMS_MAX
+            && alike.all(|it| it.charge.key != charge.key)
+        {
+            charge.evidence.push(Arc::clone(seen));
+            charge.said += &alarm_text::group(seen.message.group);
+            self.waiting.push(Accusation { check, charge, is_confirmed: false });
+        }
     }
 
     pub(super) fn withdraw(&mut self) {
@@ -146,64 +156,31 @@ impl Accusations {
 
     fn raise(&mut self, until: Nanos, context: &mut Context<'_>) {
         for mut one in std::mem::take(&mut self.waiting) {
-            let is_due = one.evidence.last().is_some_and(|seen| seen.at <= until);
+            let is_due = one.charge.evidence.last().is_some_and(|seen| seen.at <= until);
             one.is_confirmed |= is_due;
-            if !one.is_confirmed
-                || self.obstacle(one.invariant).or_else(|| self.doubt(&one)).is_some()
+            if !one.is_confirmed || self.obstacle(one.check).or_else(|| self.doubt(&one)).is_some()
             {
                 self.waiting.push(one);
                 continue;
             }
-            let evidence: Vec<&Seen> = one.evidence.iter().map(AsRef::as_ref).collect();
-            context.alarms.raise(one.invariant, one.key, &evidence, || one.said.clone());
+            let Charge { key, evidence, said, .. } = one.charge;
+            let evidence: Vec<&Seen> = evidence.iter().map(AsRef::as_ref).collect();
+            context.alarms.raise(one.check.invariant, key, &evidence, || said);
         }
     }
 }
 
 impl Judge<'_, '_> {
-    /// Counts a test of an invariant.
-    pub(super) fn test(&mut self, invariant: Invariant) {
-        self.context.alarms.made(invariant);
-    }
-
-    /// Accuses the last message of the evidence.
-    pub(super) fn accuse(
-        &mut self,
-        invariant: Invariant,
-        key: Key,
-        evidence: &[&Arc<Seen>],
-        said: impl FnOnce(&alarm_text::Names) -> String,
-    ) {
-        let Some(group) = evidence.last().map(|seen| seen.message.group) else { return };
-        let mut alike = self.accusations.waiting.iter().filter(|it| it.invariant == invariant);
-        let is_hidden =
-            self.context.quirks.hides_catch_up() && invariant != Invariant::MajorityElects;
-        if is_hidden || alike.clone().count() as u64 >= ALARMS_MAX || alike.any(|it| it.key == key)
-        {
-            return;
+    /// Makes all checks on what the sender does.
+    pub(super) fn check(&mut self, cluster: &Cluster, act: Act<'_>) {
+        let Self { sent, requests, damaged, .. } = *self;
+        let Context { names, lives, quirks, .. } = *self.context;
+        let facts = Facts { cluster, sent, requests, names, lives, quirks, damaged };
+        for check in checks::ALL.iter().filter(|check| check.fits(quirks)) {
+            let mut found = Findings::default();
+            (check.run)(&facts, act, &mut found);
+            (0..found.tests).for_each(|_| self.context.alarms.made(check.invariant));
+            found.charges.into_iter().for_each(|it| self.accusations.add(check, it, &sent.seen));
         }
-        let said = said(self.context.names) + &alarm_text::group(group);
-        let evidence = evidence.iter().map(|seen| Arc::clone(seen)).collect();
-        let (is_unanswered, is_confirmed) = (false, false);
-        self.accusations.waiting.push(Accusation {
-            invariant,
-            key,
-            evidence,
-            said,
-            is_unanswered,
-            is_confirmed,
-        });
-    }
-
-    /// Notes that the accused leader of a term had too few responses, even with the refusals.
-    pub(super) fn note_unanswered(&mut self, key: Key) {
-        let is_it =
-            |it: &&mut Accusation| (it.invariant, it.key) == (Invariant::MajorityElects, key);
-        self.accusations
-            .waiting
-            .iter_mut()
-            .rfind(is_it)
-            .into_iter()
-            .for_each(|it| it.is_unanswered = true);
     }
 }

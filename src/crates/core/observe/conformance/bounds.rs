@@ -139,6 +139,15 @@ pub(super) enum Credit {
     Refusal(u64),
 }
 
+impl Leader {
+    /// The highest index that so many followers may have acknowledged.
+    pub(super) fn copied_by(&self, count: usize) -> u64 {
+        let mut copies: Vec<u64> = self.followers.values().map(Progress::copy).collect();
+        copies.sort_unstable_by(|a, b| b.cmp(a));
+        count.checked_sub(1).map_or(u64::MAX, |i| copies.get(i).copied().unwrap_or(0))
+    }
+}
+
 impl Progress {
     pub(super) fn copy(&self) -> u64 {
         self.acknowledged.as_ref().map_or(0, |(index, _)| *index)
@@ -148,6 +157,10 @@ impl Progress {
 impl Cluster {
     pub(super) fn leader(&self, term: u64) -> Option<&Leader> {
         self.terms.get(&term)?.leader.as_ref()
+    }
+
+    pub(super) fn candidate(&self, term: u64, node: NodeId) -> Option<&Candidate> {
+        self.terms.get(&term)?.candidates.get(&node)
     }
 
     pub(super) fn leader_mut(&mut self, term: u64) -> Option<&mut Leader> {

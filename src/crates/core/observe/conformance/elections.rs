@@ -1,20 +1,16 @@
-//! The rules for candidates and voters.
+//! What vote requests, votes and the first message of a leader mean for the model.
 
 use super::bounds::{Candidate, Cluster, Credit, Leader, Promise};
-use super::followers::{self, log_text};
+use super::checks::Act;
 use super::voters::{Nodes, rank};
 use super::{Judge, Sent};
-use crate::observe::{Invariant, Seen};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
 /// A request for a vote or a pre-vote shows the end of its sender's log.
 pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, '_>) -> Credit {
     let last = sent.seen.message.previous;
-    if let Some(last) = last {
-        followers::check_last_entry(cluster, sent, last, judge);
-    }
-    check_new_term(cluster, sent, judge);
+    judge.check(cluster, Act::Stands);
     let Some(term) = sent.term else { return Credit::None };
     let are_known = judge.knows_members && cluster.voters.are_settled_for(last);
     let (own, state) = (Nodes::only(sent.from), cluster.term(term));
@@ -40,30 +36,7 @@ pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, 
     Credit::None
 }
 
-/// A node stands in the term after its own, so never in one in which it has followed a leader.
-fn check_new_term(cluster: &Cluster, sent: &Sent, judge: &mut Judge<'_, '_>) {
-    // An unknown system may ask for pre-votes with its present term.
-    let asked = sent.term.or(sent.seen.message.term.filter(|_| !judge.context.quirks.is_described));
-    let incarnation = |seen: &Seen| judge.context.lives.place(seen).incarnation;
-    let Some((term, now)) = asked.zip(incarnation(&sent.seen)) else { return };
-    let followed = followers::promises(cluster, sent, judge).map(|it| it.0).find(|it| {
-        it.term == term
-            && it.seen.message.kind.is_response()
-            && incarnation(&it.seen).is_some_and(|then| then < now)
-    });
-    let Some(Promise { seen, .. }) = followed else { return };
-    judge.accuse(Invariant::TermsHold, (sent.from.0.into(), term), &[&seen, &sent.seen], |names| {
-        format!(
-            "{} followed the leader of term {term} at {}, and after its restart stood for election \
-             in that term at {}",
-            names.node(sent.from),
-            names.time(seen.at),
-            names.time(sent.seen.at),
-        )
-    });
-}
-
-/// A vote goes only to a log that is as new as the voter's.
+/// A vote counts for its candidate when it is delivered.
 pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, '_>) -> Credit {
     if sent.seen.message.granted == Some(false) {
         let terms = cluster.terms.range_mut(..=sent.term.unwrap_or(u64::MAX)).rev();
@@ -74,43 +47,23 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     let Some(term) = sent.term.filter(|_| !judge.has_old_votes) else {
         return Credit::Vote(None);
     };
-    let candidate = cluster.terms.get(&term).and_then(|it| it.candidates.get(&sent.to));
-    let request = candidate.map(|it| &it.request).filter(|_| sent.seen.message.granted.is_some());
-    let Some((request, last)) = request.and_then(|it| Some((it, it.message.previous?))) else {
-        return Credit::Vote(Some(term));
-    };
-    for (promise, kept) in followers::promises(cluster, sent, judge) {
-        if promise.term >= term {
-            continue;
-        }
-        judge.test(Invariant::VotesUpToDate);
-        if rank(last) < rank(kept) {
-            let (key, evidence) =
-                ((sent.from.0.into(), term), [&promise.seen, request, &sent.seen]);
-            judge.accuse(Invariant::VotesUpToDate, key, &evidence, |names| {
-                format!(
-                    "{}, and voted in term {term} at {} for {}, whose log ends at {}",
-                    followers::promise_text(names, &promise, kept),
-                    names.time(sent.seen.at),
-                    names.node(sent.to),
-                    log_text(last),
-                )
-            });
-        }
+    if let Some(Candidate { request, .. }) = cluster.candidate(term, sent.to)
+        && let (Some(last), Some(true)) = (request.message.previous, sent.seen.message.granted)
+    {
+        judge.check(cluster, Act::Votes { term, request, last });
     }
     Credit::Vote(Some(term))
 }
 
-/// The first message of a term's leader: a majority has voted for it.
+/// The first message of a term's leader.
 pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Judge<'_, '_>) {
-    let candidate = cluster.terms.get(&term).and_then(|it| it.candidates.get(&sent.from));
+    let candidate = cluster.candidate(term, sent.from);
     // An entry that was never sent may have removed a member.
     let has_unsent = judge.context.quirks.shows_member_changes
         && candidate.is_some_and(|it| cluster.may_have_unsent(it.request.message.previous));
     let known = if has_unsent { Nodes::default() } else { cluster.voters.known };
     let is_watched = term > cluster.unwatched;
-    let (own, state) = (Nodes::only(sent.from), cluster.term(term));
-    let candidate = state.candidates.get(&sent.from);
+    let own = Nodes::only(sent.from);
     let voters = match candidate {
         Some(candidate) => candidate.asked.map(|asked| asked.and(known)),
         None => (known != Nodes::default()).then(|| known.and(own)),
@@ -119,35 +72,15 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     judge.accusations.has_votes |=
         candidate.is_some_and(|it| it.refusals.count() == 0 && it.votes != own);
     if let Some(voters) = voters {
-        judge.test(Invariant::MajorityElects);
-        let granted = candidate.map_or(own, |it| it.votes);
-        if granted.count() < voters.majority() {
-            let request = candidate.map(|it| &it.request);
-            let evidence: Vec<_> = request.into_iter().chain([&sent.seen]).collect();
-            judge.accuse(Invariant::MajorityElects, (term, 0), &evidence, |names| {
-                let others = granted.iter().filter(|node| *node != sent.from);
-                let others: Vec<_> = others.map(|node| names.node(node)).collect();
-                let and = if others.is_empty() { "" } else { " and that of " };
-                format!(
-                    "{} led in term {term} at {} with only its own vote{and}{}, of at least {} \
-                     voters",
-                    names.node(sent.from),
-                    names.time(sent.seen.at),
-                    others.join(" and "),
-                    voters.count(),
-                )
-            });
-            if candidate.map_or(own, |it| it.votes.and(it.refusals)).count() < voters.majority() {
-                judge.note_unanswered((term, 0));
-            }
-        }
+        judge.check(cluster, Act::Leads { term, voters });
     }
     // A node that has forgotten its term may have stood in it before, with another log.
     let request = candidate.map(|it| &it.request);
     let request = request.filter(|it| judge.context.lives.is_same_process(it, &sent.seen));
-    state.leader = Some(Leader {
+    let elected_with = request.and_then(|request| request.message.previous);
+    cluster.term(term).leader = Some(Leader {
         node: sent.from,
-        elected_with: request.and_then(|request| request.message.previous),
+        elected_with,
         own_from: None,
         end: 0,
         commit: 0,

@@ -4,10 +4,9 @@
 //! ```text
 //! bounds.rs       what each node has promised, and what it may know
 //! voters.rs       who is known to have a vote
+//! elections.rs, leaders.rs, followers.rs   how a message changes those two
+//! checks/         the rules, in one list
 //! accusations.rs  they wait here until no message can be missing before them
-//! elections.rs    the rules for candidates and voters
-//! leaders.rs      those for leaders
-//! followers.rs    those for followers, and for what a log has to keep
 //! ```
 //!
 //! These rules conclude from what was *not* sent. So the model begins again wherever a message may
@@ -15,6 +14,7 @@
 
 mod accusations;
 mod bounds;
+mod checks;
 mod elections;
 mod followers;
 mod leaders;
@@ -49,8 +49,11 @@ struct Sent {
     term: Option<u64>,
 }
 
-/// What the rules need besides the cluster.
+/// What the checks of one message need besides the cluster.
 struct Judge<'j, 'c> {
+    sent: &'j Sent,
+    /// A response answers one of these.
+    requests: &'j [Request],
     context: &'j mut Context<'c>,
     accusations: &'j mut Accusations,
     /// Whether a granted vote may have the term that the voter had before.
@@ -123,14 +126,13 @@ impl Conformance {
 
     /// Why an invariant cannot be checked on these messages.
     pub(super) fn obstacle(&self, invariant: Invariant, quirks: Quirks) -> Option<&'static str> {
+        let mut all = checks::ALL.iter().filter(|_| invariant.needs_all_messages());
+        let check = all.find(|check| check.invariant == invariant)?;
         match () {
-            () if !invariant.needs_all_messages() => None,
             () if self.is_on_several_hosts => Some("the order between hosts is unknown"),
             () if quirks.has_program => Some("a decoder program keeps no order"),
-            () if quirks.hides_catch_up() && invariant != Invariant::MajorityElects => {
-                Some("followers catch up by other messages")
-            }
-            () => self.accusations.obstacle(invariant),
+            () if !check.fits(quirks) => Some("followers catch up by other messages"),
+            () => self.accusations.obstacle(check),
         }
     }
 
@@ -178,7 +180,14 @@ impl Conformance {
             self.is_changing.is_none() && !quirks.shows_member_changes;
         // Older records do not show raftq's own changes either.
         let may_stay = quirks.is_described && self.accusations.has_marks();
+        let is_of_follower = matches!(
+            message.kind,
+            Kind::AppendResponse | Kind::HeartbeatResponse | Kind::SnapshotResponse
+        );
+        let requests = is_of_follower.then(|| self.requests.answer(seen, quirks));
         let judge = &mut Judge {
+            sent: &sent,
+            requests: requests.as_deref().unwrap_or_default(),
             context,
             accusations: &mut self.accusations,
             has_old_votes,
@@ -196,7 +205,7 @@ impl Conformance {
                 leaders::request(cluster, &sent, (end, &seen.entries), judge)
             }
             Kind::PreVoteResponse => Credit::None,
-            _ => followers::response(cluster, &sent, &self.requests.answer(seen, quirks), judge),
+            _ => followers::response(cluster, &sent, judge),
         };
         cluster.adopt(&sent);
         if !seen.is_withheld {

@@ -1,0 +1,70 @@
+//! The rules for what a follower may accept.
+
+use super::super::bounds::Cluster;
+use super::logs::entry_text;
+use super::{Act, Facts, Findings};
+use crate::packet::NodeId;
+use crate::wire::Position;
+
+/// A follower accepts nothing from a leader whose term it has left.
+pub(super) fn present_leader(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let (Act::Accepts { term }, Facts { cluster, sent, .. }) = (act, facts) else { return };
+    found.tests += 1;
+    let progress = cluster.leader(term).and_then(|leader| leader.followers.get(&sent.from));
+    let Some([left, request]) = progress.and_then(|it| it.outdated.as_ref()) else { return };
+    let is_certain = match facts.requests.first() {
+        Some(first) => left.at < first.seen.at,
+        // In a term that was not watched, the receiver may lead, too.
+        None => sent.term > Some(term.max(cluster.unwatched)) && sent.seen.message.index.is_some(),
+    };
+    let [then, now] = [left, &sent.seen].map(|seen| facts.lives.place(seen).life);
+    if is_certain && then.is_some() && then == now && !facts.is_damaged() {
+        let said = format!(
+            "{} was in term {} at {}, and accepted at {} what {} sent as the leader of term {term}",
+            facts.sender(),
+            left.message.term.unwrap_or_default(),
+            facts.names.time(left.at),
+            facts.time(),
+            facts.receiver(),
+        );
+        found.accuse(facts.key(term), [left, request], said);
+    }
+}
+
+/// A follower that accepts anything has the entry before all that its leader has sent it. It can
+/// have that only from an earlier leader.
+pub(super) fn matching(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let Act::AcceptsBehind { term, base: (base, request) } = act else { return };
+    let Facts { cluster, sent, .. } = facts;
+    let has_own_log = facts.lives.place(&sent.seen).life == Some(0)
+        && !facts.is_damaged()
+        && !facts.quirks.has_other_connections;
+    let is_watched = base.term > cluster.unwatched && cluster.leader(base.term).is_some();
+    if base.index == 0 || !is_watched || !has_own_log {
+        return;
+    }
+    found.tests += 1;
+    if !may_have(cluster, sent.from, *base, term) {
+        let said = format!(
+            "{} accepted at {} what {} sent behind index {}, although no leader had sent it that \
+             entry",
+            facts.sender(),
+            facts.time(),
+            facts.receiver(),
+            entry_text(*base),
+        );
+        found.accuse(facts.key(term), [request], said);
+    }
+}
+
+/// Whether a node may have got an entry before a term.
+fn may_have(cluster: &Cluster, node: NodeId, entry: Position, before: u64) -> bool {
+    let mut since = cluster.leaders().filter(|(term, _)| (entry.term..before).contains(term));
+    since.any(|(term, leader)| {
+        let was_sent = leader.followers.get(&node).is_some_and(|it| {
+            let is_behind = it.base.as_ref().is_some_and(|(base, _)| base.index < entry.index);
+            it.has_unlisted || (is_behind && entry.index <= it.end)
+        });
+        was_sent || (leader.node == node && term == entry.term)
+    })
+}

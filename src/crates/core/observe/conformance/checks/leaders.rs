@@ -1,0 +1,87 @@
+//! The rules for leaders: what they may commit, how they change the members, and that they react to
+//! refusals.
+
+use super::super::bounds::{Leader, Progress};
+use super::{Act, Facts, Findings};
+use crate::observe::Seen;
+use std::sync::Arc;
+
+/// So often a leader may respond to a refusal with the same append. Fewer may have been waiting in
+/// its queues since before the first refusal.
+const REPEATS_MAX: u32 = 300;
+
+fn acknowledgements(leader: &Leader) -> impl Iterator<Item = &Arc<Seen>> {
+    leader.followers.values().filter_map(|it| Some(&it.acknowledged.as_ref()?.1))
+}
+
+fn commit_text(facts: &Facts<'_>, term: u64, commit: u64) -> String {
+    let (leader, at) = (facts.sender(), facts.time());
+    format!("{leader}, leader of term {term}, declared index {commit} committed at {at}")
+}
+
+/// A majority has acknowledged what a leader commits.
+pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let Act::Commits { term, voters, commit, reached, .. } = act else { return };
+    found.tests += 1;
+    let Some(leader) = facts.cluster.leader(term).filter(|_| reached < commit) else { return };
+    let others = voters.iter().filter(|node| *node != leader.node).map(|node| {
+        match leader.followers.get(&node).map_or(0, Progress::copy) {
+            0 => format!("{} nothing", facts.names.node(node)),
+            index => format!("{} up to {index}", facts.names.node(node)),
+        }
+    });
+    let said = format!(
+        "{}, although no majority had acknowledged it in that term; of those that were asked for \
+         votes, {}",
+        commit_text(facts, term, commit),
+        others.collect::<Vec<_>>().join(", "),
+    );
+    found.accuse((term, 0), acknowledgements(leader), said);
+}
+
+/// That majority has an entry of the leader's own term.
+pub(super) fn own_term(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let Act::Commits { term, voters, commit, start, reached } = act else { return };
+    let Some(leader) = facts.cluster.leader(term) else { return };
+    // No later leader can be without an entry that all nodes have.
+    if (commit..=start).contains(&reached) && leader.copied_by(voters.count() - 1) < commit {
+        let said = format!(
+            "{}, before a majority had an entry of that term: copies of an earlier term's entry \
+             must not be counted",
+            commit_text(facts, term, commit),
+        );
+        found.accuse((term, 0), acknowledgements(leader), said);
+    }
+}
+
+/// A leader changes the members only when its last change is committed.
+pub(super) fn one_change(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let Act::ChangesMembers { entry, before: (last, seen), commit } = act else { return };
+    found.tests += 1;
+    if commit < *last {
+        let said = format!(
+            "{}, leader of term {}, changed the members at index {} at {}, while its change at \
+             index {last} was not committed",
+            facts.sender(),
+            entry.term,
+            entry.index,
+            facts.time(),
+        );
+        found.accuse((entry.term, 0), [seen], said);
+    }
+}
+
+/// After a refusal a leader goes back in its log, and after one in a later term it steps down.
+pub(super) fn reacts(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    let Act::Retries { term, refusal, first, times } = act else { return };
+    found.tests += 1;
+    let Some(previous) = first.message.previous.filter(|_| times == REPEATS_MAX) else { return };
+    let (leader, follower) = (facts.sender(), facts.receiver());
+    let (from, to) = (facts.names.time(first.at), facts.time());
+    let what = match refusal.message.term.filter(|later| *later > term) {
+        Some(later) => format!("appends, although {follower} refused each in term {later}"),
+        None => format!("appends behind index {}, which {follower} refused", previous.index),
+    };
+    let said = format!("{leader}, leader of term {term}, sent from {from} to {to} {times} {what}");
+    found.accuse((term, facts.sent.to.0.into()), [first, refusal], said);
+}

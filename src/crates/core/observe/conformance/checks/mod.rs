@@ -1,0 +1,169 @@
+//! The rules that a message has to follow, each as one value in [`ALL`].
+//!
+//! The model turns a message into what its sender does with it, an [`Act`]. A check only reads the
+//! model, and ignores the acts that are not its subject.
+
+mod elections;
+mod followers;
+mod leaders;
+mod logs;
+
+use super::Sent;
+use super::bounds::{Cluster, Promise};
+use super::voters::Nodes;
+use crate::observe::alarm::Key;
+use crate::observe::alarm_text::Names;
+use crate::observe::incarnations::Incarnations;
+use crate::observe::model::Request;
+use crate::observe::{Invariant, Seen};
+use crate::packet::NodeId;
+use crate::wire::{Position, Quirks};
+use rustc_hash::FxHashSet;
+use std::sync::Arc;
+
+/// All checks.
+pub(super) static ALL: [Check; 10] = [
+    Check::new(Invariant::MajorityElects, Reads::Votes, elections::majority).of_members(),
+    Check::new(Invariant::VotesUpToDate, Reads::Both, elections::up_to_date),
+    Check::new(Invariant::MajorityCommits, Reads::Appends, leaders::majority).of_members(),
+    Check::new(Invariant::CommitsOwnTerm, Reads::Appends, leaders::own_term).of_members(),
+    Check::new(Invariant::OneChange, Reads::Appends, leaders::one_change),
+    Check::new(Invariant::LeaderReacts, Reads::Appends, leaders::reacts),
+    Check::new(Invariant::AcceptsLeader, Reads::Appends, followers::present_leader),
+    Check::new(Invariant::AcceptsMatch, Reads::Appends, followers::matching),
+    Check::new(Invariant::KeepsEntries, Reads::Appends, logs::keeps_entries),
+    Check::new(Invariant::TermsHold, Reads::Appends, elections::new_term),
+];
+
+/// One rule.
+#[derive(Debug)]
+pub(super) struct Check {
+    pub(super) invariant: Invariant,
+    /// The responses that a description has to read rightly for it.
+    pub(super) reads: Reads,
+    /// Whether it holds only while the members are known.
+    pub(super) needs_members: bool,
+    pub(super) run: fn(&Facts<'_>, Act<'_>, &mut Findings),
+}
+
+/// Kinds of responses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reads {
+    Votes,
+    Appends,
+    Both,
+}
+
+impl Check {
+    const fn new(
+        invariant: Invariant,
+        reads: Reads,
+        run: fn(&Facts<'_>, Act<'_>, &mut Findings),
+    ) -> Self {
+        Self { invariant, reads, needs_members: false, run }
+    }
+
+    const fn of_members(self) -> Self {
+        Self { needs_members: true, ..self }
+    }
+
+    /// Whether it can be made in a protocol.
+    pub(super) fn fits(&self, quirks: Quirks) -> bool {
+        self.reads == Reads::Votes || !quirks.hides_catch_up()
+    }
+}
+
+/// What a node does with a message. Each term is that of a leader, or of a candidate.
+#[derive(Clone, Copy)]
+pub(super) enum Act<'a> {
+    /// It asks for votes or pre-votes.
+    Stands,
+    /// It grants a request that has this last entry.
+    Votes { term: u64, request: &'a Arc<Seen>, last: Position },
+    /// It sends its first message as the leader of at least these voters.
+    Leads { term: u64, voters: Nodes },
+    /// It commits more than earlier leaders can have. Its log ended at `start` when it was elected,
+    /// and a majority has acknowledged up to `reached`.
+    Commits { term: u64, voters: Nodes, commit: u64, start: u64, reached: u64 },
+    /// It changes the members again, and has committed up to `commit`.
+    ChangesMembers { entry: Position, before: &'a (u64, Arc<Seen>), commit: u64 },
+    /// It responds to a refusal with an append, so many `times` in a row with one like `first`.
+    Retries { term: u64, refusal: &'a Arc<Seen>, first: &'a Arc<Seen>, times: u32 },
+    /// It responds with the last index of its log.
+    ShowsEnd(u64),
+    /// It accepts a request.
+    Accepts { term: u64 },
+    /// It accepts for the first time, and no append began before this one.
+    AcceptsBehind { term: u64, base: &'a (Position, Arc<Seen>) },
+    /// It refuses an append, since it does not have the entry at this index.
+    RefusesBehind { term: u64, index: u64 },
+    /// It refuses the append behind a snapshot that it has just accepted, so many `times` in a row.
+    RefusesAfterSnapshot { term: u64, snapshot: &'a Promise, times: u32 },
+}
+
+/// A message, and all that is known before it.
+pub(super) struct Facts<'f> {
+    pub(super) cluster: &'f Cluster,
+    pub(super) sent: &'f Sent,
+    /// A response answers one of these.
+    pub(super) requests: &'f [Request],
+    pub(super) names: &'f Names,
+    pub(super) lives: &'f Incarnations,
+    pub(super) quirks: Quirks,
+    /// Nodes whose data a fault has changed.
+    pub(super) damaged: &'f FxHashSet<NodeId>,
+}
+
+impl Facts<'_> {
+    fn sender(&self) -> String {
+        self.names.node(self.sent.from)
+    }
+
+    fn receiver(&self) -> String {
+        self.names.node(self.sent.to)
+    }
+
+    fn time(&self) -> String {
+        self.names.time(self.sent.seen.at)
+    }
+
+    /// The key of the sender's violations in a term.
+    fn key(&self, term: u64) -> Key {
+        (self.sent.from.0.into(), term)
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.damaged.contains(&self.sent.from)
+    }
+}
+
+/// What a check has found in one act.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) tests: u32,
+    pub(super) charges: Vec<Charge>,
+}
+
+/// Why a message is not justified.
+#[derive(Debug)]
+pub(super) struct Charge {
+    pub(super) key: Key,
+    /// The earlier messages that show it.
+    pub(super) evidence: Vec<Arc<Seen>>,
+    pub(super) said: String,
+    /// Whether it would stand if each response to a vote request were a vote.
+    pub(super) is_unanswered: bool,
+}
+
+impl Findings {
+    fn accuse<'s>(
+        &mut self,
+        key: Key,
+        earlier: impl IntoIterator<Item = &'s Arc<Seen>>,
+        said: String,
+    ) -> &mut Charge {
+        let (evidence, last) = (earlier.into_iter().cloned().collect(), self.charges.len());
+        self.charges.push(Charge { key, evidence, said, is_unanswered: false });
+        &mut self.charges[last]
+    }
+}
