@@ -21,7 +21,7 @@ use super::frames::Framing;
 use super::path::Root;
 use super::value::Format;
 use crate::wire::message::Kind;
-use crate::wire::{Invariants, Quirks};
+use crate::wire::{Invariant, Invariants, Quirks};
 use crate::yaml::diagnostic::nearest;
 use crate::yaml::document::{self, Node};
 pub use framing::locate_decoder;
@@ -31,7 +31,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 13] = [
     "decoder",
     "name",
     "framing",
@@ -40,10 +40,30 @@ const KEYS: [&str; 12] = [
     "calls",
     "all",
     "invariants",
+    "quirks",
     "request",
     "response",
     "optional",
     "other_connections",
+];
+
+/// The invariants that count the votes of a majority.
+const MAJORITIES: &[Invariant] =
+    &[Invariant::MajorityElects, Invariant::MajorityCommits, Invariant::CommitsOwnTerm];
+
+/// Legal variations of Raft that messages do not show, each with the invariants that do not apply.
+const QUIRKS: [(&str, &[Invariant]); 3] = [
+    ("learners", MAJORITIES),
+    ("joint_consensus", MAJORITIES),
+    (
+        "shared_terms",
+        &[
+            Invariant::ElectionSafety,
+            Invariant::OneVote,
+            Invariant::LogMatching,
+            Invariant::LeaderCompleteness,
+        ],
+    ),
 ];
 
 /// Something that is wrong in a description.
@@ -187,7 +207,7 @@ impl<'v> Parser<'v> {
             .or_else(|| self.wrong(at, format!("it needs `{key}`, such as `{key}: {example}`")))
     }
 
-    /// The invariants that the description does not choose, or has no fields for.
+    /// The invariants that the description does not choose, has no fields for, or has a quirk of.
     fn unchecked(&mut self) -> Invariants {
         let mut unchecked = Invariants::NONE;
         if let Some(chosen) = self.top.get("invariants") {
@@ -196,9 +216,13 @@ impl<'v> Parser<'v> {
                 chosen.items().iter().filter_map(|it| self.word(it, &words)).collect();
             unchecked = Invariants::of(|word| !chosen.contains(&word));
         }
+        let quirks = self.top.get("quirks").map(|quirks| quirks.items()).unwrap_or_default();
+        let excused: Vec<_> =
+            quirks.iter().filter_map(|it| self.word(it, &QUIRKS)).flatten().collect();
         let Found { has_granted_vote, has_hash, has_commit, .. } = self.found;
         let lacking = |word: &str| {
-            (word == "one_vote" && !has_granted_vote)
+            excused.iter().any(|invariant| invariant.word() == word)
+                || (word == "one_vote" && !has_granted_vote)
                 || (word == "log_matching" && !has_hash)
                 || (word == "majority_commits" && !has_commit)
         };

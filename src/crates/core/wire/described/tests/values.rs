@@ -125,3 +125,10 @@ fn a_node_has_one_identity() {
     undecided(&by_commit, &[beat(1, 1), beat(1, 2)], "one node has sent as two members");
     undecided(&by_commit, &[beat(1, 1), beat(2, 1)], "as the same member");
 }
+
+#[test]
+fn a_quirk_excuses_only_its_own_invariants() {
+    let two_leaders = [1, 2].map(|from| append(from, 1, [0, 0], 0, &[]));
+    let with = |quirk| verdict(&format!("{JSON}quirks: [{quirk}]"), &two_leaders);
+    assert_eq!(["learners", "shared_terms"].map(with), ["election_safety", "holds"]);
+}
