@@ -15,9 +15,10 @@ use crate::control::{self, Progress, Run};
 use crate::datapath::monitor::counts::Tally;
 use crate::nemesis::allowed_faults::Reach;
 use crate::nemesis::cluster_host::check_offered;
-use crate::nemesis::host::{Host, MEMBER_CHANGES};
+use crate::nemesis::host::Host;
 use crate::nemesis::{Happened, Hosted};
 use crate::results::facts::Fact;
+use crate::rules::table::ProcessAction;
 use crate::rules::{Diagnostic, Report, Table};
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -79,7 +80,8 @@ impl Expectations {
     fn see(&mut self, happened: &Happened) {
         match &happened.fact {
             Some(Fact::Done { action, failed: true, .. }) => {
-                self.are_members_unknown |= MEMBER_CHANGES.iter().any(|it| it.name() == action);
+                self.are_members_unknown |=
+                    ProcessAction::each().any(|it| it.changes_members() && it.name() == action);
             }
             &Some(Fact::Waited { took_ns, came, expected: true, .. }) => self.all.push(Expected {
                 step: happened.rule.clone(),

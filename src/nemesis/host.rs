@@ -27,12 +27,6 @@ use raftq_harness::cluster::{Cluster, NodeAction, NodeState};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-/// The actions that change the members.
-pub const MEMBER_CHANGES: [ProcessAction; 5] = {
-    use ProcessAction::{Add, AddLearner, Promote, Remove, Replace};
-    [Add, AddLearner, Promote, Remove, Replace]
-};
-
 /// Judges a cluster while its steps are taken.
 pub trait Judge: Send + Sync {
     /// Whether a write was acknowledged that was sent at this time of the host's clock, or later.
@@ -175,7 +169,7 @@ impl Host {
         use HostAction::{Command, Damage};
         use ProcessAction::Host;
         let Some(notifier) = self.notifier.get() else { return };
-        if MEMBER_CHANGES.contains(&job.action) || job.action == Host(Command) {
+        if job.action.changes_members() || job.action == Host(Command) {
             notifier.members(true);
         }
         if matches!(job.action, Host(Command | Damage)) {

@@ -142,7 +142,8 @@ pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, 
         return Some((CheckVerdict::Undecided, format!("{sentence}, {why}")));
     }
     let from = to.saturating_sub(took);
-    if found.availability.pauses.within(from, to) > 0 {
+    // A step may end a pause, which then reaches a little into it.
+    if found.availability.pauses.within(from, to) > took / STARVED_SHARE {
         return Some((CheckVerdict::Undecided, format!("{sentence}, but {PAUSED}")));
     }
     if found.availability.samples.iter().any(|it| it.ok && it.sent >= from && it.known <= to) {

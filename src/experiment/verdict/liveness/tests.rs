@@ -66,9 +66,11 @@ fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
         expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
     };
     assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
-    let mut paused = found(None, idle());
-    paused.availability.pauses = Pauses(vec![(0, 9 * S)]);
-    assert_eq!(verdict(paused), Some(CheckVerdict::Undecided));
+    for (end, expected) in [(9 * S, CheckVerdict::Undecided), (S + 1000, CheckVerdict::Violated)] {
+        let mut paused = found(None, idle());
+        paused.availability.pauses = Pauses(vec![(0, end)]);
+        assert_eq!(verdict(paused), Some(expected));
+    }
     assert_eq!(verdict(Findings::default()), Some(CheckVerdict::Undecided));
 }
 

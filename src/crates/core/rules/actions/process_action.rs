@@ -86,6 +86,12 @@ impl ProcessAction {
         matches!(self, Self::Crash | Self::POWER_FAILURE)
     }
 
+    /// Whether it changes the members of the cluster, or their votes.
+    #[must_use]
+    pub fn changes_members(self) -> bool {
+        matches!(self, Self::Add | Self::AddLearner | Self::Promote | Self::Remove | Self::Replace)
+    }
+
     /// Whether it changes the host of a node that goes on running.
     #[must_use]
     pub fn impairs_host(self) -> bool {
