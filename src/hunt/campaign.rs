@@ -1,7 +1,7 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 use super::fault::{self, Fault};
-use super::finds::{self, Found, Known, is_panic};
+use super::finds::{self, DIRECTORIES_MAX, Found, Known, is_panic};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
@@ -32,10 +32,6 @@ use raftq_harness::clock::{now, since};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// Of violations of the same bug, this many keep the directory of their run. So does the first one
-/// after other moves.
-const DIRECTORIES_MAX: usize = 5;
 
 /// A bug that has ended one run in so many keeps the hunt from others.
 const FREQUENT: u64 = 5;
@@ -430,8 +426,7 @@ impl Hunt {
         ended: &Ended,
     ) -> Result<String, Error> {
         write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&plan.scenario))?;
-        let mut alike = state.found.iter().filter(|it| it.key() == found.key());
-        if alike.clone().count() < DIRECTORIES_MAX || alike.all(|it| it.moves != found.moves) {
+        if found.is_evidence_beside(&state.found) {
             let kept = self.out.join(&found.name);
             ended.keep(&kept)?;
             let cause = ended.result.as_ref().ok().and_then(|summary| figure(&kept, summary, None));

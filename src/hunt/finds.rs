@@ -7,7 +7,7 @@ use super::space::Plan;
 use crate::report::cause::time_of;
 use crate::results::verdict_stored::Summary;
 use raftq_common::Error;
-use raftq_harness::check::Verdict;
+use raftq_harness::check::{Evidence, Verdict};
 use raftq_harness::{input, text};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,9 @@ use std::path::Path;
 /// The file in which a hunt lists its finds, and the largest size of such a file.
 pub(super) const FILE: &str = "finds.txt";
 const FILE_MAX: u64 = 1 << 20;
+
+/// Of violations of the same bug, this many keep the directory of their run in any case.
+pub(super) const DIRECTORIES_MAX: usize = 5;
 
 /// Faults with bugs of their own. The first of a family is its name. If an episode has several
 /// families, the first is blamed.
@@ -46,6 +49,9 @@ pub(super) struct Found {
     /// The invariant, if one is violated.
     #[serde(default)]
     pub(super) cause: String,
+    /// The kind of violation, if a history shows it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) anomaly: String,
     /// The family of the faults in that episode.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) after: String,
@@ -78,19 +84,10 @@ impl Found {
         let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
         let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
         let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
-        let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
-        let (from, to) = summary.faults_ns;
-        let made = first_evidence(summary, check).unwrap_or(end);
-        // A write that only the final reads miss was most likely lost soon after it was made.
-        let last = if end == to && made > from { episode_at(made) + 1 } else { usize::MAX };
-        let episodes = episode_at(made)..=episode_at(end).min(last);
-        let family = |episode: usize| {
-            let has = |fault: &Fault| plan.faults.get(episode).is_some_and(|it| it.contains(fault));
-            FAMILIES.iter().position(|faults| faults.iter().any(has))
-        };
-        let blamed = episodes.min_by_key(|episode| family(*episode).unwrap_or(usize::MAX));
-        // No episode is to blame for what has happened before the first.
-        let blamed = blamed.filter(|_| end > from).unwrap_or(usize::MAX);
+        let evidence = evidence_of(summary, check);
+        let made = evidence.and_then(|it| it.lines.iter().map(|line| line.begin).min());
+        let blamed = blamed_episode(plan, begun, summary.faults_ns, (made.unwrap_or(end), end));
+        let blamed = blamed.unwrap_or(usize::MAX);
         let has_lost_power =
             plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
         let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
@@ -102,10 +99,18 @@ impl Found {
             seconds: 0.0,
             moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
-            after: family(blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
+            anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
+            after: family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
             is_strict: has_lost_power.then(|| plan.has_strict_disk()),
             panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
         })
+    }
+
+    /// Whether its run is worth keeping beside these, since it may show another bug than they do.
+    pub(super) fn is_evidence_beside(&self, earlier: &[Self]) -> bool {
+        let alike: Vec<_> = earlier.iter().filter(|it| it.key() == self.key()).collect();
+        alike.len() < DIRECTORIES_MAX
+            || alike.iter().all(|it| (&it.moves, &it.anomaly) != (&self.moves, &self.anomaly))
     }
 
     /// What was violated: the invariant, which shows a bug before a client does, or the check.
@@ -128,13 +133,32 @@ impl Found {
     }
 }
 
-/// When the first operation began that proves a violation of a history.
-fn first_evidence(summary: &Summary, check: &str) -> Option<u64> {
+/// The index of the worst family of faults in an episode.
+fn family(plan: &Plan, episode: usize) -> Option<usize> {
+    let has = |fault: &Fault| plan.faults.get(episode).is_some_and(|it| it.contains(fault));
+    FAMILIES.iter().position(|faults| faults.iter().any(has))
+}
+
+/// The episode with the worst fault from the first operation of the evidence until the violation.
+/// `None` if that came before all faults, which lasted `from` one time `to` another.
+fn blamed_episode(
+    plan: &Plan,
+    begun: &[u64],
+    (from, to): (u64, u64),
+    (made, seen): (u64, u64),
+) -> Option<usize> {
+    let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
+    // A write that only the final reads miss was most likely lost soon after it was made.
+    let last = if seen == to && made > from { episode_at(made) + 1 } else { usize::MAX };
+    let episodes = episode_at(made)..=episode_at(seen).min(last);
+    episodes.min_by_key(|it| family(plan, *it).unwrap_or(usize::MAX)).filter(|_| seen > from)
+}
+
+/// The operations that prove a violation of a history.
+fn evidence_of<'s>(summary: &'s Summary, check: &str) -> Option<&'s Evidence> {
     let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
     checks.find_map(|it| match &it.verdict {
-        Verdict::Violated { evidence } if it.name.word() == check => {
-            evidence.lines.iter().map(|line| line.begin).min()
-        }
+        Verdict::Violated { evidence } if it.name.word() == check => Some(evidence),
         _ => None,
     })
 }
@@ -235,6 +259,31 @@ mod tests {
             ("watch", 3),
         ];
         assert_eq!(bugs, wanted.map(|(key, count)| (key.to_owned(), count)));
+    }
+
+    #[test]
+    fn another_anomaly_or_move_keeps_its_run() {
+        let with = |anomaly: &str, name: &str| Found {
+            anomaly: anomaly.into(),
+            moves: vec![name.into()],
+            ..found("serializable", "", "kill")
+        };
+        let earlier = [(); DIRECTORIES_MAX].map(|()| with("G1a", "kill often"));
+        assert!(with("G1a", "kill often").is_evidence_beside(&earlier[1..]));
+        assert!(!with("G1a", "kill often").is_evidence_beside(&earlier));
+        assert!(with("G2", "kill often").is_evidence_beside(&earlier));
+        assert!(with("G1a", "end all nodes").is_evidence_beside(&earlier));
+    }
+
+    #[test]
+    fn the_episode_of_the_evidence_is_blamed_and_not_the_last_one() {
+        let faults = [Fault::Cut, Fault::Kill, Fault::Cut, Fault::PowerFailure];
+        let plan = Plan { faults: faults.map(|it| [it].into()).into(), ..Plan::default() };
+        let blamed = |made, seen| blamed_episode(&plan, &[10, 20, 30, 40], (10, 50), (made, seen));
+        assert_eq!(blamed(12, 15), Some(0));
+        assert_eq!(blamed(15, 35), Some(1), "the worst fault between the two");
+        assert_eq!(blamed(15, 50), Some(1), "only the final reads have missed it");
+        assert_eq!(blamed(3, 5), None);
     }
 
     #[test]

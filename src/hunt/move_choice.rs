@@ -1,7 +1,7 @@
 //! Chooses the moves of the next episode: each gets its share of the effort.
 
 use super::fault::Fault;
-use super::moves::{self, Move, openings};
+use super::moves::{self, Move, audits, openings};
 use super::script::{Script, Stage};
 use super::step::{Nodes, Packets, Step};
 use fastrand::Rng;
@@ -104,7 +104,11 @@ impl<'s> Deck<'s> {
 
     /// The episode of this very move. `None` if the stage does not allow it.
     pub(super) fn fixed(&self, one: &Move, first: usize, rng: &mut Rng) -> Option<Episode> {
-        (0..ATTEMPTS).find_map(|_| finish(Script::new(self.stage, first, rng.u64(..)), &[one]))
+        (0..ATTEMPTS).find_map(|_| {
+            let mut script = Script::new(self.stage, first, rng.u64(..));
+            one.write(&mut script);
+            finish(script, &[one])
+        })
     }
 
     /// The move that is furthest behind its share.
@@ -136,13 +140,14 @@ fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Epis
         };
         drop(script.begin(delay));
     }
-    finish(script, moves)
-}
-
-fn finish(mut script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
     for one in moves {
         one.write(&mut script);
     }
+    audits::after_any_move(&mut script);
+    finish(script, moves)
+}
+
+fn finish(script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
     let (moves, faults) = (moves.iter().map(|one| one.name.clone()).collect(), script.used.clone());
     Some(Episode { moves, faults, steps: script.finish()? })
 }
@@ -150,6 +155,7 @@ fn finish(mut script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
 #[cfg(test)]
 mod tests {
     use super::super::step::{self, Action, Event, Wait};
+    use super::super::survivable::Harm;
     use super::super::yaml;
     use super::*;
     use crate::wire::Kind;
@@ -166,6 +172,7 @@ mod tests {
             stretches,
             recovery_ms: 10_000,
             kinds,
+            background: Harm::None,
             faults,
         }
     }
@@ -218,6 +225,21 @@ mod tests {
             it.step(Step::on(Nodes::ONE, Action::Replace));
             drop(it.isolate(Nodes::Leader));
         }));
+    }
+
+    #[test]
+    fn a_move_without_an_audit_of_its_own_is_followed_by_one_at_times() {
+        for has_protocol in [true, false] {
+            let stage = stage(3, has_protocol, &Fault::all().collect::<Vec<_>>());
+            let names = ["cut off the leader", "cut off followers", "lose append_entries"];
+            let all = moves::all().into_iter().filter(|one| names.contains(&one.name.as_str()));
+            let counts = all.map(|one| {
+                let episodes = (0..40).filter_map(|seed| write(&stage, &[&one], 0, seed));
+                episodes.filter(|it| it.faults.contains(&Fault::Audit)).count()
+            });
+            let is_right = |count| if has_protocol { (1..40).contains(&count) } else { count == 0 };
+            assert_eq!(counts.map(is_right).collect::<Vec<_>>(), [true; 3]);
+        }
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The scenarios that are one step smaller than another, those that save most first.
 
+use super::episodes::{self, Written, outline};
+use super::survivable;
 use super::yaml::{self, millis};
-use super::{episodes, survivable};
 use crate::rules::{Table, duration};
 use raftq_harness::history::shape::text;
 use serde_json::{Value, json};
@@ -116,24 +117,23 @@ impl Reductions<'_> {
         for (i, one) in all.iter().enumerate().filter(|_| all.len() > 1) {
             let rest = [&all[..i], &all[i + 1..]].concat().concat();
             self.add(format!("without the episode {}", outline(one)), |it| {
-                it["steps"] = rest.into();
+                it["steps"] = episodes::json(&rest);
             });
         }
     }
 
     /// Leaves out halves, quarters and so on of the steps.
     fn fewer_steps(&mut self) {
-        let all = list(&self.scenario["steps"]);
+        let all = episodes::read(self.scenario);
         let halve = |size: &usize| (*size > 1).then(|| size / 2);
         for size in std::iter::successors(Some((all.len() / 2).max(1)), halve) {
             for first in (0..all.len()).step_by(size).rev() {
                 let gone = first..all.len().min(first + size);
-                let rest = episodes::without(all, &gone);
+                let rest = episodes::without(&all, &gone);
                 // A step can only be expected to commit in the very state that it was written for.
-                let expects = rest.iter().any(|step| step.get("expect").is_some());
-                if rest.len() < all.len() && !expects {
+                if rest.len() < all.len() && !rest.iter().any(Written::expects_commit) {
                     self.add(format!("without {}", outline(&all[gone])), |it| {
-                        it["steps"] = rest.into();
+                        it["steps"] = episodes::json(&rest);
                     });
                 }
             }
@@ -205,15 +205,6 @@ impl Reductions<'_> {
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
-}
-
-/// Some steps in a few words.
-fn outline(steps: &[Value]) -> String {
-    let word = |step: &Value| {
-        let key = ["name", "do", "until", "for"].into_iter().find_map(|key| step.get(key));
-        format!("`{}`", yaml::flow(key.unwrap_or(step)))
-    };
-    steps.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
 fn label(one: &Value, name: &str) -> String {

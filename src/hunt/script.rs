@@ -5,7 +5,7 @@
 
 use super::attempts::Stretches;
 use super::fault::Fault;
-use super::step::{Action, Event, Nodes, Packets, Step, Wait};
+use super::step::{Action, Effect, Event, Nodes, Packets, Step, Wait};
 use super::survivable::{Harm, survives};
 use crate::wire::Kind;
 use fastrand::Rng;
@@ -29,6 +29,8 @@ pub(super) struct Stage {
     pub(super) recovery_ms: u64,
     /// The kinds of messages that the nodes send; `None` without a protocol.
     pub(super) kinds: Option<BTreeSet<Kind>>,
+    /// The harm of the rules that are active beside the episodes.
+    pub(super) background: Harm,
     /// The faults that are possible and wanted.
     pub(super) faults: BTreeSet<Fault>,
 }
@@ -153,6 +155,23 @@ impl<'s> Script<'s> {
         self.ends.extend(open.into_iter().map(|Open(name)| name));
     }
 
+    /// The named nodes whose fault ends with the next step, and whether they start again.
+    pub(super) fn returning(&self) -> Option<(Nodes, bool)> {
+        let is_ended = |step: &&Step| step.name.as_ref().is_some_and(|it| self.ends.contains(it));
+        let lasting = self.steps.last().filter(|step| step.wait.is_some());
+        let mut ending = lasting.into_iter().chain(self.steps.iter().rev().filter(is_ended));
+        ending
+            .find_map(|step| match step.effect.as_ref()? {
+                Effect::OnPackets(Packets { between: Some([nodes, Nodes::Rest]), .. }, _)
+                | Effect::OnNodes(nodes, Action::Pause) => Some((*nodes, false)),
+                Effect::OnNodes(nodes, Action::Kill | Action::Crash | Action::PowerFailure) => {
+                    Some((*nodes, true))
+                }
+                _ => None,
+            })
+            .filter(|(nodes, _)| matches!(nodes, Nodes::Named(_)))
+    }
+
     /// Pauses the load, if that is allowed. Logs then stay as short as they are, and heartbeats
     /// come before entries.
     pub(super) fn go_idle(&mut self) {
@@ -197,7 +216,7 @@ impl<'s> Script<'s> {
         let harm = Harm::during_last(&self.steps, self.stage.nodes);
         self.allows(Fault::Progress)
             && harm != Harm::None
-            && survives(CheckName::Progress.word(), harm)
+            && survives(CheckName::Progress.word(), harm.max(self.stage.background))
     }
 
     /// Ends nodes abruptly, and starts them again at once.

@@ -322,8 +322,8 @@ fn with_rounds(mut scenario: Value, rounds: u64) -> Value {
 
 /// The scenario without what only a hunt needs.
 fn finished(mut scenario: Value) -> Value {
-    if let Some(steps) = scenario["steps"].as_array_mut() {
-        episodes::tidy(steps);
+    if scenario["steps"].is_array() {
+        episodes::tidy(&mut scenario);
         for key in ["seed", "warm_up", "settle"] {
             scenario[key] = Value::Null;
         }

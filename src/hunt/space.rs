@@ -7,7 +7,7 @@ use super::move_choice::{Chosen, Deck, MoveSelection};
 use super::moves::{Move, openings};
 use super::script::Stage;
 use super::step::{self, Effect, Nodes, Step};
-use super::survivable::{Harm, survives};
+use super::survivable::{Harm, drop_checks_of_calm};
 use super::yaml;
 use crate::experiment::running::{Running, Wanted};
 use crate::rules::table::steps::STEPS_MAX;
@@ -371,11 +371,6 @@ impl Space {
         if !faults.contains(&Fault::PowerFailure) {
             faults.remove(&Fault::FirstStart);
         }
-        // The scenario's own rules may take away the majority of which a step expects a commit.
-        let has_rules = plan.scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
-        if has_rules || !plan.scenario["phases"].is_null() {
-            faults.remove(&Fault::Progress);
-        }
         plan.stretches = measured.reach.stretches(plan.variant());
         // Snapshots are left to the runs that have many.
         let has_small_log = |setup: &Value| {
@@ -393,6 +388,7 @@ impl Space {
             stretches: plan.stretches.clone(),
             recovery_ms: self.recovery_ms,
             kinds: self.has_protocol.then(|| measured.kinds.clone()),
+            background: Harm::of_rules(&plan.scenario),
             faults,
         };
         (plan, stage)
@@ -425,23 +421,6 @@ fn spare_majority(step: &mut Step) {
     {
         *nodes = Nodes::Minority;
     }
-}
-
-/// Removes the checks that no cluster passes when it loses its leader. Returns whether it had any.
-fn drop_checks_of_calm(scenario: &mut Value) -> bool {
-    let is_of_calm = |check: &Value| {
-        let keys = check.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
-        // `progress` itself judges only the times in which a majority is left.
-        !keys.chain(check.as_str()).any(|it| survives(&it.to_lowercase(), Harm::Minority))
-    };
-    let mut take = |key: &str| scenario.get_mut(key).map(Value::take).filter(|it| !it.is_null());
-    let limits = ["available_within", "elections"].map(&mut take);
-    let checks = take("checks").map(|it| it.as_array().cloned().unwrap_or_else(|| vec![it]));
-    let (dropped, kept): (Vec<_>, Vec<_>) = checks.into_iter().flatten().partition(is_of_calm);
-    if !kept.is_empty() {
-        scenario["checks"] = kept.into();
-    }
-    !dropped.is_empty() || limits.iter().any(Option::is_some)
 }
 
 fn load(adapter: &str) -> Result<Adapter, Error> {

@@ -163,7 +163,7 @@ impl FromIterator<Self> for Nodes {
     }
 }
 
-fn one_or_list<T: Into<Value>>(all: impl IntoIterator<Item = T>) -> Value {
+pub(super) fn one_or_list<T: Into<Value>>(all: impl IntoIterator<Item = T>) -> Value {
     let mut all: Vec<Value> = all.into_iter().map(Into::into).collect();
     if all.len() > 1 { all.into() } else { all.pop().unwrap_or_default() }
 }

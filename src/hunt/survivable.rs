@@ -9,6 +9,7 @@ use crate::packet::NodeId;
 use crate::rules::host_faults::HostAction;
 use crate::rules::table::{self, Action, ProcessAction, Rule, Table, Window};
 use crate::time::Nanos;
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The worst that faults may do to a cluster.
@@ -32,7 +33,30 @@ pub(super) fn survives(check: &str, harm: Harm) -> bool {
     }
 }
 
+/// Removes the checks that no cluster passes when it loses its leader. Returns whether it had any.
+pub(super) fn drop_checks_of_calm(scenario: &mut Value) -> bool {
+    let is_of_calm = |check: &Value| {
+        let keys = check.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
+        // `progress` itself judges only the times in which a majority is left.
+        !keys.chain(check.as_str()).any(|it| survives(&it.to_lowercase(), Harm::Minority))
+    };
+    let mut take = |key: &str| scenario.get_mut(key).map(Value::take).filter(|it| !it.is_null());
+    let limits = ["available_within", "elections"].map(&mut take);
+    let checks = take("checks").map(|it| it.as_array().cloned().unwrap_or_else(|| vec![it]));
+    let (dropped, kept): (Vec<_>, Vec<_>) = checks.into_iter().flatten().partition(is_of_calm);
+    if !kept.is_empty() {
+        scenario["checks"] = kept.into();
+    }
+    !dropped.is_empty() || limits.iter().any(Option::is_some)
+}
+
 impl Harm {
+    /// The harm of a scenario's own rules, if steps are added to them.
+    pub(super) fn of_rules(scenario: &Value) -> Self {
+        let has_rules = scenario["rules"].as_array().is_some_and(|all| !all.is_empty());
+        if has_rules || !scenario["phases"].is_null() { Self::Majority } else { Self::None }
+    }
+
     /// The harm during the last of these steps of an episode.
     pub(super) fn during_last(steps: &[Step], nodes: u64) -> Self {
         let is_ended = |name: &String| steps.iter().any(|step| step.ends.contains(name));

@@ -29,6 +29,7 @@ pub(crate) fn check<'o>(
         None => Verdict::Holds,
         Some((object, (summary, shown))) => {
             let last = shown.len().saturating_sub(1);
+            let anomaly = shown.last().map(|it| it.call.f.word().to_owned()).unwrap_or_default();
             let lines = shown.into_iter().enumerate().map(|(i, operation)| Line {
                 process: operation.call.process,
                 node: operation.call.node.as_deref().map(str::to_owned),
@@ -37,8 +38,8 @@ pub(crate) fn check<'o>(
                 end: operation.end,
                 blamed: i == last,
             });
-            let object = object.name.clone();
-            Verdict::Violated { evidence: Evidence { object, summary, lines: lines.collect() } }
+            let (object, lines) = (object.name.clone(), lines.collect());
+            Verdict::Violated { evidence: Evidence { object, anomaly, summary, lines } }
         }
     };
     let operations = objects.iter().map(|object| object.operations.len()).sum();

@@ -35,6 +35,10 @@ const SHOWN: usize = 200;
 pub struct Evidence {
     /// The object, such as `key r3.0`.
     pub object: String,
+    /// The kind of violation: the name of an anomaly of transactions, such as `G1a`, or else the
+    /// function of the blamed operation, such as `read`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub anomaly: String,
     /// The violation in one or two sentences.
     pub summary: String,
     /// The operations that prove the violation, in order of their start.
@@ -75,7 +79,9 @@ impl Evidence {
         let mut lines: Vec<Line> = calls.iter().rev().take(SHOWN).enumerate().map(line).collect();
         lines.sort_by_key(|line| (line.begin, line.process));
         lines.dedup_by_key(|line| (line.begin, line.process));
-        Self { object: shown(object).into_owned(), summary: shown(summary).into_owned(), lines }
+        let anomaly = calls.last().map(|call| call.f.word().to_owned()).unwrap_or_default();
+        let [object, summary] = [object, summary].map(|it| shown(it).into_owned());
+        Self { object, anomaly, summary, lines }
     }
 }
 
@@ -219,7 +225,8 @@ pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
         end: operation.end,
         blamed: std::ptr::eq(operation.call, blamed.call),
     });
-    Evidence { object: object.name.clone(), summary, lines: lines.collect() }
+    let anomaly = blamed.call.f.word().to_owned();
+    Evidence { object: object.name.clone(), anomaly, summary, lines: lines.collect() }
 }
 
 /// An operation and its caller, for a sentence.

@@ -57,6 +57,26 @@ pub(super) fn perhaps(script: &mut Script<'_>, node: Nodes, share: f64) -> bool 
     is_done
 }
 
+/// In some episodes, audits the nodes that the last move brings back, whatever it has done to them.
+pub(in super::super) fn after_any_move(script: &mut Script<'_>) {
+    // A node that is no member, or a learner, never asks for votes.
+    let is_useless = [Fault::Audit, Fault::Replace].iter().any(|it| script.used.contains(it));
+    let Some((nodes, restarts)) = script.returning().filter(|_| !is_useless) else { return };
+    if !is_possible(script) || script.stage.nodes < 3 || !script.chance(0.35) {
+        return;
+    }
+    if restarts {
+        let deaf = deafen(script, nodes);
+        script.is_starting = true;
+        listen(script, nodes, deaf);
+    } else {
+        // What goes wrong is how they take in what they have missed.
+        script.wake();
+        await_acceptance(script, nodes);
+        audit(script, nodes);
+    }
+}
+
 /// Takes the leader away, and lets only this node ask for votes. If it wins, the clients read from
 /// it.
 fn elect(script: &mut Script<'_>, node: Nodes, deaf: Open) {

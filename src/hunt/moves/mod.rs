@@ -11,7 +11,7 @@
 //! openings.rs  the first episodes of a hunt
 //! ```
 
-mod audits;
+pub(super) mod audits;
 mod links;
 mod members;
 mod messages;

@@ -61,6 +61,11 @@ fn overwritten(history: &History<'_>) -> Option<Verdict> {
         let is_certain = *f == Function::Read && history.repeated.is_none();
         let lost = writers.filter(|_| is_certain).find(replaces)?;
         let what = "a write was acknowledged; at the end the key has the value before it.";
-        Some(super::violated(&format!("key {}", text(name)), what, &[lost.call, read]))
+        Some(super::violated(
+            "lost write",
+            &format!("key {}", text(name)),
+            what,
+            &[lost.call, read],
+        ))
     })
 }

@@ -166,7 +166,7 @@ fn order(
         let calls: Vec<&Call> = stuck.iter().map(|&txn| history.txns[txn].call).collect();
         let summary =
             format!("no {what} explains all reads. The longest one ends at these transactions.");
-        violated(name, &summary, &calls)
+        violated(name, name, &summary, &calls)
     })
 }
 
@@ -191,7 +191,8 @@ fn explain(history: &History<'_>, cycle: &[(usize, Edge)]) -> Verdict {
     let sentences: Vec<String> = cycle.iter().enumerate().take(50).map(sentence).collect();
     let summary =
         format!("these transactions (T1 at the top) form a cycle: {}.", sentences.join("; "));
-    violated(&Graph::name(cycle), &summary, &calls)
+    let name = Graph::name(cycle);
+    violated(&name, &name, &summary, &calls)
 }
 
 /// What the operations of [`by_key`] mean.
@@ -225,8 +226,12 @@ fn by_key(calls: &Calls, history: &History<'_>, chosen: fn(&Call, &Step) -> bool
     }
 }
 
-fn violated(object: &str, summary: &str, calls: &[&Call]) -> Verdict {
-    Verdict::violated(object, summary, calls, describe)
+fn violated(anomaly: &str, object: &str, summary: &str, calls: &[&Call]) -> Verdict {
+    let mut verdict = Verdict::violated(object, summary, calls, describe);
+    if let Verdict::Violated { evidence } = &mut verdict {
+        evidence.anomaly = anomaly.into();
+    }
+    verdict
 }
 
 pub(super) fn describe(call: &Call, answered: bool) -> String {

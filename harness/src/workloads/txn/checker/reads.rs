@@ -66,7 +66,7 @@ impl<'t> History<'t> {
 
     pub(super) fn anomaly(&self, name: &str, key: &Value, what: &str, txns: &[usize]) -> Verdict {
         let calls: Vec<&Call> = txns.iter().map(|&txn| self.txns[txn].call).collect();
-        super::violated(&format!("{name} in key {}", text(key)), what, &calls)
+        super::violated(name, &format!("{name} in key {}", text(key)), what, &calls)
     }
 
     /// Goes through the reads of all acknowledged transactions.
