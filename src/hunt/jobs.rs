@@ -4,7 +4,8 @@
 use crate::fleet::agent::hunting::default_jobs;
 use raftq_harness::starvation::Starved;
 use std::collections::VecDeque;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::time::Duration;
 
 /// The share of the CPUs that is filled, to the nearest whole cluster. On full CPUs, nodes miss
@@ -24,6 +25,10 @@ const SAMPLES: usize = 6;
 /// A run is starved if its threads have waited for more than one part in so many of its time.
 const STARVED: u64 = 3;
 
+/// While this file is open, idle CPUs wake up within the microseconds that were written to it
+/// (Linux, `Documentation/power/pm_qos_interface.rst`).
+const WAKE_UP_LIMIT: &str = "/dev/cpu_dma_latency";
+
 /// What the host has done until some moment.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
@@ -31,6 +36,8 @@ struct Sample {
     /// In ticks, over all CPUs.
     busy: u64,
     all: u64,
+    /// Whether a hypervisor has ever kept the CPUs waiting.
+    is_virtual: bool,
     cpus: usize,
     has_memory: bool,
     running: usize,
@@ -42,6 +49,7 @@ pub(super) struct Jobs {
     /// The fewest and the most.
     range: (usize, usize),
     samples: VecDeque<Sample>,
+    awake: Option<File>,
 }
 
 impl Jobs {
@@ -49,7 +57,7 @@ impl Jobs {
     pub(super) fn new(given: Option<u8>) -> Self {
         let cpus = default_jobs();
         let range = given.map_or((cpus, cpus * PER_CPU), |jobs| (jobs.into(), jobs.into()));
-        Self { count: range.0, range, samples: VecDeque::new() }
+        Self { count: range.0, range, samples: VecDeque::new(), awake: None }
     }
 
     pub(super) const fn count(&self) -> usize {
@@ -68,6 +76,9 @@ impl Jobs {
     pub(super) fn measure(&mut self, now: Duration, running: usize) {
         let is_due = self.samples.back().is_none_or(|last| now >= last.at + EVERY);
         if let Some(sample) = is_due.then(|| Sample::read(now, running)).flatten() {
+            if sample.is_virtual && self.range.0 < self.range.1 && self.awake.is_none() {
+                self.awake = keep_cpus_awake();
+            }
             self.add(sample);
         }
     }
@@ -102,6 +113,13 @@ impl Jobs {
     }
 }
 
+/// A virtual CPU that sleeps goes back to its host, and on a busy host it wakes up late. That can
+/// take a third of its time, for which fewer clusters would run. Only root can prevent it.
+fn keep_cpus_awake() -> Option<File> {
+    let mut file = File::options().write(true).open(WAKE_UP_LIMIT).ok()?;
+    file.write_all(&0_i32.to_ne_bytes()).ok().map(|()| file)
+}
+
 impl Sample {
     fn read(at: Duration, running: usize) -> Option<Self> {
         let [stat, memory] =
@@ -118,7 +136,8 @@ impl Sample {
         let (all, idle) = (ticks.iter().sum::<u64>(), ticks.get(3..5)?.iter().sum::<u64>());
         let cpus = stat.lines().skip(1).take_while(|line| line.starts_with("cpu")).count();
         let has_memory = kilobytes("MemAvailable")? > FREE_MIN * kilobytes("MemTotal")?;
-        Some(Self { at, busy: all - idle, all, cpus, has_memory, running })
+        let is_virtual = ticks.get(7).is_some_and(|stolen| *stolen > 0);
+        Some(Self { at, busy: all - idle, all, is_virtual, cpus, has_memory, running })
     }
 }
 
@@ -128,7 +147,7 @@ mod tests {
 
     /// The number of jobs on two CPUs, if each uses so many hundredths of one.
     fn settled(each: u64, has_memory: bool) -> usize {
-        let mut jobs = Jobs { count: 2, range: (2, 12), samples: VecDeque::new() };
+        let mut jobs = Jobs { count: 2, range: (2, 12), samples: VecDeque::new(), awake: None };
         let mut busy = 0;
         for i in 0..60 {
             let running = jobs.count();
@@ -137,6 +156,7 @@ mod tests {
                 at: EVERY * i,
                 busy,
                 all: 200 * u64::from(i),
+                is_virtual: false,
                 cpus: 2,
                 has_memory,
                 running,
