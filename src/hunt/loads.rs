@@ -100,17 +100,20 @@ impl Loads {
         let election_ms = election_ms.max(least_ms).max(as_election);
         let is_light = traffic == Traffic::Light;
         let least_ms = if is_light { SLOWDOWN_LIGHT * ELECTION_MS } else { ELECTION_MS };
-        let slowed = |load: Option<&Value>| {
+        let slowed_to = |load: Option<&Value>, least_ms| {
             let mut load = load?.clone();
             let election_ms = election_ms.clamp(least_ms, SLOWDOWN_MAX * ELECTION_MS);
             load["rate"] = (load["rate"].as_u64()? * ELECTION_MS / election_ms).into();
             Some(load)
         };
+        let slowed = |load| slowed_to(load, least_ms);
         let is_busy = traffic == Traffic::Busy;
         let set = slowed(self.set.as_ref()).map(|set| if is_busy { busy_set() } else { set });
         let other = self.others.get(number % self.others.len().max(1));
         let removals = self.removals.as_ref().filter(|_| has_snapshots || other.is_none());
-        let all = [slowed(self.register.as_ref()), set, slowed(other), slowed(removals)];
+        // Only a removal in the short time in which a node is away shows anything.
+        let removals = slowed_to(removals, ELECTION_MS);
+        let all = [slowed(self.register.as_ref()), set, slowed(other), removals];
         let all = all.into_iter().flatten();
         all.map(|mut load| {
             load["sticky"] = "half".into();

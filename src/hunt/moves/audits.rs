@@ -4,7 +4,7 @@
 use super::super::fault::Fault;
 use super::super::script::{Open, Script};
 use super::super::step::{Action, Event, Nodes, Packets, Step};
-use super::super::target_messages::leave_behind;
+use super::super::target_messages::{hand_over, leave_behind};
 use crate::wire::Kind;
 
 fn vote_requests() -> Packets {
@@ -161,6 +161,43 @@ pub(super) fn stand_alone(script: &mut Script<'_>) {
         script.step(Step::on(Nodes::Followers, Action::Compact));
     }
     elect(script, behind, deaf);
+}
+
+/// A follower shows the end of a log that has no entry after its snapshot.
+pub(super) fn after_compaction(script: &mut Script<'_>) {
+    script.uses(Fault::Idle);
+    script.go_idle();
+    script.pause(0.4, 0.4);
+    let node = script.name(Nodes::FOLLOWER);
+    let deaf = deafen(script, node);
+    script.compact(node);
+    if script.allows(Fault::Kill) && script.chance(0.3) {
+        script.restart(node);
+    }
+    listen(script, node, deaf);
+    script.wake();
+}
+
+/// A voter shows that it keeps its vote when it follows the winner: a rival of the same term asks
+/// it then. It has refused the winner's first entries, so the rival's log is new enough.
+pub(super) fn ask_voter_again(script: &mut Script<'_>) {
+    script.require(script.stage.nodes > 3);
+    script.uses(Fault::Idle);
+    let [leader, rival, voter, winner] =
+        [Nodes::Leader, Nodes::ONE, Nodes::ONE, Nodes::ONE].map(|nodes| script.name(nodes));
+    script.go_idle();
+    script.pause(0.2, 0.2);
+    let (request, alone) = (hold(script, vote_requests().sent_by(rival)), deafen(script, rival));
+    script.wait_for(vote_requests().sent_by(rival));
+    let behind = hold(script, Packets::messages(&[Kind::Append]).sent_by(leader).sent_to(voter));
+    script.wake();
+    script.pause(0.15, 0.15);
+    hand_over(script, winner);
+    script.wait_for(Packets::messages(&[Kind::AppendResponse]).sent_by(voter).sent_to(winner));
+    let deaf = deafen(script, voter);
+    script.end([request]);
+    script.pause(0.1, 0.1);
+    script.end([alone, behind, deaf]);
 }
 
 /// Each of three nodes has to lead in turn, since the only other one that it reaches is behind.

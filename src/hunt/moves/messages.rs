@@ -94,8 +94,8 @@ fn come_after(script: &mut Script<'_>, aim: Aim, meanwhile: Meanwhile) {
     }
 }
 
-pub(super) fn late_append(script: &mut Script<'_>, meanwhile: Meanwhile) {
-    come_after(script, Aim::Of(Kind::Append), meanwhile);
+pub(super) fn late(script: &mut Script<'_>, kind: Kind, meanwhile: Meanwhile) {
+    come_after(script, Aim::Of(kind), meanwhile);
 }
 
 /// The receiver is cut off, and gets such messages of the past when the others have gone on.
@@ -113,8 +113,11 @@ pub(super) fn hold(script: &mut Script<'_>, aim: Aim) {
     }
     script.end(stopped.cause);
     let cut = script.isolate(receiver);
-    if script.chance(0.2) {
-        script.pause(0.05, 0.25);
+    let is_vote = aim == Aim::Of(Kind::VoteResponse);
+    if is_vote || script.chance(0.2) {
+        // A vote comes in its candidate's next term, before that gives the connection up.
+        let (least, most) = if is_vote { (1.4, 1.7) } else { (0.05, 0.25) };
+        script.pause(least, most);
         script.end([held]);
         script.wait_for(Event::Commit);
     } else {

@@ -29,6 +29,8 @@ const HALVES: &str = "split in halves";
 const RETURN: &str = "let a leader return later";
 const LEADS_AGAIN: &str = "let a leader return";
 const REPLACE: &str = "replace a member";
+const COMPACTED: &str = "audit a follower that has compacted";
+const ASK_AGAIN: &str = "ask a voter again";
 const SLOW_ELECTION: &str = "slow down an election";
 const CATCH_UP: &str = "send a snapshot of an earlier term";
 
@@ -105,6 +107,8 @@ pub(super) fn all() -> Vec<Move> {
         Move { needs_snapshot: true, ..Move::new(CATCH_UP, 6.0, audits::catch_up_later) },
         Move::new("let only a node stand that is behind", 3.0, audits::stand_alone),
         Move::new("audit a follower", 1.0, audits::any_follower),
+        Move::new(COMPACTED, 1.0, audits::after_compaction),
+        Move::new(ASK_AGAIN, 1.0, audits::ask_voter_again),
         Move::new("lose packets", 0.5, links::lose_packets),
         Move::new(SLOW_ELECTION, 3.0, links::slow_election).for_many(),
         Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),

@@ -7,8 +7,8 @@ use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::Aim;
 use super::messages::Meanwhile;
 use super::{
-    CATCH_UP, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION, audits, links, members,
-    messages, nodes,
+    ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
+    audits, links, members, messages, nodes,
 };
 use crate::wire::Kind;
 use std::collections::BTreeSet;
@@ -47,7 +47,11 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             new("let a node stand that is behind", stand_behind),
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
         ],
-        4 => vec![new(HALVES, links::split_in_halves), new(RETURN, audits::return_later)],
+        4 => vec![
+            new(HALVES, links::split_in_halves),
+            new(ASK_AGAIN, audits::ask_voter_again),
+            new(RETURN, audits::return_later),
+        ],
         // This run has the strict disk.
         5 => vec![
             new("lose all that is not synced", lose_unsynced_snapshots),
@@ -59,15 +63,29 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         6 => twice(&[
             ("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
             ("hold append_answer", |it| messages::hold(it, Aim::Of(Kind::AppendResponse))),
+            ("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
         ]),
         7 => vec![
-            new("late append_entries", |it| messages::late_append(it, Meanwhile::Appends)),
+            new("late append_entries", |it| messages::late(it, Kind::Append, Meanwhile::Appends)),
             new(RETURN, audits::return_later),
-            new("late append_entries", |it| messages::late_append(it, Meanwhile::Compaction)),
+            new("late append_entries", |it| {
+                messages::late(it, Kind::Append, Meanwhile::Compaction)
+            }),
             new(RETURN, audits::return_later),
         ],
         8 => twice(&[(SLOW_ELECTION, links::slow_election)]),
-        9 => twice(&[(LEADS_AGAIN, |it| links::leader_returns_with(it, true))]),
+        9 => twice(&[
+            (LEADS_AGAIN, |it| links::leader_returns_with(it, true)),
+            (LEADS_AGAIN, |it| links::leader_returns_with(it, false)),
+        ]),
+        11 => vec![
+            new(COMPACTED, audits::after_compaction),
+            new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
+            with_snapshot("late snapshot", |it| {
+                messages::late(it, Kind::Snapshot, Meanwhile::Appends)
+            }),
+            new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
+        ],
         LAST_RUN => twice(&[(REPLACE, members::replace_slowly)]),
         _ => Vec::new(),
     }
