@@ -69,7 +69,7 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             new("late append_entries", |it| messages::late(it, Kind::Append, Meanwhile::Appends)),
             new(RETURN, audits::return_later),
             new("late append_entries", |it| {
-                messages::late(it, Kind::Append, Meanwhile::Compaction)
+                messages::late(it, Kind::Append, Meanwhile::Compaction);
             }),
             new(RETURN, audits::return_later),
         ],
@@ -82,7 +82,7 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             new(COMPACTED, audits::after_compaction),
             new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
             with_snapshot("late snapshot", |it| {
-                messages::late(it, Kind::Snapshot, Meanwhile::Appends)
+                messages::late(it, Kind::Snapshot, Meanwhile::Appends);
             }),
             new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
         ],
