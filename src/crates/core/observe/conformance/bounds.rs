@@ -36,7 +36,7 @@ pub(super) struct Cluster {
 
 #[derive(Debug, Default)]
 pub(super) struct Node {
-    state: NodeState,
+    pub(super) state: NodeState,
     /// Its first message in its term.
     entered: Option<Arc<Seen>>,
     /// What it has acknowledged last. That survives a restart.

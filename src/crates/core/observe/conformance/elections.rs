@@ -62,7 +62,10 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     let has_unsent = judge.context.quirks.shows_member_changes
         && candidate.is_some_and(|it| cluster.may_have_unsent(it.request.message.previous));
     let known = if has_unsent { Nodes::default() } else { cluster.voters.known };
-    let is_watched = term > cluster.unwatched;
+    // A node that has been silent since a gap may have won before it.
+    let was_behind = cluster.nodes.get(&sent.from).and_then(|it| it.state.term).map(|it| it < term);
+    let is_watched = term > cluster.unwatched
+        && (candidate.is_some() || cluster.unwatched == 0 || was_behind == Some(true));
     let own = Nodes::only(sent.from);
     let voters = match candidate {
         Some(candidate) => candidate.asked.map(|asked| asked.and(known)),

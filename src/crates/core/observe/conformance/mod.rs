@@ -171,8 +171,13 @@ impl Conformance {
         let first = *self.first.get_or_insert(seen.at);
         let cluster = self.clusters.entry(message.group).or_default();
         let term = adopted_term(message);
-        if !self.is_from_start && seen.at.saturating_sub(first) < SETTLING {
-            cluster.unwatched = cluster.unwatched.max(term.unwrap_or(0));
+        let is_settling = seen.at.saturating_sub(first) < SETTLING;
+        if let Some(term) = term.filter(|_| !self.is_from_start)
+            && (is_settling || cluster.unwatched == 0)
+        {
+            // Without a leader, the first term may show much later.
+            let begins_now = !is_settling && message.kind == Kind::VoteRequest;
+            cluster.unwatched = cluster.unwatched.max(term - u64::from(begins_now));
         }
         let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, term };
         self.accusations.note(message, quirks);

@@ -33,6 +33,17 @@ fn a_leader_needs_votes_of_its_term_that_were_delivered() {
 }
 
 #[test]
+fn a_leader_may_have_won_before_a_gap_however_late_it_shows() {
+    let elected = "n2>n1 vote 5 last 3/2; n2>n3 vote 5 last 3/2; n3>n2 granted 5; \
+                   n2>n3 append 5 at 3/2 + 4/5c commit 2; n3>n2 took 5 4; n2>n3 beat 5 commit 4";
+    let after_gap = |rest| after(&format!("miss 1; n2>n3 prevote 5 last 3/2; {elected}; {rest}"));
+    healthy(&after_gap("n1>n3 beat 3"));
+    healthy(&after_gap("n1>n3 beat 6"));
+    let said = "n3 led in term 6 at 16.000 s with only its own vote, of at least 3 voters";
+    violates(&after_gap("n3>n1 beat 6"), Invariant::MajorityElects, &[16], said);
+}
+
+#[test]
 fn each_of_many_groups_is_checked() {
     let others: Vec<_> = (0..100).map(|group| format!("n1>n2 beat 1 in g{group}")).collect();
     let unelected = "n2>n1 vote 4 last 3/2 in last; n2>n3 vote 4 last 3/2 in last; \
