@@ -25,6 +25,24 @@ fi
 # Debian's redis-server is a link to this program, and a service.
 has redis-check-rdb redis-tools
 
+if [ ! -d .tools/xdist ]; then
+    say "setup: unpacking pytest-xdist into .tools/xdist"
+    begin_part .tools/xdist
+    pip install --target "$part/root" --no-deps pytest-xdist==3.8.0 execnet==2.1.1
+    chmod -R a+rX "$part/root"
+    end_part "$part/root" .tools/xdist
+fi
+if [ ! -d .tools/gocode ]; then
+    say "setup: unpacking the sources of hashicorp/raft into .tools/gocode"
+    begin_part .tools/gocode
+    get_debs own golang-github-hashicorp-raft-dev golang-github-armon-go-metrics-dev \
+        golang-github-fatih-color-dev golang-github-hashicorp-go-hclog-dev \
+        golang-github-hashicorp-go-immutable-radix-dev golang-github-hashicorp-go-msgpack-dev \
+        golang-github-hashicorp-golang-lru-dev golang-github-mattn-go-colorable-dev \
+        golang-github-mattn-go-isatty-dev golang-golang-x-sys-dev
+    end_part "$part/root/usr/share/gocode" .tools/gocode
+fi
+
 lock=examples/cargo-test/Cargo.lock
 if cmp -s "$lock" .tools/clients/Cargo.lock; then exit 0; fi
 say "setup: unpacking pytest and the crates of the Rust client into .tools/clients"

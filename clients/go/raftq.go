@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +111,7 @@ func (r Result) String() string {
 }
 
 // Attach attaches to a cluster until the test ends. The test fails unless Raft's invariants hold.
+// If it fails, its log has the faults, the leaders and the path of the report.
 func Attach(t testing.TB, cluster Cluster) *Raftq {
 	t.Helper()
 	r := &Raftq{t: t, exec: os.Getenv("RAFTQ_URL")}
@@ -135,11 +137,47 @@ func Attach(t testing.TB, cluster Cluster) *Raftq {
 	t.Cleanup(func() {
 		t.Helper()
 		defer connection.Close()
-		if r.result == nil && r.Detach().Verdict != "holds" {
-			t.Error(r.result)
+		outcome := outcomeOf(t)
+		if r.result == nil {
+			// A skipped test has claimed nothing, so it is not undecided.
+			verdict := r.Detach().Verdict
+			if verdict != "holds" && (verdict != "undecided" || outcome != "skipped") {
+				t.Error(r.result)
+			}
 		}
+		r.record(outcome)
 	})
 	return r
+}
+
+// outcomeOf is for a cleanup function. Those run before a panic marks its test as failed.
+func outcomeOf(t testing.TB) string {
+	switch {
+	case t.Failed() || bytes.Contains(debug.Stack(), []byte("\npanic(")):
+		return "failed"
+	case t.Skipped():
+		return "skipped"
+	}
+	return "passed"
+}
+
+// record sends the outcome of the test, and logs what has happened during a failed one.
+func (r *Raftq) record(outcome string) {
+	r.t.Helper()
+	var seen struct {
+		Events []string
+		Report string
+	}
+	body := Fields{"test": r.t.Name(), "outcome": outcome}
+	connection, err := send("POST", r.exec+"/v1/clusters/"+r.name, body, &seen)
+	if err != nil {
+		r.t.Logf("raftq: %v", err)
+		return
+	}
+	connection.Close()
+	if outcome == "failed" || r.t.Failed() {
+		r.t.Logf("raftq:\n%s", strings.Join(append(seen.Events, "report: "+seen.Report), "\n"))
+	}
 }
 
 // Detach ends all rules, and returns the final verdict. Judging that is then up to the caller.
@@ -180,7 +218,7 @@ func (r *Raftq) Isolate(nodes ...string) *Rule {
 	return r.Rule(Fields{"between": []any{nodes, "rest"}, "do": "cut"})
 }
 
-// Partition cuts the links between two sets of nodes.
+// Partition cuts the links between two sets of nodes. One of them may be "clients".
 func (r *Raftq) Partition(one, other []string) *Rule {
 	r.t.Helper()
 	return r.Rule(Fields{"between": []any{one, other}, "do": "cut"})

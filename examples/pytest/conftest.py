@@ -14,8 +14,9 @@ import pytest
 from raftq import Raftq
 
 SERVER = Path(__file__).resolve().parent.parent / "own-raft"
-# The network is the test command's own, so no other program has these ports.
-HOSTS = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
+# With `pytest -n`, each worker gets other addresses.
+WORKER = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
+HOSTS = {f"n{i}": f"127.1.{WORKER}.{i}" for i in (1, 2, 3)}
 PEER_PORT, CLIENT_PORT = 7000, 8000
 
 

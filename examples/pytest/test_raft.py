@@ -1,4 +1,4 @@
-"""Run as `raftq exec -- pytest`. raftq checks Raft's invariants during each test."""
+"""Run as `pytest`. raftq checks Raft's invariants during each test."""
 
 from conftest import Cluster
 from raftq import Raftq

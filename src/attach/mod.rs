@@ -197,7 +197,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     }
     let (copies, queues_all) = match places {
         Ok(places) => {
-            let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan)?);
+            let stacks = (shared.as_slice(), socket_lookup::open_stacks(&table, &plan, false)?);
             let readers = (message_reader.take(), of_copies);
             let elsewhere = plan.elsewhere(table.nodes.len());
             let reports = reports_out.clone();
@@ -218,7 +218,8 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         injectors,
         heartbeat: Arc::clone(&heartbeat),
     };
-    let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan));
+    let by_name = copies.is_none() && one_process::names_senders(&table);
+    let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan, by_name));
     let ask = |stacks| socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent);
     let asker = stacks.transpose()?.map(ask).transpose().map_err(failed)?;
     let urgent = options.urgent;

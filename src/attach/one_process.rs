@@ -3,15 +3,22 @@
 use crate::kernel::net::owners::Owners;
 use crate::kernel::net::topology::Plan;
 use crate::packet::NodeId;
-use crate::rules::table::Node;
+use crate::rules::Table;
+use crate::rules::table::{CLIENTS, Node};
 use raftq_common::Error;
+
+/// Whether the requests of a cluster's protocol show which node has sent them.
+pub(crate) fn names_senders(table: &Table) -> bool {
+    table.protocol.is_some_and(|protocol| protocol.member_at().is_some())
+}
 
 /// Fails if a process listens for several nodes, unless each has an address of its own and dials
 /// from it.
 pub(crate) fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
     for site in plan.sites.iter().filter(|site| site.shared) {
         let node = |id: NodeId| &nodes[usize::from(id.0)];
-        let local = site.local.iter().map(|id| (*id, node(*id).endpoints.clone())).collect();
+        let members = site.local.iter().filter(|id| node(**id).name != CLIENTS);
+        let local = members.map(|id| (*id, node(*id).endpoints.clone())).collect();
         let found = site.ns.enter(|| Owners::open(local)?.indistinct()).and_then(|found| found);
         let found = found.map_err(|e| crate::datapath::socket_lookup::unasked(site, &e))?;
         let names: Vec<&str> = found.iter().map(|id| node(id).name.as_str()).collect();
@@ -22,7 +29,8 @@ pub(crate) fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
                     names.join(", ")
                 ),
                 "give each node an address of its own from 127.0.0.2 up, and bind its outgoing \
-                 connections to it; or start each node as a process",
+                 connections to it; or start each node as a process. hashicorp/raft needs only \
+                 `protocol: hashicorp`, under `raftq exec` or with --inline",
             ));
         }
     }

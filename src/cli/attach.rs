@@ -135,6 +135,9 @@ pub(super) struct AttachArgs {
     /// Print only warnings and the result
     #[arg(long, short)]
     quiet: bool,
+    /// Rules may name `clients`: the other processes in this network; set by `raftq exec`
+    #[arg(long, hide = true)]
+    local_clients: bool,
     /// Implementation of the packet queue
     #[arg(long, value_name = "WHICH", default_value = "raw")]
     queue: QueueArg,
@@ -187,6 +190,14 @@ impl AttachArgs {
             let why = format!("{} is an input, and would be overwritten", path.display());
             Err(Error::input_with_hint(why, "name another file for the output"))
         })
+    }
+
+    fn compile(&self, inputs: Inputs) -> Result<crate::rules::Compiled, crate::rules::Report> {
+        if self.local_clients {
+            inputs.compile_with_clients(&crate::exec::clients())
+        } else {
+            inputs.compile()
+        }
     }
 
     /// Why all packets have to be queued, if they have to.
@@ -247,7 +258,7 @@ fn perform(
     let asked = discovery::find(args)?;
     let found = asked.found.clone();
     let read = || discovery::read(args, &asked);
-    let given = read().and_then(|inputs| Ok((inputs.clone().compile()?, inputs)));
+    let given = read().and_then(|inputs| Ok((args.compile(inputs.clone())?, inputs)));
     let (table, inputs) = match given {
         Ok((compiled, inputs)) => {
             status::put_painted(&compiled.warnings.render(color));
@@ -313,8 +324,8 @@ fn perform(
         },
         lasts: args.target.lasts,
         quiet: args.quiet,
-        reload: Box::new(|| read()?.compile()),
-        load: Box::new(|rules| Inputs { rules, ..inputs.clone() }.compile()),
+        reload: Box::new(|| args.compile(read()?)),
+        load: Box::new(|rules| args.compile(Inputs { rules, ..inputs.clone() })),
         listen: args.listen.listen(),
         host,
         record: session.as_ref().map(Session::recorder),

@@ -22,6 +22,9 @@ pub(super) struct ExecArgs {
     /// Keep the reports of all clusters in this directory [default: those of failures, in runs/]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Let the command reach the TCP ports on the host's loopback, such as a debugger's
+    #[arg(long)]
+    host_ports: bool,
     /// The program and its arguments
     #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
     words: Vec<OsString>,
@@ -39,7 +42,13 @@ pub(super) struct InnerArgs {
 }
 
 pub(super) fn run(args: &ExecArgs) -> ExitCode {
-    exec::run(&args.words, args.out.as_deref()).map_or_else(|e| super::failed(&e), ExitCode::from)
+    let code = exec::run(&args.words, args.out.as_deref(), args.host_ports);
+    code.map_or_else(|e| super::failed(&e), ExitCode::from)
+}
+
+/// Relays the ports of the host until `raftq exec` ends.
+pub(super) fn relay() -> ExitCode {
+    exec::host_ports::relay().map_or_else(|e| super::failed(&e), |()| ExitCode::SUCCESS)
 }
 
 /// The command sees the user who has started raftq, and gets the signals that raftq blocks.

@@ -109,6 +109,9 @@ enum Command {
     /// Becomes the command of `raftq exec`; started by raftq
     #[command(hide = true)]
     ExecAs(exec::InnerArgs),
+    /// Relays the ports of the host for `raftq exec`; started by raftq
+    #[command(hide = true)]
+    ExecRelay,
     /// Removes the keys of a killed run from a running cluster; started by raftq
     #[command(hide = true)]
     RemoveKeys {
@@ -149,6 +152,7 @@ fn dispatch() -> ExitCode {
         Ok(Cli { command: Some(Command::Cut(args)), .. }) => attach::cut(args),
         Ok(Cli { command: Some(Command::Exec(args)), .. }) => exec::run(&args),
         Ok(Cli { command: Some(Command::ExecAs(args)), .. }) => exec::inner(&args),
+        Ok(Cli { command: Some(Command::ExecRelay), .. }) => exec::relay(),
         Ok(Cli { command: Some(Command::RemoveKeys { record }), .. }) => {
             running::remove_keys(&record)
         }

@@ -16,6 +16,7 @@ impl Control<'_> {
             self.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
         }
         self.await_added_rules();
+        self.check_client_ports();
         self.judge_steps();
         self.look_at_sockets(true);
         self.look_for_gaps(None);

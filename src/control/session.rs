@@ -188,7 +188,7 @@ fn fill(
     let sampler = found.map(|found| {
         let asked = Arc::clone(found);
         let watched = Watched {
-            nodes: table.nodes.iter().map(|node| node.name.clone()).collect(),
+            nodes: table.members().iter().map(|node| node.name.clone()).collect(),
             logs: Vec::new(),
             view: Some(Box::new(move |i| asked.view(i))),
         };

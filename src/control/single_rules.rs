@@ -8,12 +8,11 @@ use super::api::{Created, To};
 use super::evidence::EVIDENCE_MAX;
 use super::switching::TableCause;
 use super::waits::NO_CALL;
-use crate::attach::one_process;
 use crate::kernel::control_socket::http::Response;
 use crate::kernel::control_socket::listener::Visitor;
 use crate::nemesis::binding::parked;
 use crate::nemesis::discovered::cluster_of;
-use crate::rules::table::{Action, RANDOM_RULES_MAX};
+use crate::rules::table::{Action, CLIENTS, RANDOM_RULES_MAX};
 use crate::rules::{Source, Table};
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -54,6 +53,10 @@ impl SingleRules {
         self.removed.contains(name)
     }
 
+    fn has_rule_on_clients(&self) -> bool {
+        self.added.iter().any(|it| !self.is_removed(&it.name) && names_clients(&it.written))
+    }
+
     /// The name in the table of the rule that a client means.
     pub(super) fn meant(&self, name: String) -> String {
         let is_meant = |it: &&Added| it.written.get("name").is_some_and(|own| *own == *name);
@@ -64,6 +67,14 @@ impl SingleRules {
 
 fn has(table: &Table, name: &str) -> bool {
     table.rules.iter().any(|it| it.name == name) || table.faults.iter().any(|it| it.name == name)
+}
+
+fn names_clients(rule: &Map<String, Value>) -> bool {
+    fn has_word(value: &Value) -> bool {
+        value.as_str().is_some_and(|word| word.eq_ignore_ascii_case(CLIENTS))
+            || value.as_array().is_some_and(|all| all.iter().any(has_word))
+    }
+    ["from", "to", "between"].iter().filter_map(|key| rule.get(*key)).any(has_word)
 }
 
 fn refused(error: &Error) -> Response {
@@ -84,7 +95,12 @@ impl Control<'_> {
             let why = format!("a single rule starts at once, so it has no `{key}`");
             return Ok(Some(Response::error(400, &why, "PUT /v1/rules loads rules with times")));
         }
-        if let Err(error) = one_process::check(self.attached.nodes(), &self.attached.plan) {
+        if let Err(error) = self.attached.check_senders() {
+            return Ok(Some(refused(&error)));
+        }
+        if names_clients(&written)
+            && let Err(error) = self.find_client_ports()
+        {
             return Ok(Some(refused(&error)));
         }
         let wish = written.get("name").and_then(Value::as_str).map(str::to_owned);
@@ -161,10 +177,33 @@ impl Control<'_> {
             self.single.removing.push((id, by, name));
             return Ok(None);
         }
+        self.check_client_ports();
         let refusal = self.switch_and_wait(id, by, &name, To::Off)?;
         self.single.removed.insert(name.clone());
         // A process that has been killed stays so.
         Ok(refusal.map(|_| Response::json(200, &self.switched_now(&name, by))))
+    }
+
+    /// Lets rules act on the ports that the nodes have opened for clients by now.
+    fn find_client_ports(&mut self) -> Result<(), Error> {
+        let is_late = self.single.has_rule_on_clients();
+        for (at, node) in self.attached.find_client_ports()?.into_iter().filter(|_| is_late) {
+            let (name, at) = (self.name(node), at.socket_addr());
+            self.passed_unseen(format!(
+                "{name} has opened {at} during a rule on `clients`, which did not act there; let \
+                 the node start before the rule"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Records a gap if rules on the clients have missed a port.
+    pub(super) fn check_client_ports(&mut self) {
+        if self.single.has_rule_on_clients()
+            && let Err(error) = self.find_client_ports()
+        {
+            self.passed_unseen(error.to_string());
+        }
     }
 
     /// Whether a rule that has to act was added so recently that its first packet may still come.

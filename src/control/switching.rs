@@ -155,7 +155,7 @@ impl<'a> Control<'a> {
             Command::Closed(call) => self.closed(call, by).map(|()| None)?,
             Command::Wait(awaited, within) => self.wait_for(id, awaited, within),
             Command::Verdict => Some(Response::json(200, &self.verdict_so_far())),
-            Command::Attach(_) | Command::Detach(_) => Some(Response::error(
+            Command::Attach(_) | Command::Tested(..) | Command::Detach(_) => Some(Response::error(
                 409,
                 "this raftq has its cluster already",
                 "clusters are set at the address in RAFTQ_URL, under `raftq exec`",

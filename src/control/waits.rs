@@ -2,7 +2,6 @@
 
 use super::Control;
 use super::api::{Awaited, Switch, To};
-use crate::attach::one_process;
 use crate::kernel::control_socket::http::Response;
 use crate::kernel::control_socket::listener::Visitor;
 use crate::nemesis::Happened;
@@ -145,7 +144,7 @@ impl Control<'_> {
             let is_over = has_come || now >= *until;
             if is_over {
                 // Messages of indistinguishable nodes are not read.
-                let check = || one_process::check(self.attached.nodes(), &self.attached.plan).err();
+                let check = || self.attached.check_senders().err();
                 let response = match if has_come { None } else { check() } {
                     Some(error) => Response::error(409, &error.message, &error.hint),
                     None => Response::json(200, &response),

@@ -97,12 +97,14 @@ impl PacketPath<'_> {
     fn decide(&mut self, packet: &Packet<'_>, view: &PacketView) -> Decision {
         let Self { engine, wiring, now, .. } = self;
         let payload = packet.bytes.get(usize::from(view.header_len)..).unwrap_or_default();
-        let Some(message_reader) = &mut wiring.message_reader else {
+        let reader = wiring.message_reader.as_mut().filter(|_| !engine.is_at_client_port(view));
+        let Some(message_reader) = reader else {
             return engine.decide_with(*now, view, &Content { payload, ..Content::default() });
         };
         let (messages, entries) = message_reader.listen(*now, view, packet.bytes);
         let decision = engine.decide_with(*now, view, &Content { payload, messages, entries });
-        if decision.facts.is_none() && engine.is_of_stranger(view) {
+        let link = decision.facts.map(|it| it.link).filter(|it| !engine.is_of_local_clients(*it));
+        if link.is_none() && engine.is_of_stranger(view) {
             message_reader.reader().exclude_stranger();
         }
         let passage = match decision.verdict {
@@ -110,7 +112,7 @@ impl PacketPath<'_> {
             Verdict::Accept | Verdict::Ask(_) => Passage::Passes,
             _ => Passage::Withheld,
         };
-        message_reader.pass_on(*now, decision.facts.map(|facts| facts.link), passage);
+        message_reader.pass_on(*now, link, passage);
         decision
     }
 

@@ -2,12 +2,12 @@
 
 use super::mailbox::{Inbox, Order, Post};
 use crate::engine::{Question, SocketOwner};
-use crate::kernel::net::owners::{Owner, Owners};
+use crate::kernel::net::owners::{Connection, Owner, Owners};
 use crate::kernel::net::topology::{Plan, Site};
 use crate::kernel::poll::{self, Poller};
 use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::kernel::process::sched;
-use crate::packet::{Endpoint, NodeId};
+use crate::packet::{Endpoint, NodeId, Proto};
 use crate::rules::Table;
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -33,6 +33,8 @@ pub struct Stack {
     /// The index of the queue for packets that arrive in this stack.
     queue: u16,
     owners: Owners,
+    /// Whether the reader of the answers can take a sender from the messages.
+    reads_senders: bool,
 }
 
 /// Every shared stack.
@@ -77,7 +79,9 @@ pub(super) fn answer(stacks: &mut Stacks, question: &Question) -> SocketOwner {
     // A loopback address belongs to every stack. Such a packet is queued in the stack that it was
     // sent in.
     let at = at.or_else(|| stacks.iter().position(|stack| stack.queue == question.queue));
-    let Some(owners) = at.map(|at| &mut stacks[at].owners) else { return SocketOwner::Unknown };
+    let Some(Stack { owners, reads_senders, .. }) = at.map(|at| &mut stacks[at]) else {
+        return SocketOwner::Unknown;
+    };
     let mut look = || owners.owner(question.proto, question.local, question.remote);
     let mut found = look();
     for wait in CLOSING {
@@ -88,6 +92,7 @@ pub(super) fn answer(stacks: &mut Stacks, question: &Question) -> SocketOwner {
         found = look();
     }
     match found {
+        Ok(Owner::Ambiguous(_)) if *reads_senders => SocketOwner::Unnamed,
         Ok(owner) => {
             log::debug!(
                 "{} -> {}: {owner}",
@@ -117,13 +122,18 @@ fn from_owner(owner: Owner, all_listen: bool) -> SocketOwner {
 /// The connections that were open before raftq attached.
 pub fn known_connections(
     owners: &mut Owners,
+    reads_senders: bool,
 ) -> io::Result<Vec<(Endpoint, Endpoint, SocketOwner)>> {
-    let connections = owners.connections()?;
-    Ok(connections
-        .into_iter()
-        // For the other connections, the owner is looked up when they send a packet.
-        .filter_map(|c| Some((c.a, c.b, SocketOwner::Node(c.a_node?))))
-        .collect())
+    let mut known = Vec::new();
+    // For the other connections, the owner is looked up when they send a packet.
+    for Connection { a, b, a_node, .. } in owners.connections()? {
+        if let Some(node) = a_node {
+            known.push((a, b, SocketOwner::Node(node)));
+        } else if reads_senders && matches!(owners.owner(Proto::Tcp, a, b)?, Owner::Ambiguous(_)) {
+            known.push((a, b, SocketOwner::Unnamed));
+        }
+    }
+    Ok(known)
 }
 
 /// Nodes that share their network stack with others.
@@ -132,13 +142,17 @@ pub(crate) fn shared_nodes(plan: &Plan) -> Vec<NodeId> {
 }
 
 /// Opens the search for socket owners in every shared stack.
-pub(crate) fn open_stacks(table: &Table, plan: &Plan) -> Result<Stacks, Error> {
+pub(crate) fn open_stacks(
+    table: &Table,
+    plan: &Plan,
+    reads_senders: bool,
+) -> Result<Stacks, Error> {
     let mut stacks = Stacks::new();
     for (i, site) in plan.sites.iter().enumerate().filter(|(_, site)| site.shared) {
         let owners = open_owners(table, site).map_err(|e| unasked(site, &e))?;
         let nodes = site.local.iter().map(|id| &table.nodes[usize::from(id.0)]);
         let addrs = nodes.flat_map(|node| node.endpoints.iter().map(|end| end.addr)).collect();
-        stacks.push(Stack { addrs, queue: to_u16(i), owners });
+        stacks.push(Stack { addrs, queue: to_u16(i), owners, reads_senders });
     }
     Ok(stacks)
 }
@@ -148,6 +162,8 @@ pub(crate) fn open_owners(table: &Table, site: &Site) -> io::Result<Owners> {
     let nodes: Vec<(NodeId, Vec<Endpoint>)> = site
         .local
         .iter()
+        // The clients listen nowhere.
+        .filter(|id| usize::from(id.0) < table.members().len())
         .map(|&id| (id, table.nodes[usize::from(id.0)].endpoints.clone()))
         .collect();
     site.ns.enter(|| Owners::open(nodes))?

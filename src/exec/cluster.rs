@@ -1,12 +1,14 @@
 //! The attached raftq of one cluster of a test, as a child process.
 
+use super::host_ports::Relay;
+use super::test_outcome::Tests;
 use crate::attach::one_process;
 use crate::control::api::Created;
 use crate::control::session::SessionSummary;
 use crate::discover::names::Names;
 use crate::kernel::control_socket::http::Response;
 use crate::kernel::net::topology;
-use crate::packet::Endpoint;
+use crate::packet::{Endpoint, NODES_MAX};
 use crate::results::verdict_stored::SUMMARY;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::rules::table::Node;
@@ -46,7 +48,10 @@ pub(super) struct Cluster {
     pub(super) name: String,
     /// The call whose connection it ends with.
     pub(super) held_by: Option<u64>,
+    pub(super) tests: Tests,
     nodes: Vec<Node>,
+    /// Whether its messages distinguish nodes in one process.
+    names_senders: bool,
     directory: PathBuf,
     process: Process,
     /// The call that waits until raftq is attached.
@@ -68,6 +73,8 @@ pub(super) struct Judged {
     why: Vec<String>,
     report: Option<PathBuf>,
     #[serde(skip)]
+    pub(super) tests: Tests,
+    #[serde(skip)]
     directory: PathBuf,
 }
 
@@ -79,6 +86,7 @@ impl Cluster {
         parent: &Path,
         number: u64,
         others: &[Self],
+        relay: Option<&Relay>,
     ) -> Result<Self, Error> {
         let Created { mut fields, is_held } = created;
         let wish = fields.remove("name");
@@ -91,9 +99,15 @@ impl Cluster {
         let table = inputs.compile().map_err(|it| Error::input(it.render(false)))?.table;
         // As compiled, it contains the files that it names relative to the working directory.
         fields.remove("protocol");
+        let names_senders = one_process::names_senders(&table);
         let (text, nodes) = (rule_file(&fields, table.protocol.map(|it| it.yaml())), table.nodes);
         others.iter().try_for_each(|other| other.refuse_same_address(&nodes))?;
-        one_process::check(&nodes, &topology::plan(&nodes)?)?;
+        let plan = topology::plan(&nodes)?;
+        relay.iter().try_for_each(|relay| relay.refuse_nodes_of_host(&nodes))?;
+        if !names_senders {
+            one_process::check(&nodes, &plan)?;
+        }
+        args.extend((nodes.len() < NODES_MAX).then(|| "--local-clients".into()));
         let directory = parent.join(&name);
         let (rules, log) = (directory.with_extension(RULES), directory.with_extension(LOG));
         let written = fs::create_dir_all(parent).and_then(|()| fs::write(&rules, text));
@@ -116,7 +130,9 @@ impl Cluster {
         Ok(Self {
             name,
             held_by,
+            tests: Tests::new(&directory),
             nodes,
+            names_senders,
             directory,
             process,
             attaching,
@@ -144,7 +160,9 @@ impl Cluster {
     fn check_processes(&mut self) {
         let check =
             || topology::plan(&self.nodes).and_then(|it| one_process::check(&self.nodes, &it));
-        self.indistinct = self.indistinct.take().or_else(|| check().err());
+        if !self.names_senders {
+            self.indistinct = self.indistinct.take().or_else(|| check().err());
+        }
         let now = clock::now_ns();
         self.next_check = now + now.saturating_sub(self.started);
     }
@@ -180,7 +198,8 @@ impl Cluster {
                 return Some(None);
             }
         }
-        let judged = has_ended.then(|| self.judged())?;
+        let mut judged = has_ended.then(|| self.judged())?;
+        judged.tests.mark_report();
         for id in self.detaching.iter().flatten() {
             answer(*id, Response::json(200, &json!(judged)));
         }
@@ -218,7 +237,8 @@ impl Cluster {
             }
         };
         let report = Some(self.directory.join("report.html")).filter(|path| path.exists());
-        Judged { name: self.name.clone(), verdict, why, report, directory: self.directory.clone() }
+        let (tests, directory) = (self.tests.clone(), self.directory.clone());
+        Judged { name: self.name.clone(), verdict, why, report, tests, directory }
     }
 }
 
@@ -265,9 +285,11 @@ impl Judged {
     }
 
     pub(super) fn text(&self) -> String {
-        let word = json!(self.verdict);
-        let mut text =
-            format!("raftq exec: {}: {}\n", word.as_str().unwrap_or_default(), self.name);
+        let word = match self.verdict {
+            RunVerdict::Holds if self.tests.has_failed() => "a test failed",
+            verdict => verdict.word(),
+        };
+        let mut text = format!("raftq exec: {word}: {}\n", self.name);
         for why in &self.why {
             let _ = writeln!(text, "  {}", on_terminal(why, false));
         }

@@ -5,6 +5,8 @@
 //! own API and report (`cluster.rs`). This process only starts and ends those, and sums up.
 
 mod cluster;
+pub mod host_ports;
+mod test_outcome;
 
 use crate::control::api::serve::{Call, Server};
 use crate::control::api::{Command, Created};
@@ -15,22 +17,27 @@ use crate::kernel::net::{links, netns};
 use crate::kernel::poll::Poller;
 use crate::kernel::process::rootless;
 use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::packet::Endpoint;
 use crate::results::directory::is_free;
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use crate::results::ownership;
 use crate::results::verdicts::RunVerdict;
+use crate::rules::Clients;
+use crate::rules::table::{CLIENTS, Node, Place};
 use crate::time::Nanos;
 use cluster::{Cluster, Judged};
+use host_ports::Relay;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getegid, geteuid};
 use raftq_common::error::Context as _;
 use raftq_common::{Error, clock, process};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
+use test_outcome::Test;
 
 /// How often the command and the attached raftqs are looked at.
 const LOOK: Nanos = Nanos::from_millis(20);
@@ -44,8 +51,18 @@ const CLUSTERS_MAX: usize = 64;
 /// The ports that the kernel does not choose by itself in this network namespace.
 const RESERVED_PORTS: &str = "/proc/sys/net/ipv4/ip_local_reserved_ports";
 
-/// Runs the command, and returns the exit code.
-pub fn run(words: &[OsString], out: Option<&Path>) -> Result<u8, Error> {
+/// The clients of a test, for the raftq of its cluster. They are recognized by the ports that they
+/// connect to, so their own address only has to be one that no other cluster has.
+#[must_use]
+pub fn clients() -> Clients {
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let unused = Endpoint::new((Ipv4Addr::new(127, 128 | high, middle, low), 0).into());
+    let node = Node { name: CLIENTS.into(), endpoints: vec![unused], place: Place::Unsaid };
+    Clients { node, always: true }
+}
+
+/// Runs the command, and returns the exit code. With `host_ports` it reaches the host's loopback.
+pub fn run(words: &[OsString], out: Option<&Path>, host_ports: bool) -> Result<u8, Error> {
     if let Some(out) = out {
         is_free(out).map_err(|why| Error::input(format!("{}: {why}", out.display())))?;
     }
@@ -53,10 +70,12 @@ pub fn run(words: &[OsString], out: Option<&Path>) -> Result<u8, Error> {
     let directory = std::path::absolute(out.unwrap_or(own.as_ref())).context(|| "--out".into())?;
     ownership::expect_directory(&directory);
     let ids = format!("--ids={}:{}", geteuid(), getegid());
+    let mut relay = host_ports.then(Relay::spawn).transpose()?;
     let is_rootless = rootless::enter_own_network()?;
     links::set_loopback_up().context(|| "cannot set up the loopback device".into())?;
     let signals = Signals::block().context(|| "cannot set up signal handling".into())?;
     let listener = ControlListener::loopback(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+    relay.iter_mut().try_for_each(Relay::begin)?;
     let mut command = std::process::Command::new("/proc/self/exe");
     command.arg("exec-as").args(is_rootless.then_some(ids)).arg("--").args(words);
     command.env("RAFTQ_URL", listener.to_string());
@@ -64,8 +83,8 @@ pub fn run(words: &[OsString], out: Option<&Path>) -> Result<u8, Error> {
     let mut poller = Poller::new().context(|| "cannot wait".into())?;
     poller.add(server.calls.bell.as_fd()).context(|| "cannot wait".into())?;
     let mut child = command.spawn().context(|| "cannot start the command".into())?;
-    let mut all =
-        Clusters { server, directory, count: 0, attached: Vec::new(), judged: Vec::new() };
+    let (attached, judged) = (Vec::new(), Vec::new());
+    let mut all = Clusters { server, directory, relay, count: 0, attached, judged };
     let mut end_at = None;
     let status = loop {
         let _ = poller.wait(LOOK);
@@ -94,12 +113,14 @@ pub fn run(words: &[OsString], out: Option<&Path>) -> Result<u8, Error> {
 }
 
 /// Kills the processes that the command has left in this network, such as the nodes of a test that
-/// has crashed. Nothing could reach them any more.
+/// has crashed. Nothing could reach them any more. A test runner that has started raftq and joined
+/// its network is none of them.
 fn end_leftovers() {
     let network = |pid| netns::id_at(&netns::path_of_pid(pid));
-    let own = std::process::id();
-    let is_left =
-        |pid: &u32| *pid != own && network(*pid).is_some_and(|it| Some(it) == network(own));
+    let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
+    let is_left = |pid: &u32| {
+        ![own, parent].contains(pid) && network(*pid).is_some_and(|it| Some(it) == network(own))
+    };
     for pid in process::all().filter(is_left) {
         // Only with the pidfd open is it certain that the pid was not used again.
         if let Some(pidfd) = process::open(pid).ok().filter(|_| is_left(&pid)) {
@@ -108,9 +129,15 @@ fn end_leftovers() {
     }
 }
 
+fn unknown(name: &str) -> Response {
+    let why = format!("there is no cluster `{name}`");
+    Response::error(404, &why, "use the name that POST /v1/clusters has returned")
+}
+
 struct Clusters {
     server: Server,
     directory: PathBuf,
+    relay: Option<Relay>,
     count: u64,
     attached: Vec<Cluster>,
     judged: Vec<Judged>,
@@ -139,15 +166,14 @@ impl Clusters {
                     if error.hint.is_empty() { "see docs/test-code.md" } else { &error.hint };
                 Response::error(409, &error.message, hint)
             }),
+            Command::Tested(name, fields) => Some(self.tested(&name, fields)),
             Command::Detach(name) => {
                 if let Some(cluster) = self.attached.iter_mut().find(|it| it.name == name) {
                     cluster.detach(Some(id));
                     return None;
                 }
                 let judged = self.judged.iter().find(|it| it.name == name);
-                let why = format!("there is no cluster `{name}`");
-                let unknown = || Response::error(404, &why, "use the name that POST has returned");
-                Some(judged.map_or_else(unknown, |judged| Response::json(200, &json!(judged))))
+                Some(judged.map_or_else(|| unknown(&name), |it| Response::json(200, &json!(it))))
             }
             Command::Closed(call) => {
                 let held = self.attached.iter_mut().filter(|it| it.held_by == Some(call));
@@ -162,13 +188,34 @@ impl Clusters {
         }
     }
 
+    /// Takes the outcome of a test, before or after raftq has detached from its cluster.
+    fn tested(&mut self, name: &str, fields: Map<String, Value>) -> Response {
+        let test: Test = match serde_json::from_value(fields.into()) {
+            Ok(test) => test,
+            Err(e) => {
+                let example = r#"such as { "test": "failover", "outcome": "failed" }"#;
+                return Response::error(400, &format!("the body cannot be read: {e}"), example);
+            }
+        };
+        if let Some(cluster) = self.attached.iter_mut().find(|it| it.name == name) {
+            return Response::json(200, &cluster.tests.add(test));
+        }
+        let Some(judged) = self.judged.iter_mut().find(|it| it.name == name) else {
+            return unknown(name);
+        };
+        let response = judged.tests.add(test);
+        judged.tests.mark_report();
+        Response::json(200, &response)
+    }
+
     fn attach(&mut self, id: u64, created: Created) -> Result<(), Error> {
         if self.attached.len() >= CLUSTERS_MAX {
             let why = format!("raftq is attached to {CLUSTERS_MAX} clusters");
             return Err(Error::with_hint(why, "run fewer tests at a time"));
         }
         self.count += 1;
-        let cluster = Cluster::start(id, created, &self.directory, self.count, &self.attached)?;
+        let (others, relay) = (&self.attached, self.relay.as_ref());
+        let cluster = Cluster::start(id, created, &self.directory, self.count, others, relay)?;
         self.attached.push(cluster);
         // While a node is down, its port must not become the source port of another cluster's
         // connection, whose packets the wrong raftq would then take.
@@ -178,7 +225,15 @@ impl Clusters {
     }
 
     /// Prints the results, and returns the exit code.
-    fn sum_up(&self, of_command: u8, keeps_all: bool) -> u8 {
+    fn sum_up(&mut self, of_command: u8, keeps_all: bool) -> u8 {
+        // A skipped test has claimed nothing, so only a violation counts there.
+        let is_skipped =
+            |it: &mut Judged| it.verdict == RunVerdict::Undecided && it.tests.are_skipped();
+        let skipped: Vec<Judged> = self.judged.extract_if(.., is_skipped).collect();
+        skipped.iter().filter(|_| !keeps_all).for_each(Judged::remove_files);
+        if of_command != HOLDS {
+            self.judged.iter().for_each(|judged| judged.tests.mark_unknown(of_command));
+        }
         let count = |verdict| self.judged.iter().filter(|it| it.verdict == verdict).count();
         let (all, held, violated) =
             (self.judged.len(), count(RunVerdict::Holds), count(RunVerdict::Violated));
@@ -186,7 +241,7 @@ impl Clusters {
             if judged.verdict == RunVerdict::Holds && of_command == HOLDS && !keeps_all {
                 judged.remove_files();
             }
-            if !judged.is_plain() {
+            if !judged.is_plain() || (of_command != HOLDS && judged.tests.has_failed()) {
                 status::put(&judged.text());
             }
         }
@@ -201,6 +256,10 @@ impl Clusters {
             format!("; reports are in {}", self.directory.display())
         };
         status::put(&match all {
+            0 if !skipped.is_empty() => {
+                "raftq exec: all tests of clusters were skipped, so nothing was checked\n"
+                    .to_owned()
+            }
             0 => {
                 "raftq exec: no test has given raftq a cluster, so nothing was checked\n".to_owned()
             }

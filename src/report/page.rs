@@ -61,7 +61,7 @@ pub(crate) fn plain(template: &str, view: &minijinja::Value) -> String {
 /// The facts shown next to the run's name. Empty ones are left out.
 fn facts(story: &Story) -> Vec<(&'static str, String)> {
     let RunInfo { adapter, seed, args, raftq, started, length, .. } = &story.run;
-    let nodes = story.nodes.len();
+    let nodes = story.nodes.iter().filter(|it| it.name != crate::rules::table::CLIENTS).count();
     let of = adapter.as_ref().map_or(String::new(), |adapter| format!(" of {adapter}"));
     vec![
         ("", format!("{nodes} node{}{of}", if nodes == 1 { "" } else { "s" })),

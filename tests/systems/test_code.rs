@@ -8,6 +8,8 @@ use raftq_testkit::experiment::root;
 use raftq_testkit::network::{LIMIT, STEP};
 use raftq_testkit::{RAFTQ, cli};
 use std::fs;
+use std::io::Write as _;
+use std::net::TcpListener;
 use std::process::Command;
 
 /// The sandbox of each test has a `/dev/shm` of its own, which ends with it.
@@ -19,6 +21,10 @@ const PREPARE: &str = r#"
     test "$RAFTQ_SANDBOX" = inside
     mkdir -p /dev/shm/tools /dev/shm/rust /dev/shm/bin "$1/.cargo"
     mount --bind -o ro .tools/clients /dev/shm/tools || { echo run tools/clients.sh; exit 1; }
+    for more in xdist gocode; do
+        mkdir /dev/shm/$more
+        mount --bind -o ro .tools/$more /dev/shm/$more || { echo run tools/clients.sh; exit 1; }
+    done
     mount --bind -o ro "${2%/bin/cargo}" /dev/shm/rust
     cp "$3" /dev/shm/bin/raftq
     tar -c --exclude=target --exclude=runs --exclude=.venv --exclude=clients/rust/Cargo.lock \
@@ -104,8 +110,61 @@ fn the_pytest_example_works_with_a_wheel_and_a_git_url() {
     );
     install_python_client("\"git+file://$HOME#subdirectory=clients/python\"");
     must_hold("examples/pytest", "pytest -k failover", 1);
-    let (code, output) = run("examples/pytest", "pytest -k failover");
-    assert!(code == 1 && output.contains("run the tests as `raftq exec"), "{output}");
+    let output = must("examples/pytest", "pytest -k failover; test ! -e runs");
+    assert!(output.contains("1 of 1 clusters without a violation"), "{output}");
+    let broken = "ln -s /bin/false ~/raftq; PATH=~:$PATH pytest -k failover";
+    let (code, output) = run("examples/pytest", broken);
+    assert!(code == 1 && output.contains("raftq exec` has failed"), "{output}");
+}
+
+/// Asserts that the output of a failed test has its fault, a leader, and a report that names it.
+fn must_explain_the_failure(output: &str, test: &str) {
+    let (of_tests, _) = output.split_once("raftq exec: a test failed").expect(output);
+    assert!(of_tests.contains(" and rest: active"), "{output}");
+    assert!(of_tests.contains(" leads in term "), "{output}");
+    let report = of_tests.lines().find_map(|line| line.trim().strip_prefix("report: "));
+    let report = fs::read_to_string(report.expect(output)).expect("the report is kept");
+    assert!(report.contains(&format!("{test} failed")) && !report.contains("It held"), "{output}");
+}
+
+#[test]
+fn plain_pytest_works_with_a_cluster_of_a_module_also_with_threads_and_xdist() {
+    prepare();
+    install_python_client("./clients/python");
+    let host = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = host.local_addr().expect("it is bound").port();
+    std::thread::spawn(move || {
+        host.incoming().flatten().for_each(|mut it| drop(it.write_all(b"the host")));
+    });
+    let setup = format!("export HOST_PORT={port} HOST_NETWORK=$(readlink /proc/self/ns/net)");
+    // A debugger has threads before pytest starts.
+    let with_thread = "python3 -c 'import pytest, signal, sys, threading
+threading.Thread(target=signal.pause, daemon=True).start()
+sys.exit(pytest.main())'";
+    for pytest in [with_thread, "PYTHONPATH=$PYTHONPATH:/dev/shm/xdist pytest -n 2"] {
+        let (code, output) = run("more", &format!("{setup}; {pytest} test_scopes.py"));
+        assert!(code == 1 && output.contains("= 1 failed, 6 passed, 1 skipped in"), "{output}");
+        assert!(!output.contains("undecided"), "{output}");
+        must_explain_the_failure(&output, "test_fails_and_leaves_a_rule");
+        let output = must("more", &format!("{setup}; {pytest} test_scopes.py -k without_raftq"));
+        assert!(!output.contains("raftq exec"), "{output}");
+    }
+}
+
+#[test]
+fn nodes_of_hashicorp_in_one_process_are_distinguished_by_their_requests() {
+    prepare();
+    let build = "
+        mkdir -p go/src/example.org go/src/hashicorp
+        cp -r clients/go go/src/example.org/raftq
+        cp more/hashicorp_test.go go/src/hashicorp
+        GO111MODULE=off GOPATH=~/go:/dev/shm/gocode go test -vet=off -c hashicorp
+    ";
+    must(".", build);
+    must_hold(".", "./hashicorp.test -test.run 'Attached|Skipped'", 2);
+    let (code, output) = run(".", "raftq exec -- ./hashicorp.test -test.v -test.run Panics");
+    assert_eq!(code, 2, "{output}");
+    must_explain_the_failure(&output, "TestPanics");
 }
 
 #[test]
@@ -198,6 +257,7 @@ fn a_cluster_without_packets_is_undecided_in_responses_that_are_as_described() {
         ask -d "{ \"name\": \"../x\", $nodes }" "$RAFTQ_URL/v1/clusters" >attached
         ask -d "{ $nodes }" "$RAFTQ_URL/v1/clusters" >twice
         ask -X DELETE "$RAFTQ_URL/v1/clusters/1-___x" >judged
+        ask -d '{ "test": "t", "outcome": "passed" }' "$RAFTQ_URL/v1/clusters/1-___x" >tested
         ask -X DELETE "$RAFTQ_URL/v1/clusters/other" >unknown
     "#;
     fs::write(format!("{HOME}/script"), script).expect("a file is written");
@@ -207,6 +267,7 @@ fn a_cluster_without_packets_is_undecided_in_responses_that_are_as_described() {
         ("attached", "POST", "/v1/clusters", 200, "1-___x"),
         ("twice", "POST", "/v1/clusters", 409, "127.0.0.1:7001 belongs to the cluster 1-___x"),
         ("judged", "DELETE", "/v1/clusters/x", 200, "no packet of a was seen"),
+        ("tested", "POST", "/v1/clusters/x", 200, "kept/1-___x/report.html"),
         ("unknown", "DELETE", "/v1/clusters/x", 404, "there is no cluster `other`"),
     ] {
         let text = fs::read_to_string(format!("{HOME}/{file}")).expect("a response");

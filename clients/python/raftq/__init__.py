@@ -1,4 +1,4 @@
-"""Injects faults into a Raft cluster from tests that run under `raftq exec`.
+"""Injects faults into a Raft cluster from tests that run with pytest, or under `raftq exec`.
 
 with Raftq() as raftq:
     raftq.attach({"n1": "127.0.0.1:7001", "n2": "127.0.0.1:7002", ...}, protocol="etcd")
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException, HTTPResponse
@@ -28,6 +29,8 @@ __all__ = ["Error", "Event", "EventKind", "Raftq", "Result", "Rule", "Verdict"]
 EventKind = Literal[
     "election_started", "leader_elected", "rule_started", "rule_ended", "fault_done", "violation"
 ]
+
+_Outcome = Literal["passed", "failed", "skipped"]
 
 _WAIT = 30.0
 # Longer than raftq's own limit for any request, so that its error is received.
@@ -94,6 +97,37 @@ class Rule:
         self.end()
 
 
+class _Cluster:
+    """One attached cluster, and its rules."""
+
+    def __init__(self, exec_url: str, settings: Mapping[str, object]) -> None:
+        attached, self._connection = _hold(exec_url, "/v1/clusters", settings)
+        self._exec, self._path = exec_url, f"/v1/clusters/{attached['name']}"
+        self.url: str = attached["url"]
+        self.rules: list[Rule] = []
+        self.is_attached = True
+
+    def detach(self) -> Result:
+        self.is_attached = False
+        try:
+            result = _call(self._exec, "DELETE", self._path)
+        finally:
+            for held in [self._connection, *(rule._connection for rule in self.rules)]:
+                held.close()
+        report = Path(result["report"]) if result["report"] else None
+        return Result(result["verdict"], result["why"], report)
+
+    def record(self, test: str, outcome: _Outcome, message: str) -> str:
+        """Sends the outcome of a test. Returns its faults and leaders, and the report, as text."""
+        body = json.dumps({"test": test, "outcome": outcome, "message": message}).encode()
+        try:
+            with _send(self._exec, "POST", self._path, body) as response:
+                seen = json.load(response)
+        except (Error, OSError) as error:
+            return str(error)
+        return "\n".join([*seen["events"], f"report: {seen['report']}"])
+
+
 class Raftq:
     """Controls one cluster. At the end of a `with` block, any verdict but `holds` is raised."""
 
@@ -103,8 +137,7 @@ class Raftq:
         self._exec = os.environ.get("RAFTQ_URL", "")
         if not self._exec:
             raise Error("RAFTQ_URL is not set; run the tests as `raftq exec -- pytest`")
-        self._cluster: tuple[dict[str, str], HTTPResponse] | None = None
-        self._rules: list[Rule] = []
+        self._cluster: _Cluster | None = None
 
     def attach(
         self,
@@ -120,38 +153,29 @@ class Raftq:
         Messages are read by `protocol`, or by that of `adapter`. With `urls`, the adapter asks the
         nodes who leads. `more` takes the other keys of a rule file's `cluster`.
         """
-        if self._cluster:
+        if self.is_attached:
             raise Error("raftq is attached already; use one `Raftq` for each cluster")
         optional = {"protocol": protocol, "adapter": adapter, "urls": urls}
         given = {key: value for key, value in optional.items() if value is not None}
-        cluster = {"name": self._name, "nodes": nodes, **given, **more}
-        self._cluster = _hold(self._exec, "/v1/clusters", cluster)
+        self._attach({"nodes": nodes, **given, **more})
 
     @property
     def is_attached(self) -> bool:
-        return self._cluster is not None
+        return self._current() is not None
 
     @property
     def url(self) -> str:
         """The address of this cluster's HTTP API."""
-        return self._attached()[0]["url"]
+        return self._attached().url
 
     def detach(self) -> Result:
         """Ends all rules, and returns the final verdict, whatever it is."""
-        cluster, connection = self._attached()
-        rules, self._rules, self._cluster = self._rules, [], None
-        try:
-            result = _call(self._exec, "DELETE", f"/v1/clusters/{cluster['name']}")
-        finally:
-            for held in [connection, *(rule._connection for rule in rules)]:
-                held.close()
-        report = Path(result["report"]) if result["report"] else None
-        return Result(result["verdict"], result["why"], report)
+        return self._attached().detach()
 
     def rule(self, written: Mapping[str, object]) -> Rule:
         """Adds a rule with the keys of a rule file. Returns when it is in force."""
         rule = Rule(self.url, written)
-        self._rules.append(rule)
+        self._attached().rules.append(rule)
         return rule
 
     def isolate(self, *nodes: str) -> Rule:
@@ -159,7 +183,7 @@ class Raftq:
         return self.rule({"between": [nodes, "rest"], "do": "cut"})
 
     def partition(self, one: str | Sequence[str], other: str | Sequence[str]) -> Rule:
-        """Cuts the links between two nodes, or two sets of nodes."""
+        """Cuts the links between two nodes, or two sets of nodes. One side may be `clients`."""
         return self.rule({"between": [one, other], "do": "cut"})
 
     def delay(self, node: str, seconds: float) -> Rule:
@@ -198,19 +222,42 @@ class Raftq:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        if self.is_attached and (result := self.detach()).verdict != "holds":
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        result, outcome = self.detach() if self.is_attached else None, _outcome(error)
+        if self._cluster:
+            seen = self._cluster.record(self._name, outcome, repr(error) if error else "")
+            if outcome == "failed":
+                print(seen, file=sys.stderr)
+        if result and _is_failure(result, is_skipped=outcome == "skipped"):
             raise AssertionError(str(result))
 
-    def _attached(self) -> tuple[dict[str, str], HTTPResponse]:
-        if not self._cluster:
+    def _attach(self, settings: Mapping[str, object]) -> None:
+        self._cluster = _Cluster(self._exec, {"name": self._name, **settings})
+
+    def _current(self) -> _Cluster | None:
+        return self._cluster if self._cluster and self._cluster.is_attached else None
+
+    def _attached(self) -> _Cluster:
+        if not (cluster := self._current()):
             raise Error("raftq has no cluster; call `attach()` with the addresses of the nodes")
-        return self._cluster
+        return cluster
 
     def _wait(self, path: str, timeout: float, **parameters: object) -> Any:
         given = {key: value for key, value in parameters.items() if value is not None}
         query = urlencode({**given, "within": _duration(timeout)}, quote_via=quote)
         return _call(self.url, "GET", f"{path}?{query}")
+
+
+def _outcome(error: BaseException | None) -> _Outcome:
+    if error is None or (isinstance(error, SystemExit) and not error.code):
+        return "passed"
+    # These are the exceptions of pytest and unittest.
+    return "skipped" if type(error).__name__ in ("Skipped", "SkipTest") else "failed"
+
+
+def _is_failure(result: Result, *, is_skipped: bool) -> bool:
+    """A skipped test has claimed nothing, so it is not undecided."""
+    return result.verdict != "holds" and not (is_skipped and result.verdict == "undecided")
 
 
 def _duration(seconds: float) -> str:

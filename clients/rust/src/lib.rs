@@ -73,11 +73,13 @@ impl Cluster {
     }
 }
 
-/// Controls one cluster. Dropping it detaches, and panics unless Raft's invariants hold.
+/// Controls one cluster. Dropping it detaches, and panics unless Raft's invariants hold. After a
+/// panic of the test, it prints the faults, the leaders and the path of the report.
 #[derive(Debug)]
 #[must_use = "raftq detaches when this is dropped"]
 pub struct Raftq {
     exec: String,
+    test: String,
     name: String,
     url: String,
     connection: Option<TcpStream>,
@@ -91,7 +93,8 @@ impl Raftq {
         let (attached, connection) =
             http::send(&exec, "POST", "/v1/clusters?until=close", Some(&cluster.0))?;
         let (name, url) = (text(&attached["name"]), text(&attached["url"]));
-        Ok(Self { exec, name, url, connection: Some(connection) })
+        let test = text(&cluster.0["name"]);
+        Ok(Self { exec, test, name, url, connection: Some(connection) })
     }
 
     /// The address of this cluster's HTTP API.
@@ -112,7 +115,7 @@ impl Raftq {
         self.rule(&json!({ "between": [nodes, "rest"], "do": "cut" }))
     }
 
-    /// Cuts the links between two sets of nodes.
+    /// Cuts the links between two sets of nodes. One of them may be `clients`.
     pub fn partition(&self, one: &[&str], other: &[&str]) -> Result<Rule<'_>, Error> {
         self.rule(&json!({ "between": [one, other], "do": "cut" }))
     }
@@ -163,6 +166,27 @@ impl Raftq {
         Ok(VerdictSoFar { violations: texts(&known["violations"]), gaps: texts(&known["gaps"]) })
     }
 
+    /// Passes on the result of a test that returns one, which raftq cannot see by itself. An error
+    /// is printed and marked in the report as a panic is.
+    pub fn record<T, E: fmt::Debug>(&self, result: Result<T, E>) -> Result<T, E> {
+        self.send_outcome(result.as_ref().err().map(|error| format!("{error:?}")));
+        result
+    }
+
+    fn send_outcome(&self, failure: Option<String>) {
+        let outcome = if failure.is_some() { "failed" } else { "passed" };
+        let message = failure.as_deref().unwrap_or_default();
+        let body = json!({ "test": self.test, "outcome": outcome, "message": message });
+        match http::send(&self.exec, "POST", &format!("/v1/clusters/{}", self.name), Some(&body)) {
+            Ok((seen, _)) if failure.is_some() => {
+                let events = texts(&seen["events"]).join("\n");
+                eprintln!("raftq:\n{events}\nreport: {}", text(&seen["report"]));
+            }
+            Ok(_) => {}
+            Err(error) => eprintln!("raftq: {error}"),
+        }
+    }
+
     /// Returns the final verdict, and does not panic, whatever that is.
     pub fn detach(mut self) -> Result<Outcome, Error> {
         self.finish()
@@ -189,6 +213,9 @@ impl Raftq {
 
 impl Drop for Raftq {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.send_outcome(Some("it has panicked".into()));
+        }
         match self.connection.is_some().then(|| self.finish()) {
             Some(Ok(outcome)) if outcome.verdict != Verdict::Holds => fail(&outcome),
             Some(Err(error)) => fail(&error),

@@ -28,7 +28,7 @@ use crate::kernel::net::topology::{Hook, Plan, Site};
 use crate::kernel::packets::inject::Exits;
 use crate::kernel::queue::losses::LossReader;
 use crate::kernel::recovery::record;
-use crate::packet::NodeId;
+use crate::packet::{Endpoint, NodeId};
 use crate::rules::table::{Node, Place};
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -69,6 +69,8 @@ pub(crate) struct Following {
     silent: BTreeSet<NodeId>,
     /// Nodes whose addresses are left out of the firewall's rules.
     vacated: BTreeSet<NodeId>,
+    /// The ports at which nodes serve the clients of a test, once a rule has named those.
+    pub(super) client_ports: Option<BTreeMap<Endpoint, NodeId>>,
 }
 
 /// Moves a site whose only node may move.
@@ -156,6 +158,9 @@ impl Following {
     /// The nodes as the firewall is to see them: without the addresses that are vacated.
     pub(crate) fn addressed(&self) -> Vec<Node> {
         let mut nodes = self.nodes.clone();
+        for (port, node) in self.client_ports.iter().flatten() {
+            nodes[usize::from(node.0)].endpoints.push(*port);
+        }
         for node in &self.vacated {
             nodes[usize::from(node.0)].endpoints.clear();
         }

@@ -5,11 +5,13 @@
 //! by the phase on the shared page.
 
 mod detach;
+mod local_clients;
 mod observing;
 
 pub(crate) mod address_changes;
 
 use super::guardian::Guardian;
+use super::one_process;
 use crate::attach::QueueKind;
 use crate::datapath::arrived::Arrived;
 use crate::datapath::capture::{Names, TraceWriter};
@@ -27,6 +29,7 @@ use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables;
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::container::Proxy;
+use crate::kernel::net::owners::NodeSet;
 use crate::kernel::net::topology::{self, Plan, Site};
 use crate::kernel::poll::Poller;
 use crate::kernel::process::heartbeat::{Heartbeat, Phase};
@@ -180,12 +183,22 @@ impl Attached {
         Ok(())
     }
 
+    /// Whether the verdict loop distinguishes nodes in one process by their requests.
+    fn reads_senders(&self) -> bool {
+        self.copies.is_none() && one_process::names_senders(&self.table)
+    }
+
+    /// Fails if nodes in one process cannot be distinguished.
+    pub(crate) fn check_senders(&self) -> Result<(), Error> {
+        if self.reads_senders() { Ok(()) } else { one_process::check(self.nodes(), &self.plan) }
+    }
+
     /// The connections between nodes that share a network stack.
     pub(crate) fn known_connections(&self) -> Result<KnownConnections, Error> {
         let mut known = KnownConnections { at: clock::now_ns(), all: Vec::new() };
         for site in self.plan.sites.iter().filter(|site| site.shared) {
             let found = socket_lookup::open_owners(&self.table, site)
-                .and_then(|mut owners| socket_lookup::known_connections(&mut owners));
+                .and_then(|mut it| socket_lookup::known_connections(&mut it, self.reads_senders()));
             known.all.extend(found.map_err(|e| socket_lookup::unasked(site, &e))?);
         }
         Ok(known)
@@ -197,7 +210,8 @@ impl Attached {
             let (found, indistinct) = socket_lookup::open_owners(&self.table, site)
                 .and_then(|mut owners| Ok((owners.refresh()?, owners.indistinct()?)))
                 .map_err(|e| socket_lookup::unasked(site, &e))?;
-            let names = |set: crate::kernel::net::owners::NodeSet| {
+            let indistinct = if self.reads_senders() { NodeSet::default() } else { indistinct };
+            let names = |set: NodeSet| {
                 let name = |id: NodeId| self.table.nodes[usize::from(id.0)].name.clone();
                 set.iter().map(name).collect::<Vec<_>>().join(", ")
             };

@@ -23,7 +23,7 @@ pub const OPENAPI: &str = include_str!("../../../docs/openapi.yaml");
 /// The paths of the API, as the description has them, and the methods of each.
 pub const PATHS: [(&str, &str); 11] = [
     ("/v1/clusters", "POST"),
-    ("/v1/clusters/{name}", "DELETE"),
+    ("/v1/clusters/{name}", "DELETE, POST"),
     ("/v1/rules", "GET, POST, PUT"),
     ("/v1/rules/{name}", "DELETE, GET, POST"),
     ("/v1/leader", "GET"),
@@ -60,6 +60,8 @@ pub enum Command {
     Verdict,
     /// Under `raftq exec`: attaches to a cluster.
     Attach(Created),
+    /// Takes the outcome of a test that has used the cluster with this name.
+    Tested(String, Map<String, Value>),
     /// Detaches from the cluster with this name, and returns its result.
     Detach(String),
     /// The client of this call, which has kept its connection open, is gone.
@@ -103,7 +105,7 @@ impl Command {
     pub fn patience(&self) -> Nanos {
         match self {
             Self::Wait(_, within) => *within,
-            Self::Attach(_) | Self::Detach(_) => ATTACHING,
+            Self::Attach(_) | Self::Tested(..) | Self::Detach(_) => ATTACHING,
             Self::Add(_) | Self::Remove(_) => FAULT,
             _ => Nanos::ZERO,
         }
@@ -200,6 +202,9 @@ fn command(request: &Request) -> Result<Option<Command>, Refused> {
         ("/v1/rules/{name}", "DELETE") => Ok(Some(Command::Remove(decoded(name)?))),
         ("/v1/clusters", "POST") => Ok(Some(Command::Attach(created(request, query)?))),
         ("/v1/clusters/{name}", "DELETE") => Ok(Some(Command::Detach(decoded(name)?))),
+        ("/v1/clusters/{name}", "POST") => {
+            Ok(Some(Command::Tested(decoded(name)?, created(request, query)?.fields)))
+        }
         ("/v1/verdict", "GET") => Ok(Some(Command::Verdict)),
         ("/v1/leader", "GET") => {
             let [other_than, within] = parameters(query, ["other_than", "within"])?;

@@ -60,6 +60,8 @@ pub enum Dialler {
     Unfound(Nanos),
     /// Its socket was closed before it was looked up; looked up again after this time.
     Closed(Nanos),
+    /// A process with several nodes. Its first request will name one of them.
+    Unnamed,
 }
 
 /// One flow.
@@ -78,6 +80,8 @@ pub struct Flow {
     pub held: [u32; 2],
     /// Which process opened it, on a shared network stack.
     pub dialler: Dialler,
+    /// The node that its requests have named as their sender while its dialler was not known.
+    pub named: Option<NodeId>,
     /// Distinguishes two flows that used the same place.
     pub generation: u32,
     /// Packets that wait for the dialler to be looked up.
@@ -102,6 +106,7 @@ impl Flow {
             last_due: [Nanos::ZERO; 2],
             held: [0; 2],
             dialler: Dialler::Unasked,
+            named: None,
             generation,
             waiting: 0,
             track: [Track::default(); 2],

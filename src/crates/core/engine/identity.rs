@@ -33,6 +33,8 @@ pub struct Identity {
     shared: HashSet<u128, FxBuildHasher>,
     /// The address of the clients, if rules apply to them.
     clients: Option<u128>,
+    /// The clients, if they share the network stack of the nodes, and the nodes' ports for them.
+    local_clients: Option<(NodeId, HashMap<Endpoint, NodeId, FxBuildHasher>)>,
     /// A node whose address is not known, and the addresses that are not taken for it.
     absent: Option<(NodeId, HashSet<u128, FxBuildHasher>)>,
 }
@@ -46,6 +48,7 @@ impl Identity {
             owned: HashMap::default(),
             shared: HashSet::default(),
             clients: None,
+            local_clients: None,
             absent: None,
         };
         for (i, node) in nodes.iter().enumerate() {
@@ -72,6 +75,27 @@ impl Identity {
     pub fn expecting(self, absent: Option<NodeId>, strangers: &[IpAddr]) -> Self {
         let strangers = strangers.iter().copied().map(mapped).collect();
         Self { absent: absent.map(|node| (node, strangers)), ..self }
+    }
+
+    /// Takes for `clients` every connection to one of these `ports` of the nodes, and those of
+    /// other processes than nodes to a peer port.
+    #[must_use]
+    pub fn serving(self, clients: NodeId, ports: impl Iterator<Item = (Endpoint, NodeId)>) -> Self {
+        Self { local_clients: Some((clients, ports.collect())), ..self }
+    }
+
+    /// The clients of [`Identity::serving`].
+    #[inline]
+    #[must_use]
+    pub fn local_clients(&self) -> Option<NodeId> {
+        self.local_clients.as_ref().map(|(clients, _)| *clients)
+    }
+
+    /// Whether an endpoint is one of the ports of [`Identity::serving`].
+    #[inline]
+    #[must_use]
+    pub fn serves_at(&self, end: &Endpoint) -> bool {
+        self.local_clients.as_ref().is_some_and(|(_, ports)| ports.contains_key(end))
     }
 
     /// Whether some senders can only be found by looking up the owner of a socket.
@@ -115,6 +139,10 @@ impl Identity {
 
     /// The ends of a packet between a client and a node.
     fn of_client(&self, view: &PacketView) -> Option<Ends> {
+        if let Some((clients, ports)) = &self.local_clients {
+            let request = ports.get(&view.dst).map(|node| Ends::Known(*clients, *node));
+            return request.or_else(|| Some(Ends::Known(*ports.get(&view.src)?, *clients)));
+        }
         self.clients.filter(|clients| [view.src.addr, view.dst.addr].contains(clients))?;
         Some(Ends::Known(*self.owned.get(&view.src.addr)?, *self.owned.get(&view.dst.addr)?))
     }
@@ -123,8 +151,8 @@ impl Identity {
     /// or neither do, only a SYN or SYN-ACK shows it.
     #[must_use]
     pub fn dialled(&self, view: &PacketView) -> Option<Dialled> {
-        let (from, to) =
-            (self.endpoints.contains_key(&view.src), self.endpoints.contains_key(&view.dst));
+        let listens = |end: &Endpoint| self.endpoints.contains_key(end) || self.serves_at(end);
+        let (from, to) = (listens(&view.src), listens(&view.dst));
         let synack = tcp_flags::SYN | tcp_flags::ACK;
         match (from, to) {
             _ if self.clients == Some(view.src.addr) => Some(Dialled::BySender),

@@ -22,6 +22,23 @@ impl Engine {
             || self.flows.find(&key).is_some_and(|it| matches!(it.dialler, Dialler::Stranger(_)))
     }
 
+    /// Whether a packet is at a port for the clients of a test, where there are no Raft messages.
+    #[inline]
+    #[must_use]
+    pub fn is_at_client_port(&self, view: &PacketView) -> bool {
+        self.plan.identity.serves_at(&view.src) || self.plan.identity.serves_at(&view.dst)
+    }
+
+    /// Whether one end of a link is the clients of a test.
+    #[inline]
+    #[must_use]
+    pub fn is_of_local_clients(&self, link: LinkId) -> bool {
+        self.plan.identity.local_clients().is_some_and(|clients| {
+            let (from, to) = link.ends(self.plan.table.nodes.len());
+            from == clients || to == clients
+        })
+    }
+
     /// Lets a packet pass while the rules' clock does not run.
     #[inline(never)]
     pub(super) fn pass(
@@ -45,7 +62,7 @@ impl Engine {
             Ends::FromNode(peer) => (peer, false),
         };
         let found = self.find_flow(now, view);
-        let is_asked = match self.flows.get(found.flow).dialler {
+        let is_asked = match self.dialler(found.flow, to_peer, content.messages) {
             Dialler::Node(other) => {
                 return self.pass_on(now, self.link(peer, other, to_peer), view, content);
             }
@@ -53,6 +70,7 @@ impl Engine {
                 now >= until
             }
             Dialler::Unasked | Dialler::Asked => true,
+            Dialler::Unnamed => false,
         };
         self.receive_unjudged(now, view, content);
         let mut facts = Facts::of(view, LinkId(0));

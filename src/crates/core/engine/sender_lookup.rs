@@ -42,6 +42,8 @@ pub enum SocketOwner {
     Unknown,
     /// No process any more: the socket is closed, or gone.
     Closed,
+    /// A process with several nodes, whose requests name their sender.
+    Unnamed,
 }
 
 /// One packet that waits.

@@ -5,6 +5,10 @@
 //! or its socket is closed, a cut that may apply to a TCP packet drops it, since TCP sends it
 //! again. If a sender cannot be found at all, the user's choice applies, and each cut that such a
 //! packet may have passed is marked as leaky. `identity.rs` describes when a lookup is needed.
+//!
+//! If one process has several nodes, the first request of a connection may name its sender. All
+//! packets before the one that completes that request pass, since their receiver cannot act on
+//! them. If it responds all the same, raftq has missed a request, and cuts count as leaky.
 
 use super::flows::{Dialler, FlowId};
 use super::matching::matches;
@@ -13,8 +17,9 @@ use super::{
     Changes, Content, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Release, Token, Verdict,
 };
 use crate::packet::{LinkId, NodeId, PacketView, Proto};
-use crate::rules::table::{Mark, Unattributed};
+use crate::rules::table::{Mark, Node, Unattributed};
 use crate::time::Nanos;
+use crate::wire::Message;
 
 /// When to look up again a socket that no node seems to own: its process may have been starting.
 const AGAIN: Nanos = Nanos::from_secs(1);
@@ -52,7 +57,7 @@ impl Engine {
         let mut facts = Facts::of(view, LinkId(0));
         facts.is_of(self.find_flow(now, view));
         let Some(id) = facts.flow else { return Decision::foreign() };
-        let dialler = self.flows.get(id).dialler;
+        let dialler = self.dialler(id, to_peer, content.messages);
         if self.plan.layout.looks_closely {
             self.look_closely(&mut facts, view, content);
         }
@@ -70,7 +75,11 @@ impl Engine {
         }
         match dialler {
             // Whatever the other end is: packets to or from this silent node are dropped.
-            Dialler::Unasked | Dialler::Asked | Dialler::Unfound(_) | Dialler::Closed(_)
+            Dialler::Unasked
+            | Dialler::Asked
+            | Dialler::Unfound(_)
+            | Dialler::Closed(_)
+            | Dialler::Unnamed
                 if self.silence.has(peer) =>
             {
                 self.plan.counters.totals.silenced.add(u64::from(facts.segments));
@@ -80,7 +89,16 @@ impl Engine {
                 facts.link = self.link(peer, other, to_peer);
                 self.apply_rules(now, start, facts, messages)
             }
+            Dialler::Unnamed => {
+                let drop = self.unnamed(peer, to_peer, &facts);
+                let verdict = if drop { Verdict::Drop } else { Verdict::Accept };
+                Decision { verdict, ..Decision::foreign() }
+            }
             Dialler::Stranger(until) if now < until => {
+                if let Some(clients) = self.plan.identity.local_clients() {
+                    facts.link = self.link(peer, clients, to_peer);
+                    return self.apply_rules(now, start, facts, &[]);
+                }
                 self.plan.counters.totals.foreign.add(1);
                 Decision::foreign()
             }
@@ -97,6 +115,30 @@ impl Engine {
             | Dialler::Closed(_)
             | Dialler::Stranger(_) => Decision::ask(peer, to_peer, facts),
         }
+    }
+
+    /// The dialler of a flow, after a packet that completes these messages.
+    #[inline]
+    pub(super) fn dialler(&mut self, id: FlowId, to_peer: bool, messages: &[Message]) -> Dialler {
+        let (table, flow) = (&self.plan.table, self.flows.get_mut(id));
+        if to_peer
+            && !matches!(flow.dialler, Dialler::Node(_) | Dialler::Stranger(_))
+            && let Some(sender) = messages.first().and_then(|message| message.from)
+            && let Some(member_at) = table.protocol.and_then(|it| it.member_at())
+        {
+            let is_sender = |node: &Node| node.endpoints.iter().any(|it| member_at(*it) == sender);
+            flow.named = table.members().iter().position(is_sender).map(NodeId::at);
+        }
+        if let (Dialler::Unnamed, Some(node)) = (flow.dialler, flow.named) {
+            flow.dialler = Dialler::Node(node);
+        }
+        flow.dialler
+    }
+
+    /// Returns whether to drop a packet of a connection on which no request has named its sender.
+    fn unnamed(&mut self, peer: NodeId, to_peer: bool, facts: &Facts) -> bool {
+        let is_response = !to_peer && facts.payload_len() > 0;
+        is_response && self.unattributed(peer, to_peer, facts, Unknown::NotFound)
     }
 
     /// Takes in a packet with this `mark` until its sender is known. Returns the question to send,
@@ -152,7 +194,15 @@ impl Engine {
         if self.flows.get(id).generation != generation {
             return;
         }
+        let answer = match (answer, self.flows.get(id).named) {
+            (SocketOwner::Unnamed, Some(node)) => SocketOwner::Node(node),
+            _ => answer,
+        };
         self.flows.get_mut(id).dialler = answer.dialler(now);
+        let answer = match (answer, self.plan.identity.local_clients()) {
+            (SocketOwner::Stranger, Some(clients)) => SocketOwner::Node(clients),
+            _ => answer,
+        };
         // Packets of other flows move up one by one; those after the last one of this flow move at
         // once.
         let (mut others, mut asked) = (0, 0);
@@ -196,6 +246,7 @@ impl Engine {
                 Some(SocketOwner::Closed) => {
                     self.unattributed(peer, to_peer, &facts, Unknown::Closed)
                 }
+                Some(SocketOwner::Unnamed) => self.unnamed(peer, to_peer, &facts),
                 _ => self.unattributed(peer, to_peer, &facts, Unknown::NotYet),
             };
             out.leave(Release { drop, ..Release::pass(token) });
@@ -310,6 +361,7 @@ impl SocketOwner {
             Self::Stranger => Dialler::Stranger(now + AGAIN),
             Self::Unknown => Dialler::Unfound(now + AGAIN),
             Self::Closed => Dialler::Closed(now + AGAIN),
+            Self::Unnamed => Dialler::Unnamed,
         }
     }
 }

@@ -62,6 +62,16 @@ impl Sockets {
         Ok(ports)
     }
 
+    /// The loopback addresses at which a TCP socket accepts connections.
+    pub fn on_loopback(&mut self) -> io::Result<BTreeSet<SocketAddr>> {
+        let mut all = BTreeSet::new();
+        self.0.all(Proto::Tcp, &StateFlags::LISTEN, |sock| {
+            all.extend(sock.reached_at(&[]).into_iter().map(Endpoint::socket_addr));
+        })?;
+        all.retain(|at| at.ip().is_loopback());
+        Ok(all)
+    }
+
     /// Whether a socket of TCP or UDP waits at one of these endpoints.
     pub fn is_bound(&mut self, ends: &[Endpoint]) -> io::Result<bool> {
         let mut is_bound = !self.listening_at(ends)?.is_empty();

@@ -273,6 +273,19 @@ impl Sock {
         sock
     }
 
+    /// Where a listener is reached. For a wildcard that is `localhost`, and the addresses of `own`.
+    pub(crate) fn reached_at(&self, own: &[Endpoint]) -> Vec<Endpoint> {
+        if self.local.is_known() {
+            return vec![self.local];
+        }
+        let localhost =
+            [std::net::Ipv4Addr::LOCALHOST.into(), std::net::Ipv6Addr::LOCALHOST.into()];
+        let mut all = Endpoint::all(&localhost, [self.local.port]);
+        all.extend(own.iter().map(|end| Endpoint { port: self.local.port, ..*end }));
+        all.retain(|end| self.covers(*end).is_some());
+        all
+    }
+
     /// How closely the socket's local address matches `end`; `None` if it does not. The kernel
     /// prefers 2 (this address) to 1 (any of its family) to 0 (any of both families).
     pub(crate) fn covers(&self, end: Endpoint) -> Option<u8> {

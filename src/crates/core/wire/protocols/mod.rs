@@ -11,7 +11,9 @@ pub mod nats;
 pub(super) mod protobuf;
 pub(super) mod raftpb;
 
+use super::message::Member;
 use super::protocol::Protocol;
+use crate::packet::Endpoint;
 use serde::{Serialize, Serializer};
 
 /// All protocols. Hints use the first as their example.
@@ -31,6 +33,15 @@ pub fn named(name: &str) -> Result<Protocol, String> {
 pub fn names(chosen: impl Fn(&Protocol) -> bool) -> String {
     let names: Vec<&str> = ALL.iter().filter(|it| chosen(it)).map(|it| it.name).collect();
     names.join(", ")
+}
+
+impl Protocol {
+    /// If each request names its sender by the endpoint at which that listens: the member at an
+    /// endpoint.
+    #[must_use]
+    pub fn member_at(&self) -> Option<fn(Endpoint) -> Member> {
+        (*self == hashicorp::PROTOCOL).then_some(hashicorp::member_at)
+    }
 }
 
 impl Serialize for Protocol {

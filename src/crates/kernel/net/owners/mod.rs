@@ -19,6 +19,7 @@
 
 mod answer;
 mod other_instances;
+mod other_ports;
 mod procfs;
 
 pub use answer::{Connection, Found, NodeSet, Owner, State};

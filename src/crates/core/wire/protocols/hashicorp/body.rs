@@ -276,7 +276,7 @@ pub(super) fn member(text: &[u8]) -> Option<Member> {
 }
 
 /// The member that listens at an endpoint.
-pub(super) fn member_at(end: Endpoint) -> Member {
+pub(in crate::wire::protocols) fn member_at(end: Endpoint) -> Member {
     const MAPPED: u128 = 0xffff << 32;
     if end.addr >> 32 == MAPPED >> 32 {
         #[expect(clippy::cast_possible_truncation, reason = "the lowest 32 bits are meant")]

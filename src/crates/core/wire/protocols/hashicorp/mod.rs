@@ -25,7 +25,8 @@ use super::msgpack::{Stop, Values};
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
-use body::{Body, Fields, Read, member_at};
+pub(super) use body::member_at;
+use body::{Body, Fields, Read};
 use raftq_common::number::{to_u32, to_usize};
 
 /// hashicorp/raft without TLS: Consul, Nomad and others.
