@@ -22,8 +22,10 @@ use raftq_harness::process::{Launch, Process};
 use raftq_harness::text::{on_terminal, shown};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
+use std::net::{TcpListener, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 
 /// What an attached raftq prints before its URL.
@@ -93,6 +95,7 @@ impl Cluster {
         let wish = wish.as_ref().and_then(Value::as_str).unwrap_or("cluster").chars().take(60);
         let wish: String = wish.map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
         let name = format!("{number}-{wish}");
+        fields.get_mut("nodes").into_iter().for_each(resolve_localhost);
         let (protocol, mut args) = take_adapter(&mut fields)?;
         let source = Source::new("the cluster", rule_file(&fields, protocol.as_deref()));
         let inputs = Inputs { locator: Some(Names::new(false)), ..Inputs::of(source) };
@@ -239,6 +242,28 @@ impl Cluster {
         let report = Some(self.directory.join("report.html")).filter(|path| path.exists());
         let (tests, directory) = (self.tests.clone(), self.directory.clone());
         Judged { name: self.name.clone(), verdict, why, report, tests, directory }
+    }
+}
+
+/// Replaces each `localhost:PORT` by the addresses that it has for the nodes.
+fn resolve_localhost(value: &mut Value) {
+    match value {
+        Value::String(text) if text.starts_with("localhost:") => {
+            let all = text.to_socket_addrs().into_iter().flatten();
+            // `/etc/hosts` may have `::1` on a host without IPv6.
+            let usable = all.filter(|at| TcpListener::bind((at.ip(), 0)).is_ok());
+            let usable: BTreeSet<String> = usable.map(|at| at.to_string()).collect();
+            if !usable.is_empty() {
+                *value = json!(usable);
+            }
+        }
+        Value::Array(all) => {
+            all.iter_mut().for_each(resolve_localhost);
+            let items = |one: &Value| one.as_array().cloned().unwrap_or_else(|| vec![one.clone()]);
+            *all = all.iter().flat_map(items).collect();
+        }
+        Value::Object(map) => map.values_mut().for_each(resolve_localhost),
+        _ => {}
     }
 }
 

@@ -46,9 +46,9 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> None:
     config = session.config
-    if _is_outside() and not config.option.collectonly and not hasattr(config, "workerinput"):
-        if _is_needed(session):
-            _join(config)
+    runs_here = not config.option.collectonly and not hasattr(config, "workerinput")
+    if runs_here and _is_outside() and _is_needed(session):
+        _join(config)
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -56,10 +56,8 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
     """Workers can only inherit the network, and start before any test is collected."""
     if _is_outside():
         words = [sys.executable, "-m", "pytest", "--collect-only", *config.invocation_params.args]
-        environment = {**os.environ, _ONLY_COLLECT: "1"}
-        collected = subprocess.run(
-            words, cwd=config.invocation_params.dir, env=environment, capture_output=True
-        )
+        env, cwd = {**os.environ, _ONLY_COLLECT: "1"}, config.invocation_params.dir
+        collected = subprocess.run(words, cwd=cwd, env=env, capture_output=True, check=False)
         if collected.returncode == _NEEDED:
             _join(config)
 
@@ -67,7 +65,9 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_finish(session: pytest.Session) -> None:
     if _ONLY_COLLECT in os.environ:
-        os._exit(_NEEDED if _is_needed(session) else 0)
+        # It would report the end of this session to the IDE.
+        session.config.pluginmanager.set_blocked("vscode_pytest")
+        pytest.exit("collected for raftq", _NEEDED if _is_needed(session) else 0)
 
 
 @pytest.hookimpl(hookwrapper=True)
