@@ -2,10 +2,15 @@
 
 use crate::kernel::net::owners::Owners;
 use crate::kernel::net::topology::Plan;
+use crate::kernel::poll;
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::table::{CLIENTS, Node};
+use crate::time::Nanos;
 use raftq_common::Error;
+
+/// How long a process that is ending may take to close its sockets.
+const ENDING: Nanos = Nanos::from_millis(200);
 
 /// Whether the requests of a cluster's protocol show which node has sent them.
 pub(crate) fn names_senders(table: &Table) -> bool {
@@ -18,8 +23,13 @@ pub(crate) fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
     for site in plan.sites.iter().filter(|site| site.shared) {
         let node = |id: NodeId| &nodes[usize::from(id.0)];
         let members = site.local.iter().filter(|id| node(**id).name != CLIENTS);
-        let local = members.map(|id| (*id, node(*id).endpoints.clone())).collect();
-        let found = site.ns.enter(|| Owners::open(local)?.indistinct()).and_then(|found| found);
+        let local: Vec<_> = members.map(|id| (*id, node(*id).endpoints.clone())).collect();
+        let look = || site.ns.enter(|| Owners::open(local.clone())?.indistinct())?;
+        // For a moment, the listener of a node that is being killed has no visible process.
+        let found = look().or_else(|_| {
+            poll::pause(ENDING);
+            look()
+        });
         let found = found.map_err(|e| crate::datapath::socket_lookup::unasked(site, &e))?;
         let names: Vec<&str> = found.iter().map(|id| node(id).name.as_str()).collect();
         if !names.is_empty() {

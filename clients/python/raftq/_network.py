@@ -81,10 +81,12 @@ class Network:
         if self._raftq.stdin and self._raftq.stdin.closed:
             return code
         summary = self._raftq.communicate(f"{code}\n".encode())[1]
+        sys.stdout.flush()
         print(summary.decode(errors="replace"), end="", file=sys.stderr, flush=True)
         return code or int(self._raftq.returncode != 0)
 
     def _fork(self) -> None:
+        sys.stdout.flush()
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)
             child = os.fork()
