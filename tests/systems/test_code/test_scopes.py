@@ -64,7 +64,7 @@ def test_the_host_is_reachable_and_the_user_is_the_same(raftq: Raftq, tmp_path: 
 
 def test_a_node_on_the_host_is_refused(raftq: Raftq) -> None:
     with pytest.raises(Error, match="a program outside the tests listens at"):
-        raftq.attach({"a": f"127.0.0.1:{os.environ['HOST_PORT']}", "b": "127.0.0.1:2"})
+        raftq.attach({"a": f"127.0.0.1:{os.environ['HOST_PORT']}", "b": "127.0.0.1:3"})
 
 
 def test_without_raftq_the_network_stays() -> None:
