@@ -26,6 +26,7 @@ use crate::kernel::firewall::restore::Flavour;
 use crate::nemesis::Hosted;
 use crate::nemesis::allowed_faults::{Reach, check_reversible};
 use crate::nemesis::discovered::Found;
+use crate::nemesis::foreign::logs::NodeLogs;
 use crate::nemesis::host::Host;
 use crate::nemesis::permission::FaultFlags;
 use crate::results::directory::is_free;
@@ -67,6 +68,9 @@ pub(super) struct Target {
     /// iptables variant [default: the host's]
     #[arg(long, value_name = "WHICH")]
     iptables: Option<FlavourArg>,
+    /// Also print how raftq works: namespaces, its guardian, isolation of nodes
+    #[arg(long, short)]
+    verbose: bool,
     /// Do not use real-time scheduling
     #[arg(long)]
     no_realtime: bool,
@@ -202,6 +206,7 @@ impl AttachArgs {
 
 /// Attaches, and prints the result.
 pub(super) fn run(args: &AttachArgs) -> ExitCode {
+    status::set_verbose(args.target.verbose);
     for path in [&args.trace, &args.pcap, &args.wire].into_iter().flatten() {
         ownership::expect_file(path);
     }
@@ -377,8 +382,8 @@ impl AttachOutcome {
         match self.session.map(|session| session.close(outcome).1) {
             None => {}
             Some(Ok(directory)) => {
-                let line = report::line(&directory);
-                text += if json { "" } else { &line };
+                let whole = report::around(&directory, &text);
+                text = if json { text } else { whole };
             }
             // The requested directory is incomplete, which is an error of its own.
             Some(Err(why)) => {
@@ -426,5 +431,7 @@ fn open(
     };
     is_free(directory).map_err(|why| refuse(&why))?;
     let session = Session::open(directory, inputs, table, args.target.adapter.as_deref(), found);
+    let logs = NodeLogs::find(table.members(), args.fleet.is_given());
+    let session = session.map(|session| session.with_logs(logs));
     session.map(Some).map_err(|e| refuse(&format!("{e}; name another --out")))
 }

@@ -166,6 +166,11 @@ impl FleetRunArgs {
         self.control.is_given()
     }
 
+    /// The options that reach the same fleet.
+    pub(super) fn words(&self) -> Vec<String> {
+        self.control.words()
+    }
+
     /// `None` without `--fleet`.
     pub(super) fn settings(&self) -> Option<Settings> {
         Some(Settings { spreads_clients: self.spread_clients, ..self.control.settings()? })

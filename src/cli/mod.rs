@@ -27,6 +27,7 @@ mod welcome;
 
 use crate::attach::guardian;
 use crate::control::status;
+use crate::results::commands;
 use crate::results::outcome::BAD_INPUT;
 use crate::results::ownership;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -137,6 +138,7 @@ pub fn main() -> ExitCode {
         // It warns of each operation that a file system leaves to the kernel.
         .filter_module("fuser", LevelFilter::Off)
         .init();
+    commands::set_program(std::env::args_os().next().unwrap_or_default().as_ref());
     let code = dispatch();
     for warning in ownership::hand_over() {
         status::put(&format!("raftq: warning: {warning}\n"));
@@ -189,6 +191,7 @@ fn dispatch() -> ExitCode {
 }
 
 fn experiment(options: &run::RunOptions, job: run::Job) -> ExitCode {
+    status::set_verbose(options.verbose);
     match options.repeat {
         Some(times) => repeat::run(job, times, options.json),
         None => run::run(&job, options.json),

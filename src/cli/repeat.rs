@@ -97,7 +97,7 @@ impl Runner for ClusterRunner {
         let made = run::prepare_again(&self.first, &job, seed).and_then(run::execute);
         let (result, network_ended) = match made {
             Ok((summary, directory)) => {
-                report::line(&directory);
+                report::around(&directory, "");
                 let ended = summary.network.interrupted;
                 (Ok(Box::new(summary)), ended)
             }

@@ -4,6 +4,7 @@ use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
 use super::report;
 use super::run::{self, Job};
+use super::running::RunningArgs;
 use crate::control::status;
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
 use crate::experiment::replay::{Comparison, Recipe};
@@ -16,6 +17,7 @@ use std::process::ExitCode;
 
 /// Arguments of `raftq replay`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(mut_arg("spread_clients", |it| it.conflicts_with("running")))]
 pub(super) struct ReplayArgs {
     /// The directory of a run
     #[arg(value_name = "RUN")]
@@ -43,6 +45,8 @@ pub(super) struct ReplayArgs {
     quiet: bool,
     #[command(flatten)]
     fleet: FleetRunArgs,
+    #[command(flatten)]
+    running: RunningArgs,
 }
 
 /// Repeats the run, and prints the result and the comparison. The exit code is the new run's.
@@ -68,19 +72,21 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         budget: args.budget,
         quiet: args.quiet,
         fleet: args.fleet.settings(),
-        running: None,
+        running: args.running.wanted(args.fleet.is_given(), false),
+        running_words: [args.running.words(), args.fleet.words()].concat(),
     };
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,
         Err(error) => return error.code.into(),
     };
     let compared = Comparison::of(&args.run, &directory);
-    let report = report::line(&directory);
+    let text = verdict_text::text(&summary, color::color(&io::stdout()));
+    let text = report::around(&directory, &text);
     let text = if args.json {
         let both = json!({ "run": &summary, "compared": &compared });
         serde_json::to_string_pretty(&both).unwrap_or_default() + "\n"
     } else {
-        format!("{}{report}{compared}", verdict_text::text(&summary, color::color(&io::stdout())))
+        format!("{text}{compared}")
     };
     status::print_result(args.json, &text);
     ExitCode::from(summary.exit_code)

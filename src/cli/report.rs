@@ -105,16 +105,18 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
     ExitCode::from(HOLDS)
 }
 
-/// Writes the report of a run that has just ended, and prints its path. A failure is reported, and
-/// does not change the run's result.
-pub(super) fn line(directory: &Path) -> String {
-    let made =
-        report::read_story(directory).and_then(|story| report::write(&story, directory, None));
-    match made {
-        Ok(path) => format!("  report    {}\n", path.display()),
+/// Writes the report of a run that has just ended. Returns the text of its result, with the first
+/// violation before it and the report's path after it. A failure is reported, and does not change
+/// the run's result.
+pub(super) fn around(directory: &Path, result: &str) -> String {
+    let story = report::read_story(directory);
+    let color = color::color(&io::stdout());
+    let lead = story.as_ref().map(|story| report::lead::text(story, color)).unwrap_or_default();
+    match story.and_then(|story| report::write(&story, directory, None)) {
+        Ok(path) => format!("{lead}{result}  report    {}\n", path.display()),
         Err(why) => {
             status::put(&format!("raftq: warning: no report was written: {why}\n"));
-            String::new()
+            lead + result
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::kernel::process::rootless;
 use crate::kernel::terminal::color;
 use crate::results::directory::{Reserved, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
+use crate::results::recipe::RunningOptions;
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
 use crate::time::Nanos;
@@ -111,6 +112,9 @@ pub(super) struct RunOptions {
     /// Print only warnings and the result
     #[arg(long, short)]
     pub(super) quiet: bool,
+    /// Also print how raftq works: namespaces, its guardian, isolation of nodes
+    #[arg(long, short)]
+    pub(super) verbose: bool,
     #[command(flatten)]
     fleet: FleetRunArgs,
     #[command(flatten)]
@@ -154,6 +158,8 @@ pub(super) struct Job {
     pub(super) fleet: Option<Settings>,
     /// The cluster, if it runs already.
     pub(super) running: Option<Wanted>,
+    /// The options that name that cluster.
+    pub(super) running_words: Vec<String>,
 }
 
 impl Job {
@@ -206,6 +212,7 @@ impl RunOptions {
             quiet: self.quiet,
             fleet: self.fleet.settings(),
             running: self.running.wanted(self.fleet.is_given(), self.repeat.is_some()),
+            running_words: [self.running.words(), self.fleet.words()].concat(),
         }
     }
 }
@@ -219,11 +226,9 @@ fn times() -> impl clap::builder::TypedValueParser<Value = u32> {
 pub(super) fn run(job: &Job, json: bool) -> ExitCode {
     match perform(job) {
         Ok((summary, directory)) => {
-            let report = job.hunted.map_or_else(|| report::line(&directory), |_| String::new());
-            let color = color::color(&io::stdout());
-            let text =
-                if json { summary.json() } else { verdict_text::text(&summary, color) + &report };
-            status::print_result(json, &text);
+            let text = verdict_text::text(&summary, color::color(&io::stdout()));
+            let text = if job.hunted.is_some() { text } else { report::around(&directory, &text) };
+            status::print_result(json, &if json { summary.json() } else { text });
             ExitCode::from(summary.exit_code)
         }
         Err(error) => ExitCode::from(error.code),
@@ -309,7 +314,11 @@ fn experiment(
     if let Some(out) = &job.out {
         is_free(out).map_err(|why| ended(&format!("{}: {why}", out.display()), BAD_INPUT))?;
     }
-    let recipe = Recipe::new(&scenario, &job.replace, job.trace);
+    let mut recipe = Recipe::new(&scenario, &job.replace, job.trace);
+    recipe.running = running.as_ref().map(|running| RunningOptions {
+        directory: std::env::current_dir().unwrap_or_default().display().to_string(),
+        words: job.running_words.iter().map(|it| running.adapter.secrets().hide(it)).collect(),
+    });
     let experiment = Experiment {
         scenario,
         adapter: running.as_ref().map_or(adapter, |running| running.adapter.clone()),
@@ -339,7 +348,7 @@ pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), Erro
         Ok(summary) => Ok((summary, experiment.directory)),
         Err(why) if why.is_interruption() => {
             let note = if experiment.directory.join("seed").exists() {
-                report::line(&experiment.directory)
+                report::around(&experiment.directory, "")
             } else {
                 String::new()
             };

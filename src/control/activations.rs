@@ -8,8 +8,8 @@
 
 use crate::engine::counters::{Counters, RuleCounts};
 use crate::nemesis::Happened;
-use crate::results::facts::Fact;
-use crate::rules::table::Rule;
+use crate::results::facts::{Effect, Fact, LeaderLinks};
+use crate::rules::table::{Action, Dropped, Filter, OpenSet, OpenSides, RoleWord, Rule};
 use crate::rules::{Table, deeds, open_sides};
 use crate::time::Nanos;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -116,7 +116,33 @@ fn begun(table: &Table, rule: &Rule) -> Fact {
         links: links.collect(),
         sides,
         links_more: known.len().saturating_sub(LINKS_MAX),
+        effect: effect(rule),
+        leader: rule.sides.as_ref().and_then(|sides| leader_links(sides, table.members().len())),
     }
+}
+
+fn effect(rule: &Rule) -> Option<Effect> {
+    match rule.actions.first()? {
+        Action::Drop(Dropped::Packets) if rule.filter == Filter::default() => Some(Effect::Cut),
+        Action::Drop(_) => Some(Effect::Drop),
+        Action::Hold(hold) => Some(if hold.is_late { Effect::Late } else { Effect::Hold }),
+        _ => None,
+    }
+}
+
+fn leader_links(sides: &OpenSides, members: usize) -> Option<LeaderLinks> {
+    let is_only = |set: &OpenSet, word| {
+        set.named == 0 && !set.rest && set.words.iter().map(|it| it.word).eq([word])
+    };
+    let is_others = |set: &OpenSet| {
+        let is_any = (set.named & !set.clients).count_ones() as usize == members;
+        (set.words.is_empty() && (set.rest || is_any)) || is_only(set, RoleWord::Followers)
+    };
+    let OpenSides { from, to, both, .. } = sides;
+    let one_way = [(from, to, LeaderLinks::From), (to, from, LeaderLinks::To)]
+        .into_iter()
+        .find(|(one, other, _)| is_only(one, RoleWord::Leader) && is_others(other))?;
+    Some(if *both { LeaderLinks::Both } else { one_way.2 })
 }
 
 #[cfg(test)]
@@ -153,7 +179,7 @@ mod tests {
         let table = table(CUT);
         let mut all = Activations::default();
         let begun = all.edge(&table, &counters(&table, &[[0; 3]]), 0, true);
-        let Some(Fact::Active { does, links, sides: None, links_more: 0 }) = begun else {
+        let Some(Fact::Active { does, links, sides: None, links_more: 0, .. }) = begun else {
             panic!("{begun:?}")
         };
         assert_eq!(does, ["drop"]);
@@ -170,6 +196,26 @@ mod tests {
         let reported = all.finish(Nanos(9), &table, &counters(&table, &[[10, 6, 1]]));
         assert_eq!(reported[0].fact, Some(ended(3, 1, 0, true)));
         assert_eq!((reported.len(), reported[0].t), (1, Nanos(9)));
+    }
+
+    #[test]
+    fn a_fact_has_the_effect_of_a_rule_and_its_links_to_the_leader() {
+        let of = |rule: &str| {
+            let text = format!(
+                "cluster: {{ protocol: etcd, nodes: {{ a: 10.0.0.1:1, b: 10.0.0.2:1 }} }}\n\
+                 rules: [{{ {rule}, on: leader_elected, for: 1s }}]\n"
+            );
+            let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
+            let Fact::Active { effect, leader, .. } = begun(&table, &table.rules[0]) else {
+                panic!("it is active")
+            };
+            (effect, leader)
+        };
+        let cut = of("between: [leader, rest], do: drop");
+        assert_eq!(cut, (Some(Effect::Cut), Some(LeaderLinks::Both)));
+        let some = of("from: any, to: leader, where: { proto: tcp }, do: drop");
+        assert_eq!(some, (Some(Effect::Drop), Some(LeaderLinks::To)));
+        assert_eq!(of("from: b, to: a, do: hold"), (Some(Effect::Hold), None));
     }
 
     #[test]

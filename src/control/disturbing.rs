@@ -18,7 +18,7 @@ impl Control<'_> {
             self.attached.order(order)?;
         }
         for happened in self.disturb.happened() {
-            self.status.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
+            self.status.event(&happened);
             self.announce(&happened);
         }
         if let Some(t) = self.disturb.undone() {

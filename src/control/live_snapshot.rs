@@ -8,6 +8,7 @@ use crate::kernel::control_socket::http::Response;
 use crate::nemesis::Happened;
 use crate::observe::Role;
 use crate::packet::{LinkId, NodeId};
+use crate::results::facts::Fact;
 use crate::time::Nanos;
 use raftq_api::snapshot::{
     EVENTS_MAX, EventSeen, FaultSeen, KindSeen, LeaderSeen, LinkSeen, MessagesSeen, NodeSeen,
@@ -37,7 +38,15 @@ impl Recent {
             rule: happened.rule.clone(),
             what: happened.what.clone(),
             nodes: happened.nodes.clone(),
+            is_warning: false,
+            is_new_leader: matches!(happened.fact, Some(Fact::LeaderElected { .. })),
         });
+    }
+
+    /// Adds a warning.
+    pub(super) fn warn(&mut self, t: Nanos, warning: &str) {
+        self.note(&of_raftq(t, &format!("warning: {warning}")));
+        self.events.back_mut().expect("it was just added").is_warning = true;
     }
 }
 

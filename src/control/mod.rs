@@ -166,7 +166,7 @@ pub fn apply<T>(
         let nodes = attached.table.members().iter().map(|node| node.name.clone()).collect();
         record.rules_start(attached.start, nodes);
     }
-    status.say(&attached.described());
+    status.attached(&attached);
     // The summary of an experiment has the number of judged packets.
     if run.beside.is_none() {
         status.say(&how_queued(&attached));
@@ -427,7 +427,7 @@ impl Control<'_> {
             if let Some(controller) = self.run.controller {
                 controller.warn(warning);
             }
-            self.reported.recent.note(&live_snapshot::of_raftq(t, &format!("warning: {warning}")));
+            self.reported.recent.warn(t, warning);
         }
         self.reported.warnings = self.attached.warnings.len();
     }

@@ -1,6 +1,7 @@
 //! Reports when the phases of a table begin and end. Pure, and without effect on packets.
 
 use crate::nemesis::Happened;
+use crate::results::facts::Fact;
 use crate::rules::Table;
 use crate::time::Nanos;
 
@@ -16,6 +17,7 @@ pub(crate) fn between(table: &Table, from: Option<Nanos>, to: Nanos) -> Vec<Happ
     all.sort_by_key(|(at, begins, _)| (*at, *begins));
     let announce = |(at, begins, name): (Nanos, bool, &String)| {
         Happened::rule(at, name, if begins { "phase begins" } else { "phase ends" })
+            .with(Some(Fact::RulePhase { begins }))
     };
     all.into_iter().map(announce).collect()
 }

@@ -90,21 +90,24 @@ impl Control<'_> {
     fn turned(&mut self, turned: &Turned) {
         self.sequence.turned = Some(turned.turn.as_message(turned.group).0);
         let name = |node: NodeId| self.attached.table.nodes[usize::from(node.0)].name.clone();
-        let (kind, what, node) = match turned.turn {
+        let (kind, what, node, fact) = match turned.turn {
             Turn::LeaderElected { node, term } => {
                 self.disturb.leader_seen(node, term);
-                ("leader_elected", format!("{} leads in term {term}", name(node)), node)
+                let what = format!("{} leads in term {term}", name(node));
+                ("leader_elected", what, node, Fact::LeaderElected { term })
             }
             Turn::ElectionStarted { node, term } => (
                 "election_started",
                 format!("{} stands for election in term {term}", name(node)),
                 node,
+                Fact::ElectionStarted { term },
             ),
             // These come with one of the others, or mean little to people.
             Turn::TermChange { .. } | Turn::FirstEntry { .. } => return,
         };
         let nodes = vec![name(node)];
-        let happened = Happened { nodes, ..Happened::rule(turned.at, ON_WIRE, &what) };
+        let happened =
+            Happened { nodes, ..Happened::rule(turned.at, ON_WIRE, &what).with(Some(fact)) };
         self.status.say(&format!("{:8.3}s  {}", happened.t.as_secs_f64(), happened.what));
         self.waits.note_as(kind, &happened);
         self.announce(&happened);

@@ -1,8 +1,9 @@
 //! The directory of an attached session, which `raftq --rules FILE --out DIR` writes.
 //!
-//! It is like the directory of a run, but without clients' histories and nodes' logs.
+//! It is like the directory of a run, but without clients' histories.
 
 use crate::nemesis::discovered::Found;
+use crate::nemesis::foreign::logs::NodeLogs;
 use crate::results::directory::{PCAP, RunDirectory, WIRE};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
@@ -95,6 +96,7 @@ pub struct Session {
     recorder: Arc<Recorder>,
     found: Option<Arc<Found>>,
     sampler: Option<Sampler>,
+    logs: NodeLogs,
     wire: Option<PathBuf>,
     pcap: PathBuf,
 }
@@ -118,11 +120,18 @@ impl Session {
             adapter: adapter.map(str::to_owned),
             found: found.map(Arc::clone),
             sampler,
+            logs: NodeLogs::default(),
             wire: table.protocol.map(|_| directory.path().join(WIRE)),
             pcap: directory.path().join(PCAP),
             recorder,
             directory,
         })
+    }
+
+    /// The same session, which copies these logs when it ends.
+    #[must_use]
+    pub fn with_logs(self, logs: NodeLogs) -> Self {
+        Self { logs, ..self }
     }
 
     /// Records the session's events.
@@ -145,9 +154,11 @@ impl Session {
 
     /// Ends the session and writes its summary. The error reports what is incomplete.
     pub fn close(self, mut outcome: Outcome) -> (Outcome, Result<PathBuf, String>) {
-        let Self { directory, rules, adapter, recorder, found, sampler, .. } = self;
+        let Self { directory, rules, adapter, recorder, found, sampler, logs, .. } = self;
         let directory = directory.path().to_owned();
         drop(sampler);
+        let hide = |line: &str| found.as_ref().map_or(line.to_owned(), |it| it.hide_secrets(line));
+        outcome.warnings.extend(logs.save(&directory, recorder.epoch(), hide).err());
         let erased = found.map_or(Ok(()), |found| found.erase_secrets(&directory));
         outcome.warnings.extend(recorder.missing());
         let summary = SessionSummary::new(&rules, adapter, recorder.timeline(), outcome);

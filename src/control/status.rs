@@ -4,6 +4,7 @@
 use crate::attach::attached::Attached;
 use crate::engine::{Edge, Prepared};
 use crate::kernel::terminal::color::{Line, TextStyle, paint};
+use crate::results::event::Happened;
 use crate::rules::Table;
 use crate::rules::table::Rule;
 use crate::time::Nanos;
@@ -11,6 +12,7 @@ use raftq_harness::number::to_u16;
 use raftq_harness::text::on_terminal;
 use std::collections::{BTreeSet, HashSet};
 use std::io::{self, IsTerminal};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::kernel::terminal::write;
 pub use crate::kernel::terminal::{
@@ -25,6 +27,13 @@ const PLAIN: Nanos = Nanos::from_secs(10);
 
 /// Erases the current line of a terminal.
 const WIPE: &str = "\r\x1b[K";
+
+static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
+
+/// With `verbose`, progress lines also show how raftq does its work.
+pub fn set_verbose(verbose: bool) {
+    IS_VERBOSE.store(verbose, Ordering::Relaxed);
+}
 
 /// Writes the status to stderr.
 #[derive(Debug)]
@@ -65,6 +74,22 @@ impl Status {
     pub fn say(&mut self, line: &str) {
         if !self.quiet {
             self.write_line("", line);
+        }
+    }
+
+    /// Prints that raftq is attached.
+    pub fn attached(&mut self, attached: &Attached) {
+        if IS_VERBOSE.load(Ordering::Relaxed) {
+            self.say(&attached.described());
+        } else {
+            self.say(&format!("attached to {} nodes", attached.table.members().len()));
+        }
+    }
+
+    /// Prints an event with its time.
+    pub fn event(&mut self, happened: &Happened) {
+        if !happened.is_detail() || IS_VERBOSE.load(Ordering::Relaxed) {
+            self.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
         }
     }
 

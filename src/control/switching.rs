@@ -13,6 +13,7 @@ use crate::kernel::control_socket::listener::{ControlListener, Visitor};
 use crate::nemesis::binding::parked;
 use crate::nemesis::switches::{Switched, Switches, Unable, bind};
 use crate::nemesis::{Disturb, Happened, SwitchResult};
+use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::table::Rule;
 use crate::rules::table::binding::Bound;
@@ -472,7 +473,7 @@ impl<'a> Control<'a> {
                 (RULES.to_owned(), what, json!({ "rules": rules, "warnings": warnings }))
             }
         };
-        let happened = Happened::rule(t, &rule, &what);
+        let happened = Happened::rule(t, &rule, &what).with(Some(Fact::Switched));
         self.status.say(&format!("{:8.3}s  {happened}", t.as_secs_f64()));
         self.announce(&happened);
         self.answer_when_done(id, Response::json(200, &merged(answer, since)));

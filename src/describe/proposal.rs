@@ -33,7 +33,8 @@ impl Proposal {
     /// The text of a file with it.
     #[must_use]
     pub fn file(&self, pcap: &Path, file: &Path) -> String {
-        let command = format!("raftq decode {} --protocol {}", pcap.display(), file.display());
+        let [pcap, file] = [pcap, file].map(Path::to_string_lossy);
+        let command = crate::results::commands::raftq(&["decode", &pcap, "--protocol", &file]);
         format!(
             "# A proposal. Compare it with the source, and add what the capture did not show, such \
              as\n# snapshots (docs/protocols.md). Then append it to the adapter.\n#   {}\n\

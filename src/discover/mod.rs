@@ -5,6 +5,7 @@
 //! offline.rs        the same without a cluster
 //! kubernetes.rs     the API of Kubernetes, by kubectl or from inside a pod
 //! forward.rs        a port of a pod, on the loopback address of a laptop
+//! logs.rs           what a container, a pod or a systemd service has logged
 //! survey.rs         the clusters that seem to run on this host
 //! pinned.rs         the project, context and members that raftq works on
 //! member_states.rs  how the members are when raftq ends
@@ -12,6 +13,7 @@
 
 pub mod forward;
 pub mod kubernetes;
+pub mod logs;
 pub mod member_states;
 pub mod names;
 pub mod offline;

@@ -62,6 +62,12 @@ pub fn variable() -> (String, String) {
     (VARIABLE.into(), serde_json::to_string(&*lock()).unwrap_or_default())
 }
 
+/// Whether raftq has found its nodes with kubectl.
+#[must_use]
+pub fn has_context() -> bool {
+    lock().context.is_some()
+}
+
 /// The context or the project that raftq has chosen, such as ` in the Compose project shop`.
 #[must_use]
 pub fn place() -> String {

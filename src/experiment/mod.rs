@@ -50,6 +50,7 @@ use crate::kernel::process::sched;
 use crate::kernel::process::signals::Signals;
 use crate::nemesis::cluster_host::check_offered;
 use crate::nemesis::host::Host;
+use crate::results::commands;
 use crate::results::directory::{NODES, RunDirectory};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
@@ -229,7 +230,8 @@ impl Experiment {
         }
         let paths = (0..self.scenario.loads.len()).map(|i| loads::path(self, i));
         for path in paths.filter(|path| path.exists()) {
-            let _ = write!(text, "\n       raftq check {}", path.display());
+            let _ =
+                write!(text, "\n       {}", commands::raftq(&["check", &path.to_string_lossy()]));
         }
         text
     }
@@ -298,7 +300,7 @@ impl RunState<'_> {
         let attachment = self.attach(&cluster, fleet.as_ref(), secrets.as_ref())?;
         let (program, host) =
             self.start_cluster(&cluster, &attachment.attached, &recorder, keys.as_mut())?;
-        let mut sampler = recording::sample(&run.directory, &cluster, &recorder)?;
+        let (mut sampler, logs) = run.observe_nodes(&cluster, &attachment.table, &recorder)?;
         let sessions = self.sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(Fleet::sessions);
@@ -354,6 +356,7 @@ impl RunState<'_> {
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
+        findings.panics = run.read_logs(&logs, &cluster, epoch, &mut outcome);
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;

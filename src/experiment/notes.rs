@@ -27,6 +27,5 @@ pub(super) fn of(cluster: &Cluster, has_load: bool, is_ambiguous: bool) -> Vec<S
         (adapter.has_write() && !has_load).then_some(NO_LOAD),
         is_in_memory.then_some(IN_MEMORY),
     ];
-    let panics = (0..cluster.size()).filter_map(|node| cluster.first_panic(node));
-    panics.chain(fixed.into_iter().flatten().map(str::to_owned)).collect()
+    fixed.into_iter().flatten().map(str::to_owned).collect()
 }

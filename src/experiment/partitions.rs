@@ -247,7 +247,7 @@ mod tests {
             Reachability::new(&crate::rules::compile("rules", text, &[]).expect("right").table);
         let active = |to: &[&str], sides| {
             let links = to.iter().map(|to| ("a".to_owned(), (*to).to_owned())).collect();
-            Fact::Active { does: Vec::new(), links, sides, links_more: 0 }
+            Fact::Active { does: vec![], links, sides, links_more: 0, effect: None, leader: None }
         };
         let events = [
             ("cut", active(&["b", "c"], None)),
@@ -312,7 +312,7 @@ mod tests {
                      { name: slow, node: b, do: { disk: { slow: 30ms } } }, \
                      { name: far, from: c, to: d, do: { delay: 2s } }]";
         let links = vec![("c".to_owned(), "d".to_owned())];
-        let far = ("far", "", Fact::Active { does: Vec::new(), links, sides: None, links_more: 0 });
+        let far = ("far", "", Fact::active(links));
         let (hang, slow) = (("hang", "a", ordered("disk")), ("slow", "b", ordered("disk")));
         assert_eq!(partitions(rules, &[slow.clone(), far.clone()]), [""; 0]);
         assert_eq!(partitions(rules, &[hang.clone(), slow]), ["bcde 0", "cde 30"]);

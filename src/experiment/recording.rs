@@ -3,11 +3,14 @@
 use super::Experiment;
 use crate::experiment::replay::RECIPE;
 use crate::experiment::verdict::Summary;
+use crate::nemesis::foreign::logs::NodeLogs;
 use crate::results::directory::{NODES, RunDirectory};
+use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{Sampler, Watched};
+use crate::rules::Table;
 use raftq_common::Error;
-use raftq_harness::cluster::Cluster;
+use raftq_harness::cluster::{Cluster, Panic};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,31 @@ impl Experiment {
     pub(super) fn has_no_logs(&self) -> bool {
         let nodes = self.directory.join(NODES);
         fs::remove_dir(&nodes).is_ok() || !nodes.exists()
+    }
+
+    /// Starts the sampler, and finds the logs that runtimes keep if the cluster runs already.
+    pub(super) fn observe_nodes(
+        &self,
+        cluster: &Arc<Cluster>,
+        table: &Table,
+        recorder: &Arc<Recorder>,
+    ) -> Result<(Sampler, NodeLogs), Error> {
+        let find = |_| NodeLogs::find(table.members(), self.fleet.is_some());
+        let logs = self.running.as_ref().map(find).unwrap_or_default();
+        Ok((sample(&self.directory, cluster, recorder)?, logs))
+    }
+
+    /// Copies those logs into the directory, and returns the first panic of each node.
+    pub(super) fn read_logs(
+        &self,
+        logs: &NodeLogs,
+        cluster: &Cluster,
+        epoch: Duration,
+        outcome: &mut Outcome,
+    ) -> Vec<Panic> {
+        let hide = |line: &str| self.adapter.secrets().hide(line);
+        outcome.warnings.extend(logs.save(&self.directory, epoch.into(), hide).err());
+        (0..cluster.size()).filter_map(|node| cluster.first_panic(node)).collect()
     }
 
     /// Removes secrets from the directory, and returns the result or an error.
@@ -70,7 +98,7 @@ pub(super) fn open(directory: &RunDirectory, epoch: Duration) -> Result<Arc<Reco
 }
 
 /// Starts the thread that regularly reads the nodes' roles and the sizes of their logs.
-pub(super) fn sample(
+fn sample(
     directory: &Path,
     cluster: &Arc<Cluster>,
     recorder: &Arc<Recorder>,

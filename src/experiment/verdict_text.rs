@@ -4,6 +4,7 @@
 use super::verdict::Summary;
 use crate::experiment::WIRE;
 use crate::kernel::terminal::color::{TextStyle, paint};
+use crate::results::commands;
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::verdicts::CheckVerdict;
 use raftq_common::keyword::Keyword;
@@ -61,6 +62,7 @@ fn disturbed(text: &mut String, summary: &Summary) {
     if skipped > 0 {
         let _ = writeln!(text, "  and {skipped} more rules, in summary.json");
     }
+    let done: Vec<_> = done.iter().filter(|one| !one.is_detail()).collect();
     for one in done.iter().take(DONE_MAX) {
         let _ = writeln!(text, "  {:.1} s  {one}", one.t.as_secs_f64());
     }
@@ -189,10 +191,10 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
     let _ = writeln!(text, "  {next}");
     let paths = summary.histories.iter().map(|(history, _)| format!("{directory}/{history}"));
     let wire = summary.network.wire.is_some().then(|| format!("{directory}/{WIRE}"));
-    let judged: Vec<String> = paths.chain(wire).collect();
+    let words: Vec<String> = ["check".to_owned()].into_iter().chain(paths).chain(wire).collect();
     let _ = writeln!(text, "  directory {directory}");
-    if !judged.is_empty() {
-        let _ = writeln!(text, "  again     raftq check {}", judged.join(" "));
+    if words.len() > 1 {
+        let _ = writeln!(text, "  again     {}", commands::raftq(&words));
     }
 }
 

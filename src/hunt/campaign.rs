@@ -1,7 +1,7 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 use super::fault::{self, Fault};
-use super::finds::{self, DIRECTORIES_MAX, Found, Known, is_panic};
+use super::finds::{self, DIRECTORIES_MAX, Found, Known};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
@@ -16,7 +16,6 @@ use crate::fleet::Pace;
 use crate::fleet::controller::Settings;
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::nemesis::permission::ONLY_MINORITY;
-use crate::report::cause::figure;
 use crate::report::cause::records::happenings;
 use crate::results::facts::Fact;
 use crate::results::gap::Missing;
@@ -228,7 +227,8 @@ impl Hunt {
         if let Some(error) = last_error.filter(|_| state.count() == earlier) {
             return Err(error);
         }
-        status::print(&state.text(&self.out));
+        let options = self.running.as_ref().map_or(&[][..], |(_, options)| options);
+        status::print(&state.text(&self.out, options));
         if is_lost && state.new_finds() == 0 {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
         }
@@ -385,9 +385,7 @@ impl Hunt {
                 state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
                 state.learn_invariants(summary);
                 state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
-                state
-                    .notes
-                    .extend(summary.notes.iter().filter(|it| !is_panic(it)).take(4).cloned());
+                state.notes.extend(summary.notes.iter().take(4).cloned());
                 let episodes = shown.episodes.len();
                 line = format!(
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
@@ -427,10 +425,7 @@ impl Hunt {
     ) -> Result<String, Error> {
         write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&plan.scenario))?;
         if found.is_evidence_beside(&state.found) {
-            let kept = self.out.join(&found.name);
-            ended.keep(&kept)?;
-            let cause = ended.result.as_ref().ok().and_then(|summary| figure(&kept, summary, None));
-            cause.iter().try_for_each(|cause| write(&kept.join("cause.txt"), cause))?;
+            ended.keep(&self.out.join(&found.name))?;
         }
         let known = if state.known.has(&found) { " (known)" } else { "" };
         let checks = format!("{}{known}", found.checks);

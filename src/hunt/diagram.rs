@@ -44,20 +44,11 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         why = format!("{}: {}", evidence.object, evidence.summary);
         for line in &evidence.lines {
             let (node, process) = (lane(line.node.as_ref()), line.process);
-            let (asked, answer) = line
-                .text
-                .split_once(": ")
-                .filter(|_| !line.text.contains("; "))
-                .unwrap_or((&line.text, "done"));
-            rows.push(Row {
-                at: line.begin,
-                lanes: Some((0, node)),
-                text: format!("p{process}: {asked}"),
-            });
-            let text = format!(
-                "p{process}: {answer}{}",
-                if line.blamed { "  <== the violation" } else { "" }
-            );
+            let text = format!("p{process} calls");
+            let text = if line.end.is_some() { text } else { format!("p{process}: {}", line.text) };
+            rows.push(Row { at: line.begin, lanes: Some((0, node)), text });
+            let mark = if line.blamed { "  <== the violation" } else { "" };
+            let text = format!("p{process}: {}{mark}", line.text);
             rows.extend(line.end.map(|at| Row { at, lanes: Some((node, 0)), text }));
         }
     }

@@ -63,11 +63,6 @@ pub(super) struct Found {
     pub(super) panics: Vec<String>,
 }
 
-/// Whether a note of a run is from the log of a node.
-pub(super) fn is_panic(note: &str) -> bool {
-    note.contains(".log:")
-}
-
 /// The family of a fault.
 pub(super) fn faults_of(family: &str) -> &'static [Fault] {
     FAMILIES
@@ -91,18 +86,19 @@ impl Found {
         let has_lost_power =
             plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
         let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
+        let earliest = violated(summary).find(|it| it.check == check);
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
             name: format!("{number}-{word}"),
             checks: Vec::from_iter(checks).join(", "),
-            detail: of_wire.unwrap_or(first).detail.clone(),
+            detail: of_wire.or(earliest).unwrap_or(first).detail.clone(),
             seconds: 0.0,
             moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
             after: family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
             is_strict: has_lost_power.then(|| plan.has_strict_disk()),
-            panics: summary.notes.iter().filter(|it| is_panic(it)).cloned().collect(),
+            panics: summary.panics.iter().map(ToString::to_string).collect(),
         })
     }
 

@@ -1,7 +1,7 @@
 //! The page of a hunt: what it has found, reached and tried.
 
 use super::finds::{Found, by_bug};
-use super::runs::{first_line, write};
+use super::runs::write;
 use super::situations::GOALS;
 use super::state::State;
 use crate::results::outcome::{HOLDS, VIOLATED};
@@ -60,7 +60,8 @@ fn row(cause: &str, all: &[&Found], out: &Path) -> minijinja::Value {
     };
     context! {
         cause,
-        detail => first_line(&all[0].detail),
+        detail => crate::report::headline(&all[0].detail),
+        panics => all[0].panics,
         times => all.len(),
         seconds => format!("{:.0}", all[0].seconds),
         moves => Vec::from_iter(moves).join(", "),

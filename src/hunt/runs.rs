@@ -10,8 +10,9 @@ use crate::fleet::agent::hunting::launch;
 use crate::fleet::controller::Settings;
 use crate::fleet::controller::hunting::{Hunters, Returned};
 use crate::kernel::process::signals::Signals;
+use crate::report;
 use crate::report::cause::records::happenings;
-use crate::report::{self, REPORT};
+use crate::results::commands;
 use crate::results::directory::RunDirectory;
 use crate::results::facts::Fact;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
@@ -366,17 +367,23 @@ impl Ended {
         // Another host must not decide what `raftq shrink` runs here, or what a browser does.
         if self.host.is_some() {
             let recipe = Recipe::read(to).map_err(Error::new)?;
-            let recipe = Recipe { adapter: None, args: Vec::new(), sets: Vec::new(), ..recipe };
+            let (args, sets, without_sudo) = (Vec::new(), Vec::new(), !commands::is_under_sudo());
+            let recipe =
+                Recipe { adapter: None, running: None, args, sets, without_sudo, ..recipe };
             write(&to.join(RECIPE), &recipe.text())?;
             fs::copy(self.directory.join(SCENARIO), Recipe::scenario_file(to))
                 .context(|| format!("cannot write {}", to.display()))?;
         }
-        if self.host.is_some() || !to.join(REPORT).exists() {
-            let page = report::read_story(to).and_then(|story| report::write(&story, to, None));
-            page.map_err(|e| Error::new(e.to_string()))?;
-        }
-        Ok(())
+        write_report(to)
     }
+}
+
+/// Writes the report of a run, with the paths of where it is now, and the cause of its violation.
+pub(super) fn write_report(run: &Path) -> Result<(), Error> {
+    let story = report::read_story(run).map_err(|e| Error::new(e.to_string()))?;
+    report::write(&story, run, None).map_err(|e| Error::new(e.to_string()))?;
+    let cause = &story.verdict.cause;
+    if cause.is_empty() { Ok(()) } else { write(&run.join("cause.txt"), cause) }
 }
 
 impl Drop for Ended {

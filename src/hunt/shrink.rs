@@ -1,11 +1,12 @@
 //! `raftq shrink`: makes the scenario of a run smaller, as long as its violation still occurs.
 
-use super::runs::{Ended, Runs, first_line, violated, write};
+use super::runs::{Ended, Runs, first_line, violated, write, write_report};
 use super::violation_rate::{Trials, rounds_for};
 use super::{diagram, episodes, reductions, yaml};
 use crate::control::status::{self, Status};
 use crate::report::cause::records::happenings;
 use crate::report::cause::{figure, time_of};
+use crate::results::commands::privileged;
 use crate::results::facts::Fact;
 use crate::results::outcome::{HOLDS, UNDECIDED};
 use crate::results::recipe::Recipe;
@@ -76,18 +77,20 @@ impl Shrink {
         let text = head + &yaml::text(&best);
         write(&self.out.join("scenario.yaml"), &text)?;
         let run = self.out.join("run");
+        write_report(&run)?;
         let diagram = diagram::draw(&run, &search.check).map_err(Error::input)?;
         write(&self.out.join("diagram.txt"), &diagram)?;
-        let cause = figure(&run, &Summary::read(&run).map_err(Error::input)?, Some(&search.check));
+        let cause = figure(&run, &Summary::read(&run).map_err(Error::input)?, &search.check, None);
         cause.iter().try_for_each(|cause| write(&self.out.join("cause.txt"), cause))?;
         let out = self.out.display();
         let more = if is_smallest {
             String::new()
         } else {
-            format!("  go on     raftq shrink {out}/run\n")
+            format!("  go on     {}\n", privileged(&["shrink", &run.to_string_lossy()]))
         };
         let cause = cause.unwrap_or(diagram);
-        status::print(&format!("\n{text}\n{cause}\n  again     raftq run {out}/scenario.yaml\n"));
+        let again = privileged(&["run", &format!("{out}/scenario.yaml")]);
+        status::print(&format!("\n{text}\n{cause}\n  again     {again}\n"));
         status::print(&format!("  report    {out}/run/report.html\n{more}"));
         Ok(if after.violated > 0 { HOLDS } else { UNDECIDED })
     }

@@ -7,7 +7,7 @@ use crate::observe::{ClusterState, NodeState, Role, Seen, adopted_term};
 use crate::packet::NodeId;
 use crate::report::cause::records::Happening;
 use crate::report::cause::{Moment, replay};
-use crate::results::facts::Fact;
+use crate::results::facts::{Effect, Fact};
 use crate::results::timeline::Timeline;
 use crate::wire::Kind;
 use serde_json::Value;
@@ -57,7 +57,7 @@ struct Follower {
     /// When the leader was cut off, if nothing else has happened since.
     disturbed: Option<u64>,
     /// The rules that hold packets, with what they do.
-    holding: BTreeMap<String, String>,
+    holding: BTreeMap<String, &'static str>,
     is_healed: bool,
     /// When the last episode ended.
     healed_at: u64,
@@ -106,15 +106,14 @@ impl Follower {
     fn event(&mut self, event: &Happening, cluster: &ClusterState) {
         let (at, rule) = (event.run_ns, event.rule.as_str());
         match &event.fact {
-            Fact::Active { does, links, .. } => {
-                let action =
-                    does.first().and_then(|it| it.split([' ', ',']).next()).unwrap_or_default();
-                if ["hold", "late"].contains(&action) {
-                    self.holding.insert(rule.to_owned(), action.to_owned());
+            Fact::Active { effect, links, .. } => {
+                if let Some(effect) = effect.filter(|it| it.holds()) {
+                    self.holding.insert(rule.to_owned(), effect.word());
                 }
                 let leader = self.names.get(self.leader.0);
                 let lost = links.iter().filter(|link| Some(&link.0) == leader).count();
-                let is_alone = action == "drop" && 2 * lost > cluster.nodes.len();
+                let drops = matches!(effect, Some(Effect::Cut | Effect::Drop));
+                let is_alone = drops && 2 * lost > cluster.nodes.len();
                 self.disturbed = is_alone.then_some(at);
             }
             Fact::Ended { .. } => drop(self.holding.remove(rule)),
@@ -134,7 +133,7 @@ impl Follower {
                 let came = *came || self.optional.contains(rule);
                 self.shown.episodes.last_mut().into_iter().for_each(|all| *all &= came);
                 self.disturbed.take_if(|_| self.is_healed);
-                let held: BTreeSet<&str> = self.holding.values().map(String::as_str).collect();
+                let held: BTreeSet<&str> = self.holding.values().copied().collect();
                 self.shown.situations.insert(state(cluster, &held));
             }
             _ => {}

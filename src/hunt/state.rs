@@ -10,6 +10,8 @@ use super::runs::{first_line, write};
 use super::situations::{GOALS, Shown};
 use super::space::{Measured, Plan};
 use crate::control::status::Status;
+use crate::report::headline;
+use crate::results::commands::privileged;
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use crate::results::verdict_stored::Summary;
 use crate::wire::Kind;
@@ -105,15 +107,6 @@ pub(super) struct State {
 /// The first line of a text, however long it is.
 pub(super) fn whole_line(text: &str) -> String {
     text::on_terminal(text.lines().next().unwrap_or_default(), false).into_owned()
-}
-
-/// The same, without a sentence that goes on in the next line.
-fn whole_sentences(text: &str) -> String {
-    let line = whole_line(text);
-    match line.rsplit_once(". ") {
-        Some((whole, _)) if text.contains('\n') && !line.ends_with('.') => format!("{whole}."),
-        _ => line,
-    }
 }
 
 impl State {
@@ -319,7 +312,8 @@ impl State {
         })
     }
 
-    pub(super) fn text(&self, out: &Path) -> String {
+    /// The result. `options` name the cluster, if it ran already.
+    pub(super) fn text(&self, out: &Path, options: &[String]) -> String {
         let mut lines = vec![format!(
             "\nRuns: {} in {:.0} s, with {}",
             self.count(),
@@ -367,7 +361,7 @@ impl State {
                 first_line(&cause),
                 first.seconds
             ));
-            lines.push(format!("  {}", whole_sentences(&first.detail)));
+            lines.push(format!("  {}", whole_line(headline(&first.detail))));
             lines.extend(first.panics.iter().map(|it| format!("  log       {}", whole_line(it))));
             lines.extend(
                 (!first.moves.is_empty())
@@ -381,7 +375,12 @@ impl State {
             }
             lines.extend(self.disk_text(&all).map(|text| format!("  disk      {text}")));
             lines.push(format!("  report    {at}/report.html"));
-            lines.push(format!("  again     raftq run {at}.yaml\n  reduce    raftq shrink {at}"));
+            let again = [&["run".to_owned(), format!("{at}.yaml")], options].concat();
+            lines.push(format!("  again     {}", privileged(&again)));
+            // `raftq shrink` starts clusters of its own.
+            if options.is_empty() {
+                lines.push(format!("  reduce    {}", privileged(&["shrink", &at])));
+            }
         }
         let out = out.display();
         lines.push(format!("\nThe same command goes on with this hunt, which is in {out}"));

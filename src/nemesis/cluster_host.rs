@@ -25,7 +25,8 @@ pub(super) fn record_changes(cluster: &Cluster, recorder: &Arc<Recorder>) {
         let what = format!("{} exited by itself: {}", death.name, death.how);
         terminal::put(&format!("raftq: warning: {what}\n"));
         let nodes = std::slice::from_ref(&death.name);
-        deaths.put(death.at.into(), PROCESSES, &what, nodes, None);
+        let fact = Fact::Exited { excused: death.excuse.is_some() };
+        deaths.put(death.at.into(), PROCESSES, &what, nodes, Some(&fact));
     });
     let names: Vec<String> = (0..cluster.size()).map(|i| cluster.name(i).to_owned()).collect();
     let changes = Arc::clone(recorder);
@@ -40,7 +41,7 @@ fn changed(recorder: &Recorder, name: &str, change: &Change) {
         ChangedTo::Down => NodeState::Down,
         ChangedTo::Removed => NodeState::Removed,
     };
-    let (fact, nodes) = (Fact::State { state }, [name.to_owned()]);
+    let (fact, nodes) = (Fact::State { state, how: change.how.clone() }, [name.to_owned()]);
     // A death that no rule ordered also has a line of its own, with the end of the log.
     let what = format!("{name} is {}: {}", state.word(), change.how);
     recorder.put(change.at.into(), PROCESSES, &what, &nodes, Some(&fact));

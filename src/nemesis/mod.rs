@@ -417,9 +417,8 @@ impl<'a> Disturb<'a> {
                 _ => format!(", triggered by a packet {}", self.who(&[link]).concat()),
             }
         });
-        let silent = if fault.action.silences() { "; silent from here on" } else { "" };
         let source = &self.under_way[i].source;
-        let what = format!("{} {}{source}{by}{silent}", fault.does(), names.join(", "));
+        let what = format!("{} {}{source}{by}", fault.does(), names.join(", "));
         let fact = Fact::Ordered { action: fault.action.name().into(), undo: false };
         self.note_fact(t, &fault.name, &what, names, fact);
         self.under_way[i].times += 1;
@@ -460,7 +459,8 @@ impl<'a> Disturb<'a> {
     pub fn silence_over(&mut self, fault: u16, node: NodeId, at: Nanos) {
         let rule = self.faults[usize::from(fault)].name.clone();
         let node = self.names[usize::from(node.0)].clone();
-        self.note(at, &rule, &format!("the silence of {node} is over"), vec![node]);
+        let what = format!("the isolation of {node} is over");
+        self.note_fact(at, &rule, &what, vec![node], Fact::IsolationEnded);
     }
 
     /// Returns the orders for the verdict loop.

@@ -3,8 +3,7 @@
 
 use super::events::Event;
 use super::story::{Band, Micros};
-use crate::nemesis::ON_WIRE;
-use crate::results::facts::{Fact, NodeState};
+use crate::results::facts::{Effect, Fact, LeaderLinks, NodeState};
 use crate::rules::table::ProcessAction;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +23,6 @@ pub(super) struct Bands<'a> {
     /// The last leader seen on the wire, and the text of that event.
     leader: Option<(usize, String)>,
     left_out: u64,
-    /// Whether an older raftq made the record, which has no facts about rules.
-    is_old: bool,
 }
 
 /// Returns all bands of these events, and how many were left out.
@@ -38,7 +35,6 @@ pub(super) fn of(events: &[Event], nodes: &[String], length: Micros) -> (Vec<Ban
         bound: BTreeMap::new(),
         leader: None,
         left_out: 0,
-        is_old: !events.iter().any(|event| matches!(event.fact, Some(Fact::Active { .. }))),
     };
     for event in events {
         bands.event(event);
@@ -58,33 +54,33 @@ impl Bands<'_> {
                 let links = event.nodes.iter().filter_map(|link| self.link(link)).collect();
                 self.bound.insert(event.rule.clone(), (by.clone(), links));
             }
-            Some(Fact::Active { does, links, sides: None, .. }) => self.active(event, does, links),
-            Some(Fact::Active { does, sides: Some(sides), .. }) => self.open(event, does, sides),
+            Some(Fact::Active { does, links, sides, effect, leader, .. }) => {
+                self.active(event, does, links, *effect == Some(Effect::Cut));
+                if let Some(sides) = sides {
+                    self.follow_roles(event, sides, *leader);
+                }
+            }
             Some(Fact::Ended { matched, acted, leaked, cut_short }) => {
                 let counts = [*matched, *acted, *leaked].map(|n| i64::try_from(n).unwrap_or(-1));
                 self.ended(event, counts, !*cut_short);
             }
             Some(Fact::Ordered { action, undo: false }) => self.ordered(event, action),
             Some(Fact::Done { action, undo, failed }) => self.done(event, action, *undo, *failed),
-            Some(Fact::State { state: NodeState::Up | NodeState::Starting }) => {
+            Some(Fact::State { state: NodeState::Up | NodeState::Starting, .. }) => {
                 self.runs_again(event);
             }
-            None if self.is_old && event.what == "active" => self.active(event, &[], &[]),
-            None if self.is_old && event.what == "ended" => self.ended(event, [-1; 3], true),
-            None if event.rule == ON_WIRE => {
-                if let Some((name, _)) = event.what.split_once(" leads in term ") {
-                    self.leader = self.node(name).map(|node| (node, event.what.clone()));
-                }
+            Some(Fact::LeaderElected { .. }) => {
+                let node = event.nodes.first().and_then(|name| self.node(name));
+                self.leader = node.map(|node| (node, event.what.clone()));
             }
             _ => {}
         }
     }
 
-    /// Opens the band of a rule whose links follow roles. If its sides mean the leader and all
+    /// Completes the band of a rule whose links follow roles. If its sides mean the leader and all
     /// others, the links are those of the leader at the activation. If a new leader was seen at
     /// that very moment, the record has that event first.
-    fn open(&mut self, event: &Event, does: &[String], sides: &str) {
-        self.active(event, does, &[]);
+    fn follow_roles(&mut self, event: &Event, sides: &str, links: Option<LeaderLinks>) {
         let Some(band) = self.open.get(&event.rule).map(|place| &mut self.all[*place]) else {
             return;
         };
@@ -93,17 +89,17 @@ impl Bands<'_> {
         let others = (0..self.nodes.len()).filter(|node| node != leader);
         let (out, back) = others.map(|node| ((*leader, node), (node, *leader))).unzip();
         let (out, back): (Vec<_>, Vec<_>) = (out, back);
-        band.links = match sides {
-            "leader <-> rest" | "leader <-> followers" => [out, back].concat(),
-            "leader -> rest" | "leader -> followers" | "leader -> any" => out,
-            "rest -> leader" | "followers -> leader" | "any -> leader" => back,
-            _ => return,
+        band.links = match links {
+            Some(LeaderLinks::Both) => [out, back].concat(),
+            Some(LeaderLinks::From) => out,
+            Some(LeaderLinks::To) => back,
+            None => return,
         };
         band.nodes = about(&band.links);
         band.why = format!("{sides}: {said}, as heard on the wire");
     }
 
-    fn active(&mut self, event: &Event, does: &[String], links: &[(String, String)]) {
+    fn active(&mut self, event: &Event, does: &[String], links: &[(String, String)], is_cut: bool) {
         let links: Vec<(usize, usize)> = links
             .iter()
             .filter_map(|(from, to)| Some((self.node(from)?, self.node(to)?)))
@@ -118,6 +114,7 @@ impl Bands<'_> {
             nodes: about(&links),
             links,
             does: does.to_vec(),
+            is_cut,
             why,
             matched: -1,
             acted: -1,
@@ -239,7 +236,8 @@ mod tests {
     #[expect(clippy::unnecessary_wraps, reason = "an event may have none")]
     fn active(links: &[(&str, &str)]) -> Option<Fact> {
         let links = links.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
-        Some(Fact::Active { does: vec!["drop".into()], links, sides: None, links_more: 0 })
+        let (does, effect) = (vec!["drop".into()], Some(Effect::Cut));
+        Some(Fact::Active { does, links, sides: None, links_more: 0, effect, leader: None })
     }
 
     #[test]
@@ -272,6 +270,7 @@ mod tests {
         let ordered = |action: &str| Some(Fact::Ordered { action: action.into(), undo: false });
         let done =
             |action: &str, undo, failed| Some(Fact::Done { action: action.into(), undo, failed });
+        let starting = Fact::State { state: NodeState::Starting, how: String::new() };
         let events = [
             event(1, "gone", "kill n3", &["n3"], ordered("kill")),
             event(2, "gone", "n3 kill done", &["n3"], done("kill", false, false)),
@@ -284,7 +283,7 @@ mod tests {
             event(9, "stuck", "n2 stays paused", &["n2"], done("pause", true, true)),
             event(10, "mended", "kill n1", &["n1"], ordered("kill")),
             event(11, "mended", "n1 kill done", &["n1"], done("kill", false, false)),
-            event(12, "processes", "n1", &["n1"], Some(Fact::State { state: NodeState::Starting })),
+            event(12, "processes", "n1", &["n1"], Some(starting)),
         ];
         let (bands, _) = of(&events, &names(), 50);
         let found: Vec<_> =
@@ -305,16 +304,16 @@ mod tests {
 
     #[test]
     fn a_rule_bound_by_an_event_applies_to_the_leader_at_its_start() {
-        let sides = |sides: &str| {
+        let sides = |sides: &str, leader| {
             let (does, sides) = (vec!["drop".into()], Some(sides.to_owned()));
-            Some(Fact::Active { does, links: Vec::new(), sides, links_more: 0 })
+            Some(Fact::Active { does, links: vec![], sides, links_more: 0, effect: None, leader })
         };
         let events = [
-            event(1, ON_WIRE, "n1 leads in term 2", &["n1"], None),
-            event(5, ON_WIRE, "n3 leads in term 3", &["n3"], None),
-            event(5, "cut", "active", &[], sides("leader <-> rest")),
-            event(6, "one way", "active", &[], sides("rest -> leader")),
-            event(7, "any two", "active", &[], sides("random 2 -> any")),
+            event(1, "wire", "n1 leads in term 2", &["n1"], Some(Fact::LeaderElected { term: 2 })),
+            event(5, "wire", "n3 leads in term 3", &["n3"], Some(Fact::LeaderElected { term: 3 })),
+            event(5, "cut", "active", &[], sides("leader <-> rest", Some(LeaderLinks::Both))),
+            event(6, "one way", "active", &[], sides("rest -> leader", Some(LeaderLinks::To))),
+            event(7, "any two", "active", &[], sides("random 2 -> any", None)),
         ];
         let (bands, _) = of(&events, &names(), 50);
         assert_eq!(bands[0].links, [(2, 0), (2, 1), (0, 2), (1, 2)]);
@@ -322,12 +321,5 @@ mod tests {
         assert_eq!(bands[0].why, "leader <-> rest: n3 leads in term 3, as heard on the wire");
         assert_eq!(bands[1].links, [(0, 2), (1, 2)]);
         assert_eq!((bands[2].links.len(), bands[2].why.as_str()), (0, "random 2 -> any"));
-    }
-
-    #[test]
-    fn an_old_record_without_facts_makes_bands_that_know_less() {
-        let events = [event(1, "cut", "active", &[], None), event(9, "cut", "ended", &[], None)];
-        let (bands, _) = of(&events, &names(), 50);
-        assert_eq!((bands[0].from, bands[0].to, bands[0].matched), (1, 9, -1));
     }
 }

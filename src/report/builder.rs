@@ -3,8 +3,8 @@
 //! An interrupted or killed run has no summary, and each of its files may end in half a line.
 //! Everything before that is still shown.
 
-use super::clocks::{Clocks, micros, of_run, signed};
-use super::directory::{self, Unreadable, histories, is_run, shell};
+use super::clocks::{Clocks, micros, of_run, seconds, signed};
+use super::directory::{self, Unreadable, histories, is_run};
 use super::events::{Events, SortedTimes};
 use super::history::{self, Histories};
 use super::logs::Logs;
@@ -15,11 +15,12 @@ use super::story::{
 use super::summary::{self, Contradiction, Known};
 use super::trace::{self, Places, TRACE, Trace};
 use super::wire::Wire;
-use super::{bands, lanes, time_points};
-use crate::experiment::replay::RECIPE;
+use super::{bands, lanes, time_points, violations};
+use crate::results::commands;
 use crate::results::directory::wire_in;
-use crate::results::facts::Fact;
+use crate::results::facts::{Fact, UNKNOWN_COUNT};
 use crate::results::outcome::{UNDECIDED, VIOLATED};
+use crate::results::recipe::Recipe;
 use crate::results::recorder::EVENTS;
 use crate::results::wire_outcome::WireOutcome;
 use crate::wire::Kind;
@@ -34,6 +35,24 @@ pub fn read_story(directory: &Path) -> Result<Story, Unreadable> {
     let mut builder = Builder::open(directory);
     builder.read();
     Ok(builder.story())
+}
+
+/// Adds the panics of the nodes, and their logs as far as they fit.
+fn add_logs(story: &mut Story, logs: &Logs, nodes: &[String]) {
+    story.panics = logs.panics(nodes);
+    let violations = story.violations.iter().flat_map(|it| [it.at, it.since]);
+    let before = story.violations.iter().flat_map(|it| &it.before).map(|step| step.at);
+    let moments: Vec<Micros> = (story.panics.iter().map(|panic| panic.at))
+        .chain(violations.chain(before))
+        .chain([story.run.length])
+        .chain(story.bands.iter().flat_map(|band| [band.from, band.to]))
+        .chain(story.moments.iter().map(|moment| moment.at))
+        .collect();
+    let (lines, left_out) = logs.lines(&moments);
+    story.logs = lines;
+    let until = logs.until.map(|until| seconds(until - story.run.origin));
+    story.left_out.extend(until.map(|until| format!("what nodes logged after {until}")));
+    story.left_out.extend((left_out > 0).then(|| format!("{left_out} bytes of nodes' logs")));
 }
 
 /// A directory that is being read.
@@ -213,8 +232,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Notes what was left out. The page searches for exactly this text to add `a sample` to a
-    /// count.
+    /// Notes what was left out.
     fn leave_out(&mut self, n: u64, what: &str) {
         if n > 0 {
             self.left_out.push(format!("{n} {what}"));
@@ -231,7 +249,7 @@ impl<'a> Builder<'a> {
                 Some(Fact::Active { .. }) => {
                     sums.entry(&event.rule).or_insert_with(unknown).activations += 1;
                 }
-                Some(Fact::Ended { matched, acted, leaked, .. }) => {
+                Some(Fact::Ended { matched, acted, leaked, .. }) if *matched != UNKNOWN_COUNT => {
                     let sum = sums.entry(&event.rule).or_insert_with(unknown);
                     sum.matched += matched;
                     sum.acted += acted;
@@ -260,19 +278,15 @@ impl<'a> Builder<'a> {
         let elections = self.elections();
         let alarms = self.alarms();
         let nodes = self.lanes(&phases, length);
-        let wanted = time_points::wanted_logs(&self.events.all, &self.nodes, &elections, &alarms);
-        let logs = Logs::read(self.directory);
-        if let Some(until) = logs.until {
-            let seconds = until as f64 / 1e6;
-            self.left_out.push(format!("what nodes logged after {seconds:.0} s"));
-        }
-        let (logs, lost) = logs.excerpts(self.directory, &self.nodes, &wanted);
-        self.leave_out(lost as u64, "excerpts of nodes' logs");
         let (evidence, blamed) = self.evidence();
         let network = self.known.as_ref().map(Known::network);
         let messages = self.wire.as_ref().map_or(&[][..], |wire| wire.messages.as_slice());
-        Story {
+        let messages_left = self.wire.as_ref().map(|wire| ("messages", wire.left_out));
+        let packets_left = self.trace.as_ref().map(|trace| ("packets", trace.left_out));
+        let sampled = messages_left.into_iter().chain(packets_left).filter(|(_, left)| *left > 0);
+        let mut story = Story {
             version: VERSION,
+            sampled: sampled.map(|(what, _)| what).collect(),
             run: self.run(length),
             verdict: self.verdict(),
             faults: self.faults(length),
@@ -299,9 +313,17 @@ impl<'a> Builder<'a> {
             evidence,
             alarms,
             packets: self.trace.map(|trace| trace.packets),
-            logs,
             left_out: self.left_out,
+            ..Story::default()
+        };
+        story.violations = violations::of(&story, &self.events.all);
+        if let (Some(Known::Run(summary)), Some(first)) = (&self.known, story.violations.first()) {
+            let at = u64::try_from(first.at).ok().map(|at| at.saturating_mul(1_000));
+            let cause = super::cause::figure(self.directory, summary, &first.check, at);
+            story.verdict.cause = cause.unwrap_or_default();
         }
+        add_logs(&mut story, &Logs::read(self.directory, &self.nodes), &self.nodes);
+        story
     }
 
     fn run(&self, length: Micros) -> RunInfo {
@@ -337,24 +359,21 @@ impl<'a> Builder<'a> {
             raftq: version.or(by_events.map(|(_, raftq)| raftq.to_owned())).unwrap_or_default(),
             started: started.or(by_events.map(|(started, _)| started.to_owned())),
             length,
+            origin: self.clocks.of_rules(0),
             repeat: self.repeat(&directory),
             directory,
         }
     }
 
     fn repeat(&self, directory: &str) -> Vec<String> {
-        let quoted = shell(directory);
-        let has = |name: &str| self.directory.join(name).is_file();
-        let mut commands = Vec::new();
-        if has(RECIPE) {
-            commands.push(format!("sudo raftq replay {quoted}"));
+        let recipe = Recipe::read(self.directory).ok();
+        let mut all = Vec::from_iter(recipe.map(|recipe| recipe.command(directory.as_ref())));
+        let wire = Some(wire_in(self.directory)).filter(|it| self.directory.join(it).is_file());
+        for name in self.loads.iter().map(|load| load.history.as_str()).chain(wire) {
+            all.push(commands::raftq(&["check", &format!("{directory}/{name}")]));
         }
-        let judged = self.loads.iter().map(|load| load.history.as_str());
-        for name in judged.chain(Some(wire_in(self.directory)).filter(|name| has(name))) {
-            commands.push(format!("raftq check {}", shell(&format!("{directory}/{name}"))));
-        }
-        commands.push(format!("raftq report {quoted}"));
-        commands
+        all.push(commands::raftq(&["report", directory]));
+        all
     }
 
     fn verdict(&self) -> VerdictInfo {
@@ -365,11 +384,7 @@ impl<'a> Builder<'a> {
         warnings.extend(known.network().warnings.iter().cloned());
         let (word, exit_code) = known.verdict();
         let why = known.network().why.clone().unwrap_or_default();
-        let cause = match known {
-            Known::Run(summary) => super::cause::figure(self.directory, summary, None),
-            Known::Session(_) => None,
-        };
-        let (findings, cause) = (known.findings(), cause.unwrap_or_default());
+        let (findings, cause) = (known.findings(), String::new());
         VerdictInfo { word, exit_code, findings, why, warnings, cause }
     }
 
@@ -411,9 +426,9 @@ impl<'a> Builder<'a> {
         }
         let mut open: Vec<(&str, Micros)> = Vec::new();
         for event in &self.events.all {
-            match event.what.as_str() {
-                "phase begins" => open.push((&event.rule, event.at)),
-                "phase ends" => {
+            match event.fact {
+                Some(Fact::RulePhase { begins: true }) => open.push((&event.rule, event.at)),
+                Some(Fact::RulePhase { begins: false }) => {
                     if let Some(i) = open.iter().position(|(name, _)| *name == event.rule) {
                         let (name, from) = open.remove(i);
                         phases.push(Phase { name: name.to_owned(), from, to: event.at });
@@ -515,7 +530,17 @@ impl<'a> Builder<'a> {
                 evidence: one.evidence.clone(),
                 nodes: one.nodes.iter().map(|node| usize::from(node.0)).collect(),
             };
-            return wire.alarms.iter().map(alarm).collect();
+            // The run may have had reasons to doubt an alarm that its record does not have.
+            let judged = self.known.as_ref().and_then(|known| known.network().wire.as_ref());
+            let is_doubted = |one: &&super::wire::Alarm| {
+                let mut warnings = judged.iter().flat_map(|judged| &judged.warnings);
+                warnings.any(|it| it.said == one.said)
+            };
+            let (doubted, certain): (Vec<_>, Vec<_>) = wire.alarms.iter().partition(is_doubted);
+            return if certain.is_empty() { doubted } else { certain }
+                .into_iter()
+                .map(alarm)
+                .collect();
         }
         let alarm = |one: &crate::results::wire_outcome::AlarmOutcome| AlarmInfo {
             at: self.clocks.of_rules_s(one.at_s),
@@ -534,7 +559,13 @@ impl<'a> Builder<'a> {
         let info = |one: &Contradiction<'_>| {
             let place = one.0;
             let found = |process, begin| self.calls.found.get(&(place, process, begin)).copied();
-            summary::evidence(one, found)
+            let mut evidence = summary::evidence(one, found);
+            for line in &mut evidence.lines {
+                let Ok(call) = usize::try_from(line.call) else { continue };
+                let lane = &self.calls.lanes[self.calls.calls.lane[call]];
+                line.process = format!("{} ({})", lane.name, line.process);
+            }
+            evidence
         };
         let all: Vec<_> = contradictions.iter().map(info).collect();
         for line in all.iter().flat_map(|one| &one.lines).filter(|line| line.blamed) {

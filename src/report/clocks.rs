@@ -2,7 +2,7 @@
 //!
 //! Histories, `unavailable`, `recovery`, `faults_ns`, `logs.jsonl` and `run_ns` of events count
 //! from the start of the run. `wire.jsonl`, the trace, `t_ns` of events and the results of rules
-//! count from the start of the rules' clock.
+//! count from the start of the rules' clock. That is also the only clock that people are shown.
 
 use super::story::Micros;
 
@@ -44,6 +44,11 @@ impl Clocks {
 #[expect(clippy::cast_possible_truncation, reason = "beyond the range it is the range's end")]
 pub(super) fn micros(seconds: f64) -> Micros {
     (seconds * 1e6).round() as Micros
+}
+
+/// A time on the rules' clock, for people.
+pub(super) fn seconds(at: Micros) -> String {
+    format!("{:.3} s", at as f64 / 1e6)
 }
 
 /// Converts an index or a count to a signed number, so that -1 can mean none.

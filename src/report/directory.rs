@@ -105,15 +105,6 @@ pub(super) fn files(directory: &Path, nodes: &[String]) -> Vec<FileInfo> {
     files
 }
 
-/// Quotes a word for a shell's command line if necessary.
-pub(super) fn shell(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:,@%=".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', "'\\''"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,12 +119,5 @@ mod tests {
         let file = directory.path().join("file");
         fs::write(&file, "x").expect("a file");
         assert!(said(&file).contains("this is a file"));
-    }
-
-    #[test]
-    fn words_of_commands_are_quoted_where_a_shell_would_take_them_apart() {
-        assert_eq!(shell("runs/20261126T211500-storm"), "runs/20261126T211500-storm");
-        assert_eq!(shell("my run's"), "'my run'\\''s'");
-        assert_eq!(shell(""), "''");
     }
 }

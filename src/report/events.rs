@@ -3,11 +3,8 @@
 use super::clocks::{Clocks, of_run};
 use super::story::Micros;
 use crate::results::facts::Fact;
-use crate::results::recorder::{BYTES_MAX, EVENTS};
-use raftq_harness::input;
-use serde::Deserialize;
-use serde_json::Value;
-use std::io::{self, BufRead, BufReader, Read};
+use crate::results::recorded::{self, Recorded};
+use std::io;
 use std::path::Path;
 
 /// The most events that are read.
@@ -27,7 +24,7 @@ pub(super) struct Event {
     pub(super) what: String,
     /// The nodes that it is about.
     pub(super) nodes: Vec<String>,
-    /// The same for machines. An older raftq did not record it.
+    /// The same for programs, unless it is only a remark.
     pub(super) fact: Option<Fact>,
 }
 
@@ -42,44 +39,29 @@ pub(super) struct Events {
     pub(super) broken: u64,
 }
 
-#[derive(Deserialize)]
-struct Line {
-    t_ns: u64,
-    #[serde(default)]
-    run_ns: Option<u64>,
-    rule: String,
-    what: String,
-    #[serde(default)]
-    nodes: Vec<String>,
-    #[serde(default)]
-    fact: Option<Value>,
-}
-
 impl Events {
     /// Reads the events, and sets the start of the rules' clock in `clocks` if it was unknown.
     pub(super) fn read(directory: &Path, clocks: &mut Clocks) -> io::Result<Self> {
-        let file = BufReader::new(input::open(&directory.join(EVENTS))?.take(2 * BYTES_MAX));
         let (mut lines, mut events) = (Vec::new(), Self::default());
-        for text in file.split(b'\n') {
-            let text = text?;
-            match serde_json::from_slice::<Line>(&text) {
-                Ok(line) if lines.len() < EVENTS_MAX => {
-                    let is_clock = line.fact.as_ref().is_some_and(|fact| fact["is"] == "clock");
+        for line in recorded::read(directory)? {
+            match line {
+                Some(line) if lines.len() < EVENTS_MAX => {
+                    let is_clock = matches!(line.fact, Some(Fact::Clock { .. }));
                     if let (Some(run_ns), true) = (line.run_ns, is_clock || line.t_ns > 0) {
                         clocks.learn(run_ns.saturating_sub(line.t_ns));
                     }
                     lines.push(line);
                 }
-                Ok(_) => events.left_out += 1,
-                Err(_) => events.broken += u64::from(!text.is_empty()),
+                Some(_) => events.left_out += 1,
+                None => events.broken += 1,
             }
         }
-        let event = |line: Line| Event {
+        let event = |line: Recorded| Event {
             at: line.run_ns.map_or_else(|| clocks.of_rules(line.t_ns), of_run),
             rule: line.rule,
             what: line.what,
             nodes: line.nodes,
-            fact: line.fact.and_then(|fact| serde_json::from_value(fact).ok()),
+            fact: line.fact,
         };
         events.all = lines.into_iter().map(event).collect();
         events.all.sort_by_key(|event| event.at);
@@ -97,7 +79,7 @@ impl Events {
     /// The time of day at which the run started, and the version of raftq.
     pub(super) fn run(&self) -> Option<(&str, &str)> {
         self.all.iter().find_map(|event| match &event.fact {
-            Some(Fact::Run { started, raftq }) => Some((started.as_str(), raftq.as_str())),
+            Some(Fact::Run { started, raftq, .. }) => Some((started.as_str(), raftq.as_str())),
             _ => None,
         })
     }
@@ -124,6 +106,7 @@ impl SortedTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::results::recorder::EVENTS;
 
     #[test]
     fn old_lines_and_new_ones_come_to_the_same_clock_and_a_cut_line_is_left_out() {
@@ -131,8 +114,8 @@ mod tests {
         let lines = "\
             {\"t_ns\":0,\"run_ns\":500000,\"rule\":\"run\",\"what\":\"the rules' clock starts\",\
              \"fact\":{\"is\":\"clock\",\"nodes\":[\"n1\"]}}\n\
-            {\"t_ns\":9000,\"rule\":\"cut\",\"what\":\"ended\"}\n\
-            {\"t_ns\":4000,\"run_ns\":504000,\"rule\":\"cut\",\"what\":\"active\",\
+            {\"t_ns\":9000,\"rule\":\"cut\",\"what\":\"waits\"}\n\
+            {\"t_ns\":4000,\"run_ns\":504000,\"rule\":\"cut\",\"what\":\"new\",\
              \"fact\":{\"is\":\"of tomorrow\"}}\n\
             {\"t_ns\":9000,\"rule\":\"cu";
         std::fs::write(directory.path().join(EVENTS), lines).expect("a file");

@@ -52,16 +52,16 @@ fn states(sources: &Sources<'_>, node: usize) -> Vec<StateSpan> {
     let ours = || sources.events.iter().filter(|event| event.nodes.contains(name));
     let by_record = ours().any(|event| matches!(event.fact, Some(Fact::State { .. })));
     for event in ours() {
-        let state = match &event.fact {
-            Some(Fact::State { state }) => *state,
+        let (state, how) = match &event.fact {
+            Some(Fact::State { state, how }) => (*state, how),
             // If raftq did not start the cluster, faults are the only known changes.
             Some(Fact::Done { action, undo, failed: false }) if !by_record => {
                 let Some(state) = done(action, *undo) else { continue };
-                state
+                (state, &event.what)
             }
             _ => continue,
         };
-        changes.push((event.at, state, why(sources.events, event, name)));
+        changes.push((event.at, state, why(sources.events, event, name, how)));
         if state == NodeState::Starting {
             let up = first_word(sources, node, event.at).unwrap_or(event.at);
             changes.push((up, NodeState::Up, String::new()));
@@ -103,8 +103,7 @@ fn first_word(sources: &Sources<'_>, node: usize, started: Micros) -> Option<Mic
 }
 
 /// Why a process changed: what happened, and the rule that caused it.
-fn why(events: &[Event], event: &Event, name: &str) -> String {
-    let how = event.what.split_once(": ").map_or(event.what.as_str(), |(_, how)| how);
+fn why(events: &[Event], event: &Event, name: &str, how: &str) -> String {
     let until = events.partition_point(|other| other.at <= event.at);
     let ordered = events[..until].iter().rev().take_while(|one| one.at >= event.at - ORDERED);
     for one in ordered.filter(|one| one.rule != PROCESSES && one.nodes.iter().any(|n| n == name)) {
@@ -207,7 +206,7 @@ mod tests {
     }
 
     fn state(at: Micros, state: NodeState, how: &str) -> Event {
-        event(at, PROCESSES, &format!("n1 is {}: {how}", state.word()), Fact::State { state })
+        event(at, PROCESSES, "", Fact::State { state, how: how.into() })
     }
 
     fn role(at: Micros, role: ReportedRole, term: Option<u64>) -> Event {

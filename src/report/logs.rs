@@ -1,271 +1,202 @@
-//! Excerpts of nodes' logs around events. They are found by an index of the logs' sizes over time
-//! (`logs.jsonl`), so that no timestamps of the tested system have to be parsed.
+//! The lines of the nodes' logs, each with its time. The times come from an index of the logs'
+//! sizes (`logs.jsonl`), so that no timestamps of the tested system have to be parsed.
 
-use super::story::{Excerpt, Micros};
-use crate::results::directory::is_plain;
+use super::story::{LogLines, Micros, PanicInfo};
+use crate::results::directory::{NODES, is_plain};
 use crate::results::sampler::{LOGS, LogSize};
+use raftq_harness::cluster::Panic;
 use raftq_harness::input;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// The most excerpts of a page.
-const EXCERPTS_MAX: usize = 80;
-
-/// How long before and after an event the lines of a log are shown.
-const BEFORE: Micros = 500_000;
-const BEHIND: Micros = 500_000;
-
-/// The longest time until the index records a new line, on a busy machine.
-const LOOK: Micros = 100_000;
-
-/// The most bytes and lines of an excerpt.
-const BYTES_MAX: u64 = 12_288;
-const LINES_MAX: usize = 60;
+/// Logs are read in blocks of this many bytes, and a page has so many blocks of all nodes.
+const BLOCK: u64 = 8 << 10;
+const BLOCKS_MAX: usize = 512;
 
 /// The longest line, in characters.
-const LINE_MAX: usize = 400;
-
-/// The index: the sizes of each node's log, in order of time.
-#[derive(Debug, Default)]
-pub(super) struct Logs {
-    sizes: BTreeMap<String, Vec<(Micros, u64)>>,
-    /// When indexing stopped, if that was before the end of the run.
-    pub(super) until: Option<Micros>,
-}
-
-/// An event for which a node's log is shown.
-#[derive(Clone, Debug)]
-pub(super) struct Wanted {
-    /// Which node.
-    pub(super) node: usize,
-    /// When.
-    pub(super) at: Micros,
-    /// Its priority; 0 is the most important.
-    pub(super) rank: u8,
-    /// The event in words.
-    pub(super) why: String,
-}
+const LINE_MAX: usize = 600;
 
 /// The most bytes of an index that are read.
 const INDEX_MAX: u64 = 512 << 20;
 
+/// The line in the place of those for which the page has no room.
+const LEFT_OUT: &str = "--- raftq: the next lines are only in the file";
+
+/// The logs of a run.
+#[derive(Debug, Default)]
+pub(super) struct Logs {
+    all: Vec<Log>,
+    /// When indexing stopped, if that was before the end of the run.
+    pub(super) until: Option<Micros>,
+}
+
+#[derive(Debug)]
+struct Log {
+    node: usize,
+    path: PathBuf,
+    /// Its sizes, in order of time.
+    sizes: Vec<(Micros, u64)>,
+}
+
 impl Logs {
-    /// Reads the index; it is empty if there is no file.
-    pub(super) fn read(directory: &Path) -> Self {
-        let mut logs = Self::default();
-        let Ok(file) = input::open(&directory.join(LOGS)) else { return logs };
-        for line in BufReader::new(file.take(INDEX_MAX)).split(b'\n').map_while(Result::ok) {
+    /// Reads the index. Without one, no line has a time.
+    pub(super) fn read(directory: &Path, nodes: &[String]) -> Self {
+        let (mut sizes, mut until) = (BTreeMap::<String, Vec<_>>::new(), None);
+        let index = input::open(&directory.join(LOGS)).into_iter();
+        for line in index.flat_map(|file| {
+            BufReader::new(file.take(INDEX_MAX)).split(b'\n').map_while(Result::ok)
+        }) {
             // The last line of a run that was killed may be cut.
             let Ok(grown) = serde_json::from_slice::<LogSize>(&line) else { continue };
             let at = super::clocks::of_run(grown.run_ns);
-            if grown.is_last {
-                logs.until = Some(at);
-            }
-            logs.sizes.entry(grown.node).or_default().push((at, grown.bytes));
+            until = until.or(grown.is_last.then_some(at));
+            sizes.entry(grown.node).or_default().push((at, grown.bytes));
         }
-        logs
+        // A name that is a path could show files from outside this run.
+        let all =
+            nodes.iter().enumerate().filter(|(_, name)| is_plain(name)).map(|(node, name)| {
+                let path = directory.join(NODES).join(format!("{name}.log"));
+                Log { node, path, sizes: sizes.remove(name).unwrap_or_default() }
+            });
+        Self { all: all.filter(|log| log.path.is_file()).collect(), until }
     }
 
-    /// The range of bytes that a node logged between `from` and `to`.
-    fn bytes(&self, node: &str, from: Micros, to: Micros) -> Option<(u64, u64)> {
-        let sizes = self.sizes.get(node)?;
-        let size = |at: Micros| {
-            sizes.partition_point(|(t, _)| *t <= at).checked_sub(1).map_or(0, |i| sizes[i].1)
+    /// The first panic of each node, the earliest first.
+    pub(super) fn panics(&self, nodes: &[String]) -> Vec<PanicInfo> {
+        let of_log = |log: &Log| {
+            // The files of a run have no secrets.
+            let panic = Panic::first_in(&nodes[log.node], &log.path, str::to_owned)?;
+            let at = log.time_of(panic.byte).unwrap_or(-1);
+            Some(PanicInfo { at, node: log.node, text: panic.to_string() })
         };
-        // A line may be recorded up to `LOOK` after it was written.
-        let (from, to) = (size(from), size(to + LOOK));
-        (from < to).then_some((from, to))
+        let mut all: Vec<PanicInfo> = self.all.iter().filter_map(of_log).collect();
+        all.sort_by_key(|panic| (panic.at < 0, panic.at));
+        all
     }
 
-    /// Returns what nodes logged around these events, in order of time, and how many excerpts were
-    /// left out because of the limit. The least important ones are left out first.
-    pub(super) fn excerpts(
-        &self,
-        directory: &Path,
-        nodes: &[String],
-        wanted: &[Wanted],
-    ) -> (Vec<Excerpt>, usize) {
-        let mut excerpts: Vec<Excerpt> = Vec::new();
-        let mut left_out = 0;
-        let mut wanted: Vec<&Wanted> = wanted.iter().collect();
-        if wanted.len() > EXCERPTS_MAX {
-            wanted.sort_by_key(|one| one.rank);
+    /// Returns the lines of all nodes in order of time, and how many bytes were left out. Of a long
+    /// log the parts around `moments` are kept, of which the first are the most important.
+    pub(super) fn lines(&self, moments: &[Micros]) -> (LogLines, u64) {
+        let (mut all, mut left_out) = (Vec::new(), 0);
+        for log in &self.all {
+            let length = log.path.metadata().map_or(0, |file| file.len());
+            let size = log.sizes.last().map_or(0, |(_, size)| length.min(*size));
+            let blocks = log.blocks(size, moments, BLOCKS_MAX / self.all.len());
+            let mut shown = 0;
+            for part in blocks.chunk_by(|one, next| one + 1 == *next) {
+                let (from, to) = (part[0] * BLOCK, size.min((part[part.len() - 1] + 1) * BLOCK));
+                shown += to - from;
+                let lines = log.lines(from, to, to < size).unwrap_or_default();
+                all.extend(lines.into_iter().map(|(at, text)| (at, log.node, text)));
+            }
+            left_out += size - shown;
         }
-        for one in wanted {
-            let Some(name) = nodes.get(one.node) else { continue };
-            // A name that is a path could show files from outside this run.
-            if !is_plain(name) {
-                continue;
-            }
-            // The same lines are already shown, for another event at about this time.
-            let is_shown =
-                |shown: &Excerpt| shown.node == one.node && (one.at - shown.at).abs() < BEHIND;
-            if excerpts.iter().any(is_shown) {
-                continue;
-            }
-            let bytes = self.bytes(name, one.at - BEFORE, one.at + BEHIND);
-            let Some((from, to)) = bytes else { continue };
-            let middle = self.bytes(name, 0, one.at).map_or(0, |(_, size)| size).clamp(from, to);
-            if excerpts.len() == EXCERPTS_MAX {
-                left_out += 1;
-                continue;
-            }
-            let file = format!("nodes/{name}.log");
-            if let Some((lines, cut)) = lines(&directory.join(&file), from, middle, to) {
-                let Wanted { node, at, why, .. } = one.clone();
-                excerpts.push(Excerpt { node, at, why, file, lines, cut });
-            }
-        }
-        excerpts.sort_by_key(|excerpt| excerpt.at);
-        (excerpts, left_out)
+        all.sort_by_key(|(at, ..)| *at);
+        let (at, node, text) = all.into_iter().collect();
+        (LogLines { at, node, text }, left_out)
     }
 }
 
-/// Returns whole lines around the byte `middle`, within `from` and `to`, and whether some were left
-/// out. Too many lines are cut at both ends. None if the file cannot be read or has no text there.
-fn lines(path: &Path, from: u64, middle: u64, to: u64) -> Option<(Vec<String>, bool)> {
-    let half = BYTES_MAX / 2;
-    let (first, last) = (from.max(middle.saturating_sub(half)), to.min(middle + half));
-    let mut file = Some(path).filter(|path| path.is_file()).map(File::open)?.ok()?;
-    file.seek(SeekFrom::Start(first)).ok()?;
-    let mut bytes = Vec::new();
-    file.take(last - first).read_to_end(&mut bytes).ok()?;
-    let ends = (first > from, last < to);
-    if ends.0 {
-        // The first line is incomplete.
-        let begin = bytes.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        bytes.drain(..begin);
+impl Log {
+    /// When this byte was first seen in the log.
+    fn time_of(&self, byte: u64) -> Option<Micros> {
+        self.sizes.get(self.sizes.partition_point(|(_, size)| *size <= byte)).map(|(at, _)| *at)
     }
-    if ends.1 {
-        // The last line is incomplete.
-        let end = bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or(bytes.len());
-        bytes.truncate(end);
+
+    /// The numbers of at most about `most` blocks, in order.
+    fn blocks(&self, size: u64, moments: &[Micros], most: usize) -> Vec<u64> {
+        let count = size.div_ceil(BLOCK);
+        if count <= most as u64 {
+            return (0..count).collect();
+        }
+        let mut blocks = BTreeSet::new();
+        for moment in moments {
+            if blocks.len() >= most {
+                break;
+            }
+            let before = self.sizes.partition_point(|(at, _)| at < moment).checked_sub(1);
+            let block = before.map_or(0, |i| self.sizes[i].1) / BLOCK;
+            blocks.extend(block.saturating_sub(1)..count.min(block + 2));
+        }
+        Vec::from_iter(blocks)
     }
-    let before = usize::try_from(middle - first).unwrap_or(usize::MAX);
-    let text = String::from_utf8_lossy(&bytes);
-    let all: Vec<&str> = text.lines().collect();
-    // The index of the line at `middle`, as exactly as whole lines allow.
-    let head = bytes.len().min(before);
-    let at = bytes[..head].split(|byte| *byte == b'\n').count() - 1;
-    let begin = at.saturating_sub(LINES_MAX / 2).min(all.len().saturating_sub(LINES_MAX));
-    let shown = all.iter().skip(begin).take(LINES_MAX);
-    let lines: Vec<String> = shown
-        .map(|line| {
-            let short = line.chars().filter(|c| !c.is_control() || *c == '\t');
-            short.take(LINE_MAX).collect()
-        })
-        .collect();
-    let cut = ends.0 || ends.1 || all.len() > LINES_MAX;
-    (!lines.is_empty()).then_some((lines, cut))
+
+    /// The whole lines between two bytes. With `is_cut`, the last line says that more follow.
+    fn lines(&self, from: u64, to: u64, is_cut: bool) -> Option<Vec<(Micros, String)>> {
+        let (mut file, mut bytes) = (File::open(&self.path).ok()?, Vec::new());
+        file.seek(SeekFrom::Start(from)).ok()?;
+        file.take(to - from).read_to_end(&mut bytes).ok()?;
+        let (mut lines, mut next) = (Vec::new(), from);
+        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let begin = next;
+            next += line.len() as u64;
+            if (begin == from && from > 0) || (is_cut && !line.ends_with(b"\n")) {
+                continue;
+            }
+            let text = String::from_utf8_lossy(line);
+            let text = text.chars().filter(|c| !c.is_control() || *c == '\t').take(LINE_MAX);
+            lines.push((self.time_of(begin)?, text.collect()));
+        }
+        lines.extend(self.time_of(to).filter(|_| is_cut).map(|at| (at, LEFT_OUT.to_owned())));
+        Some(lines)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
-    fn grown(ms: u64, node: &str, bytes: u64) -> String {
-        let grown = LogSize { run_ns: ms * 1_000_000, node: node.into(), bytes, is_last: false };
-        serde_json::to_string(&grown).expect("a line") + "\n"
-    }
-
-    fn text(lines: usize, line: impl Fn(usize) -> String) -> String {
-        (0..lines).map(line).collect::<Vec<_>>().join("\n") + "\n"
-    }
-
-    fn wanted(node: usize, ms: i64, why: &str) -> Wanted {
-        Wanted { node, at: ms * 1_000, rank: 1, why: why.into() }
-    }
-
-    #[test]
-    fn an_excerpt_of_a_node_that_says_much_has_the_event_in_its_middle() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let path = directory.path().join("log");
-        let log = text(400, |i| format!("line {i:03}"));
-        std::fs::write(&path, &log).expect("a log");
-        let (from, middle, to) = (0, 200 * 9, 400 * 9);
-        let (shown, cut) = lines(&path, from, middle, to).expect("lines");
-        assert!(cut && shown.len() == LINES_MAX, "{}", shown.len());
-        for line in ["line 199", "line 200", "line 201"] {
-            assert!(shown.iter().any(|one| one == line), "{line}: {shown:?}");
+    /// The logs of these nodes, each with a line at each of its times in milliseconds.
+    fn logs(all: &[(&str, Vec<(u64, String)>)]) -> (tempfile::TempDir, Vec<String>, Logs) {
+        let (directory, mut index) = (tempfile::tempdir().expect("a directory"), String::new());
+        fs::create_dir(directory.path().join(NODES)).expect("a directory");
+        for (node, lines) in all {
+            let mut log = String::new();
+            for (ms, line) in lines {
+                log.extend([line.as_str(), "\n"]);
+                let (run_ns, node, bytes) = (ms * 1_000_000, (*node).to_owned(), log.len() as u64);
+                let grown = LogSize { run_ns, node, bytes, is_last: false };
+                index += &(serde_json::to_string(&grown).expect("a line") + "\n");
+            }
+            fs::write(directory.path().join(format!("nodes/{node}.log")), log).expect("a log");
         }
-        // The lines are long, so that the limit of bytes applies.
-        let log = text(400, |i| format!("{i:03} {}", "x".repeat(395)));
-        std::fs::write(&path, &log).expect("a log");
-        let (shown, cut) = lines(&path, 0, 200 * 400, 400 * 400).expect("lines");
-        assert!(cut && shown.iter().any(|line| line.starts_with("200 ")), "{shown:?}");
-        assert!(shown.iter().all(|line| line.len() == 399), "whole lines only");
+        fs::write(directory.path().join(LOGS), index + "{\"run_ns\":9").expect("an index");
+        let nodes: Vec<String> = all.iter().map(|(node, _)| (*node).to_owned()).collect();
+        let logs = Logs::read(directory.path(), &nodes);
+        (directory, nodes, logs)
     }
 
     #[test]
-    fn past_the_limit_what_matters_least_is_left_out() {
-        let directory = tempfile::tempdir().expect("a directory");
-        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
-        let times = 0..i64::try_from(EXCERPTS_MAX).expect("few") + 20;
-        let log = text(times.clone().count(), |i| format!("line {i:03}"));
-        std::fs::write(directory.path().join("nodes/n1.log"), &log).expect("a log");
-        let at = |i: i64| 10_000 + i * 2_000;
-        let log_size = |i: i64| (i.cast_unsigned() + 1) * 9;
-        let grow = |i: i64| grown(at(i).cast_unsigned(), "n1", log_size(i));
-        std::fs::write(directory.path().join(LOGS), times.clone().map(grow).collect::<String>())
-            .expect("an index");
-        // Only the last event is a death.
-        let mut events: Vec<Wanted> = times.map(|i| wanted(0, at(i), "an election")).collect();
-        let last = events.last_mut().expect("some");
-        (last.rank, last.why) = (0, "died".into());
-        let logs = Logs::read(directory.path());
-        let (excerpts, left_out) = logs.excerpts(directory.path(), &["n1".to_owned()], &events);
-        assert_eq!((excerpts.len(), left_out), (EXCERPTS_MAX, 20));
-        assert_eq!(excerpts.last().map(|one| one.why.as_str()), Some("died"));
-        assert!(excerpts.is_sorted_by_key(|one| one.at));
+    fn the_lines_of_all_nodes_are_merged_by_time_and_a_panic_has_its_time() {
+        let (_directory, nodes, logs) = logs(&[
+            ("n1", vec![(1, "up".into()), (5, "\u{1b}".to_owned() + &"x".repeat(1_000))]),
+            ("n2", vec![(2, "up too".into()), (3, "panic: no entry".into())]),
+            ("../outside", vec![(4, "panic: of another directory".into())]),
+        ]);
+        let (lines, left_out) = logs.lines(&[]);
+        assert_eq!((lines.at, left_out), (vec![1_000, 2_000, 3_000, 5_000], 0));
+        assert_eq!(lines.node, [0, 1, 1, 0]);
+        assert_eq!(lines.text, ["up", "up too", "panic: no entry", "x".repeat(LINE_MAX).as_str()]);
+        let panic = PanicInfo { at: 3_000, node: 1, text: "n2.log:2: panic: no entry".into() };
+        assert_eq!(logs.panics(&nodes), [panic]);
     }
 
     #[test]
-    fn a_name_that_leads_elsewhere_is_no_file_of_the_run() {
-        assert!(is_plain("n1"));
-        for name in ["../n1", "/etc/passwd", "a/b", "..", "", "n1/"] {
-            assert!(!is_plain(name), "{name}");
+    fn of_a_long_log_whole_lines_around_the_first_moments_are_kept() {
+        let line = |ms: u64| (ms, format!("{ms:05} {}", "x".repeat(493)));
+        let (_directory, _, logs) = logs(&[("n1", (0..12_000).map(line).collect())]);
+        // All of these moments would cover the whole log.
+        let moments: Vec<Micros> = (0..1_200).rev().map(|i| i * 10_000).collect();
+        let (lines, left_out) = logs.lines(&[&[100_000], moments.as_slice()].concat());
+        let has = |ms: Micros| lines.at.contains(&(ms * 1_000));
+        assert!(has(90) && has(110) && has(11_999) && !has(1_000));
+        assert!((1_700_000..1_900_000).contains(&left_out), "{left_out}");
+        assert_eq!(lines.text.iter().filter(|text| *text == LEFT_OUT).count(), 1);
+        for (at, text) in lines.at.iter().zip(&lines.text).filter(|it| it.1 != LEFT_OUT) {
+            assert_eq!(*text, line(at.cast_unsigned() / 1_000).1);
         }
-    }
-
-    #[test]
-    fn an_excerpt_has_the_lines_of_that_node_around_the_event() {
-        let directory = tempfile::tempdir().expect("a directory");
-        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
-        let log = text(10, |i| format!("line {i}"));
-        std::fs::write(directory.path().join("nodes/n2.log"), log).expect("a log");
-        let index = grown(1_000, "n2", 7) + &grown(3_000, "n2", 28) + &grown(5_000, "n2", 70);
-        std::fs::write(directory.path().join(LOGS), index + "{\"run_ns\":9").expect("an index");
-        let nodes = ["n1".to_owned(), "n2".to_owned()];
-        let logs = Logs::read(directory.path());
-        let events = [
-            wanted(0, 3_000, "of a node without a log"),
-            wanted(1, 3_100, "killed"),
-            wanted(1, 3_200, "the same lines"),
-            wanted(1, 9_000, "nothing was logged"),
-        ];
-        let (excerpts, left_out) = logs.excerpts(directory.path(), &nodes, &events);
-        assert_eq!((excerpts.len(), left_out), (1, 0), "{excerpts:?}");
-        let Excerpt { node, why, file, lines, cut, .. } = &excerpts[0];
-        assert_eq!((*node, why.as_str(), file.as_str()), (1, "killed", "nodes/n2.log"));
-        assert_eq!(lines.first().map(String::as_str), Some("line 1"));
-        assert!(!*cut && lines.len() == 3, "and none of much later: {lines:?}");
-    }
-
-    #[test]
-    fn long_excerpts_and_lines_are_cut_and_say_so() {
-        let directory = tempfile::tempdir().expect("a directory");
-        std::fs::create_dir(directory.path().join("nodes")).expect("a directory");
-        let log = format!("{}\u{1b}[31mred\n", "x".repeat(1_000)).repeat(20);
-        std::fs::write(directory.path().join("nodes/n1.log"), &log).expect("a log");
-        std::fs::write(directory.path().join(LOGS), grown(10, "n1", log.len() as u64)).expect("it");
-        let logs = Logs::read(directory.path());
-        let nodes = ["n1".to_owned()];
-        let (excerpts, _) = logs.excerpts(directory.path(), &nodes, &[wanted(0, 10, "all")]);
-        let Excerpt { lines, cut, .. } = &excerpts[0];
-        // Half of the limit is for lines before the event, and nothing was logged after it.
-        assert!(*cut && lines.len() == 6, "{}", lines.len());
-        assert!(lines.iter().all(|line| line.chars().count() == LINE_MAX));
     }
 }

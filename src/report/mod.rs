@@ -9,7 +9,8 @@
 //! wire.rs        reads wire.jsonl
 //! history.rs     reads clients' operations;  trace.rs  reads packets, and finds the fate of
 //!                messages
-//! logs.rs        excerpts of nodes' logs
+//! logs.rs        the lines of nodes' logs, with their times
+//! violations.rs  violations in order of time;  lead.rs  the first one, for terminal and page
 //! bands.rs       rules and faults;  lanes.rs  states of nodes;  time_points.rs  points in time
 //! downsample.rs  keeps a limited number of items of a stream
 //! page.rs        the page: the verdict as plain HTML, everything else drawn from the story
@@ -31,16 +32,19 @@ mod events;
 mod history;
 mod html;
 mod lanes;
+pub mod lead;
 mod logs;
 pub mod page;
 pub mod story;
 mod summary;
 mod time_points;
 mod trace;
+mod violations;
 mod wire;
 
 pub use builder::read_story;
 pub use directory::Unreadable;
+pub use violations::headline;
 
 use crate::results::ownership;
 use std::fs;

@@ -1,13 +1,15 @@
 //! The report's page: one HTML file that needs no network and no other file. Its most important
 //! part also needs no script.
 //!
-//! The head is plain HTML: the verdict, each check, and the files of the run. Everything else is
+//! The verdict, the first violation, each check and the files are plain HTML. Everything else is
 //! drawn by `web/dist/report.js` (built from `web/src/`, see `make page`) from the story, which the
 //! page contains as gzip in base64. The page's content security policy allows only that script and
 //! that style, by their hashes. So names and values from the run cannot act as code.
 
 use super::html;
+use super::lead::Lead;
 use super::story::{FileInfo, FindingInfo, RunInfo, Story, VerdictInfo};
+use super::violations::headline;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::{Compression, GzBuilder};
@@ -30,11 +32,15 @@ const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.')
 pub fn page(story: &Story) -> String {
     let Story { run, verdict, files, .. } = story;
     let (class, sign, said) = shown(&verdict.word);
-    let (word, why) = (&verdict.word, reason(verdict));
+    let (word, lead) = (&verdict.word, Lead::of(story));
+    let why =
+        lead.first.map_or_else(|| reason(verdict), |it| format!("{}: {}", lead.title, it.said));
     html::render(
         TEMPLATE,
         context! {
-            title => run.scenario,
+            title => title(run),
+            lead,
+            counts => counts(verdict),
             facts => facts(story),
             verdict => context! { word, class, sign, said, why },
             findings => verdict.findings.iter().map(FindingView::of).collect::<Vec<_>>(),
@@ -56,6 +62,22 @@ pub fn page(story: &Story) -> String {
 /// Renders another page in the style of this one, without a script.
 pub(crate) fn plain(template: &str, view: &minijinja::Value) -> String {
     html::render(template, context! { style => STYLE, style_hash => hash(STYLE), ..view.clone() })
+}
+
+/// The name of the scenario, or of the directory if the file has the name that hunts give to all.
+fn title(run: &RunInfo) -> &str {
+    let directory = run.directory.rsplit('/').next().filter(|_| run.scenario == "scenario");
+    directory.unwrap_or(&run.scenario)
+}
+
+/// How many checks have each verdict.
+fn counts(verdict: &VerdictInfo) -> String {
+    let count = |word: &str| {
+        let count = verdict.findings.iter().filter(|finding| finding.verdict == word).count();
+        (count > 0).then(|| format!("{word}: {count}"))
+    };
+    let counts = ["violated", "undecided", "holds", "not made"].into_iter().filter_map(count);
+    counts.collect::<Vec<_>>().join(", ")
 }
 
 /// The facts shown next to the run's name. Empty ones are left out.
@@ -81,7 +103,7 @@ struct FindingView<'a> {
     verdict: &'a str,
     class: &'static str,
     sign: &'static str,
-    first: String,
+    first: &'a str,
     /// The whole text, if it is longer than `first`.
     in_full: Option<&'a str>,
     advice: &'static str,
@@ -99,7 +121,7 @@ impl<'a> FindingView<'a> {
         };
         let in_full = Some(detail.as_str()).filter(|detail| detail.lines().nth(1).is_some());
         let advice = advice(check, verdict);
-        Self { check, verdict, class, sign, first: opening(detail), in_full, advice }
+        Self { check, verdict, class, sign, first: headline(detail), in_full, advice }
     }
 }
 
@@ -142,20 +164,9 @@ fn reason(verdict: &VerdictInfo) -> String {
     }
     let cause = findings.iter().find(|finding| finding.verdict == *word);
     cause
-        .map(|finding| format!("{}: {}", finding.check, sentence(&opening(&finding.detail))))
+        .map(|finding| format!("{}: {}", finding.check, headline(&finding.detail)))
         .or_else(|| Some(why.clone()).filter(|why| !why.is_empty()))
         .unwrap_or_else(|| "The reason is in the warnings below.".into())
-}
-
-/// The first paragraph as one line. Evidence is wrapped for terminals, and continues with a table.
-fn opening(detail: &str) -> String {
-    let lines = detail.lines().take_while(|line| !line.is_empty() && !line.starts_with("  "));
-    lines.map(str::trim).collect::<Vec<_>>().join(" ")
-}
-
-/// The first sentence of a paragraph.
-fn sentence(paragraph: &str) -> &str {
-    paragraph.find(". ").map_or(paragraph, |end| &paragraph[..=end])
 }
 
 /// Where the reader should look, and what to try.
@@ -183,7 +194,7 @@ fn advice(check: &str, verdict: &str) -> &'static str {
         ("available" | "progress", "violated") => {
             "See the times without a write on the timeline, and what was done just before."
         }
-        ("processes", "violated") => "See the node's log around its exit, below.",
+        ("processes", "violated") => "See the node's log around its exit.",
         ("invariants", _) => "More of the wire has to be read: see the reason, and the warnings.",
         ("linearizable" | "durable", _) => {
             "Fewer clients, a shorter run or a larger budget may decide it."
@@ -259,13 +270,11 @@ mod tests {
                 finding("holds", "fine"),
                 finding(
                     "violated",
-                    "a read fits\nnowhere. Some order\nexplains it\n  call  answer",
+                    "a read fits nowhere. These operations show it:\n  call  answer",
                 ),
             ],
             ..VerdictInfo::default()
         };
         assert_eq!(reason(&verdict), "linearizable: a read fits nowhere.");
-        let found = opening(&verdict.findings[1].detail);
-        assert_eq!(found, "a read fits nowhere. Some order explains it");
     }
 }

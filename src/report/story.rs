@@ -68,10 +68,16 @@ pub struct Story {
     pub links: Vec<LinkSum>,
     /// The counts of the network that are not zero, with their names.
     pub totals: Vec<Total>,
-    /// What nodes logged around events.
-    pub logs: Vec<Excerpt>,
+    /// The violations, the earliest first.
+    pub violations: Vec<ViolationInfo>,
+    /// The first panic of each node, the earliest first.
+    pub panics: Vec<PanicInfo>,
+    /// What the nodes logged.
+    pub logs: LogLines,
     /// The run's files, with paths relative to the page.
     pub files: Vec<FileInfo>,
+    /// Which of `messages` and `packets` are only a sample.
+    pub sampled: Vec<&'static str>,
     /// What the page leaves out because of its limits, in words.
     pub left_out: Vec<String>,
 }
@@ -96,6 +102,8 @@ pub struct RunInfo {
     pub started: Option<String>,
     /// The duration of the run.
     pub length: Micros,
+    /// When the rules' clock started. Times are shown to people as counted from then.
+    pub origin: Micros,
     /// The run's directory.
     #[serde(rename = "folder")]
     pub directory: String,
@@ -208,6 +216,9 @@ pub struct Band {
     pub links: Vec<(usize, usize)>,
     /// In words, such as `delay 20 ms`.
     pub does: Vec<String>,
+    /// Whether it drops all packets of its links.
+    #[serde(skip)]
+    pub is_cut: bool,
     /// How its roles were bound, and what switched it.
     pub why: String,
     /// Segments that it matched; -1 if unknown for this activation.
@@ -374,7 +385,7 @@ pub struct EvidenceInfo {
 /// One operation of the evidence.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct EvidenceLine {
-    /// The process that called.
+    /// The process that called, and its client if that is known.
     pub process: String,
     /// The node that was called.
     pub node: Option<String>,
@@ -482,21 +493,67 @@ pub struct Total {
     pub value: u64,
 }
 
-/// What a node logged around an event.
+/// A violated check, or the first violation of an invariant.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Excerpt {
+pub struct ViolationInfo {
+    /// When it showed; -1 if the check judges the end of the run.
+    pub at: Micros,
+    /// When its evidence begins.
+    #[serde(skip)]
+    pub since: Micros,
+    /// The name of the check.
+    pub check: String,
+    /// The name of the invariant, or empty.
+    pub invariant: String,
+    /// The node that responded, or exited.
+    pub node: Option<usize>,
+    /// In whole sentences.
+    pub said: String,
+    /// The lines that prove it.
+    pub evidence: Vec<String>,
+    /// For the first violation, a sentence if its node was cut off.
+    pub circumstances: String,
+    /// For the first violation, the faults, leaders and exits before it.
+    pub before: Vec<Step>,
+}
+
+impl ViolationInfo {
+    /// The name of its invariant, or else of its check.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        if self.invariant.is_empty() { &self.check } else { &self.invariant }
+    }
+}
+
+/// Something that came before a violation.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Step {
+    /// When.
+    pub at: Micros,
+    /// In words.
+    pub text: String,
+}
+
+/// A panic in the log of a node.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct PanicInfo {
+    /// When it was logged.
+    pub at: Micros,
     /// The node.
     pub node: usize,
-    /// The time of the event.
-    pub at: Micros,
-    /// The event in words.
-    pub why: String,
-    /// The log's file.
-    pub file: String,
-    /// The lines of the log.
-    pub lines: Vec<String>,
-    /// Whether some lines around the event were left out.
-    pub cut: bool,
+    /// Its place in the log, and its message.
+    pub text: String,
+}
+
+/// The lines of all logs, in columns.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct LogLines {
+    /// When each was logged, or up to 50 ms later.
+    pub at: Vec<Micros>,
+    /// Its node.
+    pub node: Vec<usize>,
+    /// The line.
+    pub text: Vec<String>,
 }
 
 /// A file of the run.

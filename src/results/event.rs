@@ -3,7 +3,8 @@
 use crate::results::facts::Fact;
 use crate::time::Nanos;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use std::fmt;
 
 /// An event of a run.
@@ -21,8 +22,34 @@ pub struct Happened {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
     /// The same event as a typed fact, as in `events.jsonl`.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "known")]
+    #[schemars(with = "Option<Value>")]
     pub fact: Option<Fact>,
+}
+
+/// An event as it is read from `events.jsonl`.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Recorded {
+    /// When, on the rules' clock; 0 before its start.
+    #[serde(default)]
+    pub t_ns: u64,
+    /// When, on the run's clock. The oldest records do not have it.
+    pub run_ns: Option<u64>,
+    /// The rule or step, or another source such as `wire`.
+    pub rule: String,
+    /// What happened, in words.
+    #[serde(default)]
+    pub what: String,
+    /// The nodes that it is about.
+    #[serde(default)]
+    pub nodes: Vec<String>,
+    /// What happened, for programs. `None` for a remark, and for a fact of a newer raftq.
+    #[serde(default, deserialize_with = "known")]
+    pub fact: Option<Fact>,
+}
+
+fn known<'d, D: Deserializer<'d>>(fact: D) -> Result<Option<Fact>, D::Error> {
+    Value::deserialize(fact).map(|fact| serde_json::from_value(fact).ok())
 }
 
 /// A time as a number of nanoseconds.
@@ -48,6 +75,12 @@ impl Happened {
     #[must_use]
     pub fn was_done(&self) -> bool {
         !self.nodes.is_empty() && self.rule != ON_WIRE
+    }
+
+    /// Whether it only shows how raftq does its work.
+    #[must_use]
+    pub const fn is_detail(&self) -> bool {
+        matches!(self.fact, Some(Fact::IsolationEnded))
     }
 
     /// An event of a rule.

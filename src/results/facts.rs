@@ -4,6 +4,12 @@
 pub use crate::observe::ReportedRole;
 use serde::{Deserialize, Serialize};
 
+/// The version of the facts. For records with an earlier one, `old_events.rs` adds what is missing.
+pub const FORMAT: u32 = 1;
+
+/// A count that an old record does not have.
+pub const UNKNOWN_COUNT: u64 = u64::MAX;
+
 /// One fact. Its time is that of its line. Values that are not known are left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "snake_case")]
@@ -14,6 +20,9 @@ pub enum Fact {
         started: String,
         /// The version of raftq.
         raftq: String,
+        /// The [`FORMAT`] of the facts that follow.
+        #[serde(default)]
+        format: u32,
     },
     /// A phase of the run begins; the former one is over.
     Phase {
@@ -25,6 +34,13 @@ pub enum Fact {
         /// Names of the nodes, in the order in which other files count them.
         nodes: Vec<String>,
     },
+    /// A phase of the rule file begins or ends. The line's `rule` is its name.
+    RulePhase {
+        /// Whether it begins.
+        begins: bool,
+    },
+    /// A client of the API has switched a rule, or replaced all.
+    Switched,
     /// Rules were bound to roles.
     Bound {
         /// The leader, and how it is known, for people.
@@ -43,6 +59,12 @@ pub enum Fact {
         /// How many more links there are.
         #[serde(default, skip_serializing_if = "super::is_zero")]
         links_more: usize,
+        /// The kind of its first action, if that keeps packets from their receiver.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        effect: Option<Effect>,
+        /// Which links `sides` means, if those are between the leader and all others.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        leader: Option<LeaderLinks>,
     },
     /// A rule ended, or the run did.
     Ended {
@@ -75,6 +97,8 @@ pub enum Fact {
         #[serde(default, skip_serializing_if = "is_false")]
         failed: bool,
     },
+    /// The packets of a node pass again, which were dropped for a fault of its process.
+    IsolationEnded,
     /// A step has ended its wait.
     Waited {
         /// For what: an event, `message`, `commit`, `time` or `heal`.
@@ -92,10 +116,29 @@ pub enum Fact {
         /// Its name.
         invariant: String,
     },
+    /// A message has shown that a node stands for election.
+    ElectionStarted {
+        /// The term.
+        term: u64,
+    },
+    /// A message has shown that a node leads.
+    LeaderElected {
+        /// The term.
+        term: u64,
+    },
+    /// A node's process has exited, and raftq did not end it.
+    Exited {
+        /// Whether a fault may be the cause.
+        #[serde(default, skip_serializing_if = "is_false")]
+        excused: bool,
+    },
     /// The state of a node's process has changed.
     State {
         /// The new state.
         state: NodeState,
+        /// How, in words, such as `killed`.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        how: String,
     },
     /// A node reports another role or term than before.
     Role {
@@ -105,6 +148,59 @@ pub enum Fact {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         term: Option<u64>,
     },
+}
+
+impl Fact {
+    /// A rule became active, of which only these links are known.
+    #[must_use]
+    pub const fn active(links: Vec<(String, String)>) -> Self {
+        let does = Vec::new();
+        Self::Active { does, links, sides: None, links_more: 0, effect: None, leader: None }
+    }
+}
+
+/// How a rule keeps packets from their receiver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Effect {
+    /// It drops all packets of its links.
+    Cut,
+    /// It drops those that meet its conditions, or only their data.
+    Drop,
+    /// The action `hold`.
+    Hold,
+    /// The action `late`.
+    Late,
+}
+
+impl Effect {
+    /// The word of its action in a rule file.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Cut | Self::Drop => "drop",
+            Self::Hold => "hold",
+            Self::Late => "late",
+        }
+    }
+
+    /// Whether the packets arrive later.
+    #[must_use]
+    pub const fn holds(self) -> bool {
+        matches!(self, Self::Hold | Self::Late)
+    }
+}
+
+/// Links between the leader and all other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LeaderLinks {
+    /// Those from the leader.
+    From,
+    /// Those to the leader.
+    To,
+    /// Both directions.
+    Both,
 }
 
 /// The state of a node's process.

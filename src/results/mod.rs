@@ -11,6 +11,8 @@
 //! hosts                        the hosts of a fleet
 //! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
 //! recorder facts event         events.jsonl
+//! recorded old_events          reading it, also as older releases wrote it
+//! commands                     command lines for the user to paste
 //! sampler                      logs.jsonl, and the roles of nodes
 //! recipe                       run.json: what is needed to repeat the run
 //! repeat_stored statistics     repeat.json: several runs
@@ -18,6 +20,7 @@
 //! ```
 
 pub mod capture;
+pub mod commands;
 pub mod directory;
 pub(crate) mod event;
 pub mod facts;
@@ -25,9 +28,11 @@ pub mod gap;
 pub mod hosts;
 pub mod junit;
 pub mod obligations;
+pub(crate) mod old_events;
 pub mod outcome;
 pub mod ownership;
 pub(crate) mod recipe;
+pub mod recorded;
 pub mod recorder;
 pub(crate) mod repeat_stored;
 pub mod run_record;

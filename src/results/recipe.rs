@@ -4,6 +4,7 @@
 //! is named, not copied: it describes the system, not the run.
 
 use super::capture::CaptureWord;
+use super::commands;
 use super::directory::is_plain;
 use crate::rules::SetArg;
 use crate::scenario::{Replacements, Scenario, TopologyWord};
@@ -62,6 +63,21 @@ pub struct Recipe {
     /// The directory of the run that this one repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
+    /// Whether the run was made without sudo.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_sudo: bool,
+    /// How the cluster was named, if it ran already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running: Option<RunningOptions>,
+}
+
+/// The options that name a running cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunningOptions {
+    /// The working directory, to which they may refer.
+    pub directory: String,
+    /// The words of the command line.
+    pub words: Vec<String>,
 }
 
 impl Recipe {
@@ -83,7 +99,21 @@ impl Recipe {
             trace,
             capture: CaptureWord::default(),
             repeats: None,
+            without_sudo: !commands::is_under_sudo(),
+            running: None,
         }
+    }
+
+    /// The command that repeats the run in this directory.
+    #[must_use]
+    pub fn command(&self, run: &Path) -> String {
+        let sudo = if self.without_sudo { "" } else { "sudo " };
+        let Some(RunningOptions { directory, words }) = &self.running else {
+            return format!("{sudo}{}", commands::raftq(&["replay", &run.to_string_lossy()]));
+        };
+        let run = std::path::absolute(run).unwrap_or_else(|_| run.to_owned());
+        let words = [&["replay".to_owned(), run.display().to_string()], words.as_slice()].concat();
+        format!("cd {} && {sudo}{}", commands::quoted(directory), commands::raftq(&words))
     }
 
     /// The text of the file.
@@ -106,9 +136,10 @@ impl Recipe {
                     "this is a file, not the directory of a run".to_owned()
                 }
                 io::ErrorKind::NotFound if directory.join(SCENARIO).is_file() => {
+                    let run = commands::quoted(&directory.to_string_lossy()).into_owned();
                     return format!(
                         "{at}: it has no {RECIPE}, since an older raftq made it\n  help: run it by \
-                         hand: raftq run {at}/{SCENARIO} --seed $(cat {at}/seed), with the \
+                         hand: raftq run {run}/{SCENARIO} --seed $(cat {run}/seed), with the \
                          arguments of that run"
                     );
                 }

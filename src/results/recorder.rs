@@ -5,7 +5,7 @@
 //! `rule`, `what` and `nodes` are for people, `fact` has the same for programs.
 
 use super::event::Happened;
-use super::facts::Fact;
+use super::facts::{FORMAT, Fact};
 use super::timeline::{PhaseTime, Timeline};
 use crate::time::Nanos;
 use raftq_common::clock;
@@ -88,7 +88,8 @@ impl Recorder {
             lost: AtomicBool::new(false),
         };
         let raftq = env!("CARGO_PKG_VERSION").to_owned();
-        recorder.put(epoch, RUN, "begins", &[], Some(&Fact::Run { started, raftq }));
+        let fact = Fact::Run { started, raftq, format: FORMAT };
+        recorder.put(epoch, RUN, "begins", &[], Some(&fact));
         Ok(recorder)
     }
 

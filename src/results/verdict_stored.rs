@@ -3,6 +3,7 @@
 //! Its schema is `docs/summary.schema.json`, generated from the types. Readers should ignore fields
 //! that they do not know: fields are added without a new version.
 
+use super::commands::quoted;
 use super::event::Happened;
 use super::gap::Gap;
 use super::outcome::Outcome;
@@ -13,6 +14,7 @@ use raftq_common::keyword::Keyword;
 use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
+use raftq_harness::cluster::Panic;
 use raftq_harness::starvation::Starved;
 use raftq_harness::system::{Operation, Promise};
 use raftq_harness::{input, schema};
@@ -124,9 +126,12 @@ pub struct Summary {
     /// Responses to clients that match no entry of the adapter's `answers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmatched: Vec<Unmatched>,
-    /// What helps to understand the result, such as the first panic of each node.
+    /// What helps to understand the result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The first panic in the log of each node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub panics: Vec<Panic>,
     /// What rules did to packets.
     pub network: Outcome,
     /// The checks of each history, with their evidence.
@@ -156,7 +161,8 @@ impl Summary {
         let path = directory.join(SUMMARY);
         let at = path.display();
         let text = input::document(&path).map_err(|e| unreadable(directory, &e))?;
-        let again = format!("help: run it again: raftq replay {}", directory.display());
+        let run = directory.to_string_lossy();
+        let again = format!("help: run it again: raftq replay {}", quoted(&run));
         let head: Head = serde_json::from_str(&text).map_err(|e| {
             let why =
                 if e.is_eof() { "it ends too early, as if cut off" } else { "it is not JSON" };
@@ -202,7 +208,8 @@ fn unreadable(directory: &Path, e: &io::Error) -> String {
         }
         io::ErrorKind::NotFound => format!(
             "{at}: it has no {SUMMARY}: the run did not finish, or it is not the directory of a \
-             run\n  help: raftq check {at}/history*.jsonl judges the operations made until then"
+             run\n  help: raftq check {}/history*.jsonl judges the operations made until then",
+            quoted(&directory.to_string_lossy())
         ),
         _ => format!("{at}: cannot read {SUMMARY} ({e})\n  {help}"),
     }

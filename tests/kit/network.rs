@@ -431,6 +431,8 @@ fn launch(
     all.extend(settings.into_iter().map(Into::into));
     all.extend([RAFTQ.into(), "--rules".into(), file("rules.yaml").into()]);
     all.extend(["--cluster".into(), file("cluster.yaml").into()]);
+    // Tests find the guardian by what raftq prints.
+    all.push("--verbose".into());
     all.extend(options.into_iter().map(Into::into));
     Launch {
         name: "raftq".into(),

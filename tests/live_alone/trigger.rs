@@ -105,7 +105,7 @@ fn nothing_of_a_node_passes_from_the_packet_that_kills_it_until_it_is_reaped() {
     );
     assert_eq!(ran.code, Some(0), "{}", ran.said);
     let (from, node) = ran.event(name, "triggered by a packet");
-    let (to, _) = ran.event(name, "the silence of");
+    let (to, _) = ran.event(name, "the isolation of");
     assert!(ran.event(name, "kill done").0 <= to, "it is reaped when it may be heard of again");
     let dropped = ran.is_silent(&node, from, to, name);
     assert_eq!(ran.summary["network"]["totals"]["silenced"], dropped - 1, "all but the first");
@@ -129,7 +129,7 @@ fn a_crashed_node_is_silent_until_it_is_back_and_a_paused_one_until_it_is_stoppe
          \x20 - { name: still, from: n3, do: pause, at: 3s, for: 500ms }\n");
     assert_eq!(ran.code, Some(0), "{}", ran.said);
     let (from, node) = ran.event("gone", "crash n1, triggered");
-    let (to, _) = ran.event("gone", "the silence of n1");
+    let (to, _) = ran.event("gone", "the isolation of n1");
     let (back, _) = ran.event("gone", "n1 started again");
     assert!(back <= to && to - from >= 800_000_000, "{from} to {to}, back at {back}");
     let dropped = ran.is_silent(&node, from, to, "gone");
@@ -137,7 +137,7 @@ fn a_crashed_node_is_silent_until_it_is_back_and_a_paused_one_until_it_is_stoppe
     assert_eq!(ran.starts("n1"), 2);
     // The rule names no node, so it applies to the sender.
     let (from, node) = ran.event("still", "pause n3, triggered by a packet n3>");
-    let (to, _) = ran.event("still", "the silence of n3");
+    let (to, _) = ran.event("still", "the isolation of n3");
     assert!(ran.event("still", "n3 pause done").0 <= to);
     ran.is_silent(&node, from, to, "still");
     assert!(ran.event("still", "n3 resumed").0 >= from + 500_000_000);

@@ -53,6 +53,12 @@ fn a_violation_is_found_kept_and_reduced() {
     must_say(at, "shrink h/1-linearizable --runs 1 --for 2s --out s", 0, "the contradiction:");
     let diagram = fs::read_to_string(at.join("s/diagram.txt")).expect("a diagram");
     assert!(diagram.contains("<== the violation"), "{diagram}");
+    for run in ["h/1-linearizable", "s/run"] {
+        let page = fs::read_to_string(at.join(run).join("report.html")).expect("a report");
+        let path = at.canonicalize().expect("a path").join(run);
+        let command = format!("raftq replay {}<", path.display());
+        assert!(page.replace("&#x2f;", "/").contains(&command), "no final path in {run}");
+    }
     let small = fs::read_to_string(at.join("s/scenario.yaml")).expect("a scenario");
     assert!(small.contains("rules: []") && small.contains("# after:  1 of 1"), "{small}");
 }

@@ -1,4 +1,4 @@
-//! The report of a real run: its bands, roles, states and log excerpts are compared with the
+//! The report of a real run: its bands, roles, states and logs are compared with the
 //! events, the summary, the histories and the logs in the same directory.
 
 use raftq_testkit::etcd::{Etcd, name};
@@ -160,20 +160,16 @@ fn the_killed_one_was_down_and_its_log_is_shown(story: &Value, events: &[Value],
     assert_eq!(state(ended), "starting");
     assert_eq!(down["why"], format!("\"{KILL}\": killed"), "the cause is shown");
     assert_eq!(at(&lane["roles"], killed[0] + 1_000)["role"], "unknown", "it is nothing then");
-    let excerpts = list(&story["logs"]);
-    let around = |one: &&Value| {
-        one["node"].as_u64() == Some(node as u64)
-            && one["why"].as_str().expect("why").contains(KILL)
-    };
-    let shown: Vec<&Value> =
-        excerpts.iter().filter(around).flat_map(|one| list(&one["lines"])).collect();
-    assert!(shown.iter().any(|line| **line == "--- raftq: killed"), "{shown:?}");
-    for one in excerpts {
-        let log = fs::read_to_string(out.join(one["file"].as_str().expect("a file"))).expect("it");
-        for line in list(&one["lines"]) {
-            let said = line.as_str().expect("a line");
-            assert!(log.contains(said), "{said} is not of {}", one["file"]);
-        }
+    let column = |name: &str| list(&story["logs"][name]).iter();
+    let all = column("node").zip(column("at")).zip(column("text"));
+    let own = all.filter(|((of, _), _)| **of == node);
+    let own: Vec<_> = own.map(|((_, at), text)| (number(at), text.as_str().expect("it"))).collect();
+    let (seen, _) = own.iter().find(|(_, text)| *text == "--- raftq: killed").expect("the kill");
+    assert!(*seen >= number(&band["from"]), "it is logged after it was ordered: {seen}, {band}");
+    let log = fs::read_to_string(out.join(format!("nodes/n{}.log", node + 1))).expect("a log");
+    // The last line that the index has may be incomplete.
+    for ((_, shown), line) in own.iter().zip(log.lines()) {
+        assert!(line.starts_with(shown), "{shown} is not {line}");
     }
 }
 

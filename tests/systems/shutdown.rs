@@ -363,7 +363,7 @@ fn continued_before_it_has_stopped() {
 fn a_guardian_has_no_socket_of_raftqs() {
     let (lab, rules) = Lab::with_rules(2);
     for queue in ["raw", "nfq"] {
-        let more = ["--queue", queue, "--for", "60s"];
+        let more = ["--queue", queue, "--for", "60s", "--verbose"];
         let mut raftq = Raftq::start(&lab, "raftq", None, &args(&rules, &more));
         raftq.await_line("attached to", 1);
         // The guardian would keep the queue bound after raftq's death, and packets would wait

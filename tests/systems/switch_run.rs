@@ -137,7 +137,7 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
         assert_eq!(times(&events, name, words), [at], "{name} {words}");
     }
     // The node was silent from exactly the reported time on.
-    let silent = times(&events, "gone", "silent from here on");
+    let silent = times(&events, "gone", "kill n");
     assert_eq!(silent.first(), killed["in_force_ns"].as_u64().as_ref(), "{silent:?}");
     assert_eq!(times(&events, "rules", "replaced by").len(), 1);
     run.process.signal(nix::sys::signal::Signal::SIGINT).expect("SIGINT");

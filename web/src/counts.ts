@@ -30,7 +30,5 @@ export function callsOf(m: Model, index: ArrayLike<number>, first: number, last:
 
 /** The words after a count of messages or packets if some of them were left out. */
 export function sample(m: Model, what: "messages" | "packets"): string {
-  // `leave_out` in src/report/tell.rs writes these lines: a count, and what was left out.
-  const some = m.story.left_out.some((line) => new RegExp(`^\\d+ ${what}$`).test(line));
-  return some ? " (a sample)" : "";
+  return m.story.sampled.includes(what) ? " (a sample)" : "";
 }

@@ -10,6 +10,7 @@ export const SIGNS: Record<Kind, [Glyph, Colour]> = {
   violation: ["diamond", "violated"],
   alarm: ["diamond", "violated"],
   died: ["cross", "violated"],
+  panic: ["cross", "violated"],
   fault: ["square", "fault"],
   outage: ["bar", "violated"],
   election: ["triangle", "candidate"],
@@ -23,7 +24,16 @@ export const SIGNS: Record<Kind, [Glyph, Colour]> = {
 // Signs closer to each other than this, in pixels, are combined into one sign with a number.
 const APART = 11;
 
-const EVENTS = new Set<Kind>(["alarm", "died", "leader", "term", "done", "switched", "told"]);
+const EVENTS = new Set<Kind>([
+  "alarm",
+  "panic",
+  "died",
+  "leader",
+  "term",
+  "done",
+  "switched",
+  "told",
+]);
 
 export function elections(pen: Pen): void {
   if (pen.l.elections) signs(pen, pen.l.elections, (item) => item.kind === "election");
@@ -71,7 +81,17 @@ function said(pen: Pen, group: Group, first: Item, y: number, room: number): voi
   pen.text(n > 1 ? pen.p.ink : pen.p.soft, text, group.x + 9, y, Math.min(room, 240));
 }
 
-const ORDER: Kind[] = ["alarm", "died", "election", "done", "switched", "leader", "term", "told"];
+const ORDER: Kind[] = [
+  "alarm",
+  "panic",
+  "died",
+  "election",
+  "done",
+  "switched",
+  "leader",
+  "term",
+  "told",
+];
 
 function mostTelling(items: Item[]): Item {
   return items.reduce((a, b) => (ORDER.indexOf(b.kind) < ORDER.indexOf(a.kind) ? b : a));

@@ -11,7 +11,7 @@ type Evidence = Model["story"]["evidence"][number];
 type Line = Evidence["lines"][number];
 
 const ROW = 40;
-const LEFT = 96;
+const LEFT = 124;
 const LETTER = 6.6;
 
 export interface Place {
@@ -48,7 +48,7 @@ export function contradictions(m: Model, go: Goto): HTMLElement | null {
       "p",
       { class: "soft" },
       "A bar is an operation, from its request to its response. Each row is a " +
-        "process. The order of requests and responses is exact; distances are not to scale. " +
+        "process of a client. The order of requests and responses is exact; distances are not to scale. " +
         "Nothing can have happened that explains all of these responses together.",
     ),
     ...evidence.map((one, i) => contradiction(one, i, go)),
@@ -113,7 +113,7 @@ function contradiction(one: Evidence, i: number, go: Goto): HTMLElement {
             h(
               "tr",
               {},
-              ...["Began", "Took", "Process", "Node", "Operation"].map((name) =>
+              ...["Began", "Took", "Client", "Node", "Operation"].map((name) =>
                 h("th", { scope: "col" }, name),
               ),
             ),

@@ -5,7 +5,7 @@ import { nodeName } from "./items";
 import type { Model } from "./model";
 import { clock, count, duration, plural } from "./time";
 
-/** Shows a period on the timeline, and scrolls to it. */
+/** Shows a period on the timeline, with the logs of its beginning. */
 export type Goto = (from: number, to: number) => void;
 
 const MOST = 8;
@@ -21,7 +21,7 @@ export function time(go: Goto, from: number, to: number, text = clock(from, 1e4)
     {
       type: "button",
       class: "time",
-      title: "Show it on the timeline",
+      title: "Show it on the timeline, with the logs",
       onclick: () => go(from, to),
     },
     text,
@@ -48,13 +48,18 @@ function stretch({ from, to }: { from: number; to: number }): string {
 
 function done(m: Model, go: Goto): HTMLElement {
   const { bands, rules } = m.story;
+  // Of many faults, those just before the first violation matter.
+  const until = m.story.violations[0]?.at ?? -1;
+  const before = bands.filter((band) => band.from <= until).map((band) => band.rule);
+  const latest = [...new Set(before.reverse())].slice(0, MOST).reverse();
   const names = [
-    ...new Set([...bands.map((band) => band.rule), ...rules.map((rule) => rule.name)]),
+    ...new Set([...latest, ...bands.map((band) => band.rule), ...rules.map((rule) => rule.name)]),
   ];
   const rows = names.map((name) => {
     const own = bands.filter((band) => band.rule === name);
     const sum = rules.find((rule) => rule.name === name);
     const does = [...new Set(own.flatMap((band) => band.does))].join(", ");
+    const nodes = [...new Set(own.flatMap((band) => band.nodes))].map((n) => nodeName(m, n));
     const times = own
       .slice(0, 4)
       .flatMap((band, i) => [
@@ -70,6 +75,7 @@ function done(m: Model, go: Goto): HTMLElement {
       {},
       h("strong", {}, h("bdi", {}, name)),
       does ? `: ${does}` : "",
+      nodes.length ? h("bdi", {}, `, ${nodes.join(" ")}`) : "",
       own.length ? " (" : ", never active",
       ...times,
       own.length > 4 ? ` and ${plural(own.length - 4, "time")} more` : "",

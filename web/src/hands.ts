@@ -1,5 +1,6 @@
 // Input on the timeline: wheel, pinch, drag and keys.
 
+import { moment } from "./items";
 import type { Timeline } from "./timeline";
 
 const IN = 0.8;
@@ -72,8 +73,7 @@ function pointers(t: Timeline): void {
     down.delete(event.pointerId);
     if (event.type !== "pointerup" || moved > 6) return;
     const { x, y, at } = under(t, event);
-    const item = t.at(x, y, at);
-    if (item) t.chosen(item);
+    t.chosen(t.at(x, y, at) ?? moment(at));
   };
   t.canvas.addEventListener("pointerup", up);
   t.canvas.addEventListener("pointercancel", up);

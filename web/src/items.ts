@@ -9,6 +9,7 @@ export type Kind =
   | "election"
   | "alarm"
   | "died"
+  | "panic"
   | "done"
   | "switched"
   | "told"
@@ -32,6 +33,7 @@ export interface Item {
 export const RANK: Record<Kind, number> = {
   violation: 0,
   alarm: 1,
+  panic: 1,
   fault: 2,
   outage: 3,
   died: 4,
@@ -49,12 +51,13 @@ export const WORDS: Record<Kind, string> = {
   fault: "fault",
   outage: "no writes",
   died: "died",
+  panic: "panic",
   election: "election",
   done: "done",
   switched: "switched",
   leader: "leader",
   term: "term",
-  told: "told",
+  told: "note",
 };
 
 export function items(m: Model): Item[] {
@@ -62,6 +65,7 @@ export function items(m: Model): Item[] {
     ...faults(m),
     ...elections(m),
     ...moments(m),
+    ...panics(m),
     ...alarms(m),
     ...outages(m),
     ...violations(m),
@@ -131,15 +135,26 @@ function elections(m: Model): Item[] {
 }
 
 function moments(m: Model): Item[] {
-  return m.story.moments.map((moment, place) => ({
-    kind: moment.kind,
+  return m.story.moments.map((one, place) => ({
+    kind: one.kind,
     place,
-    from: moment.at,
-    to: moment.at,
-    nodes: moment.node < 0 ? [] : [moment.node],
-    title: moment.text,
+    from: one.at,
+    to: one.at,
+    nodes: one.node < 0 ? [] : [one.node],
+    title: one.text,
     lines: [],
   }));
+}
+
+function panics(m: Model): Item[] {
+  return m.story.panics
+    .filter((panic) => panic.at >= 0)
+    .map((panic) => ({ ...moment(panic.at, panic.text), kind: "panic", nodes: [panic.node] }));
+}
+
+/** A time at which nothing in particular was selected. */
+export function moment(at: number, title = "this moment"): Item {
+  return { kind: "told", place: -1, from: at, to: at, nodes: [], title, lines: [] };
 }
 
 function alarms(m: Model): Item[] {

@@ -1,9 +1,9 @@
-// Lists of what the timeline shows, for readers who cannot see it or use a mouse; and nodes' logs.
+// Lists of what the timeline shows, for readers who cannot see it or use a mouse.
 
 import { h, section, table } from "./dom";
 import { RANK, WORDS, nodeName, when, type Item } from "./items";
 import type { Model } from "./model";
-import { clock, count, duration } from "./time";
+import { count, duration } from "./time";
 import { time, type Goto } from "./glance";
 
 const MOST = 300;
@@ -96,43 +96,6 @@ export function alarms(m: Model, go: Goto): HTMLElement | null {
     ),
   );
   return section("invariants", "Raft's invariants, violated on the wire", ...each);
-}
-
-/** One excerpt of a log. */
-export function excerpt(
-  m: Model,
-  log: Model["story"]["logs"][number],
-  go: Goto,
-  open: boolean,
-): HTMLElement {
-  return h(
-    "details",
-    { open },
-    h(
-      "summary",
-      {},
-      h("strong", {}, h("bdi", {}, nodeName(m, log.node))),
-      ` at ${clock(log.at, 1000)}: ${log.why}`,
-    ),
-    h(
-      "p",
-      {},
-      time(go, log.at, log.at, "Show on the timeline"),
-      " ",
-      h("span", { class: "soft" }, log.file),
-    ),
-    h("pre", { tabindex: 0 }, log.lines.join("\n")),
-    log.cut ? h("p", { class: "soft" }, "There are more lines in the file.") : null,
-  );
-}
-
-export function logs(m: Model, go: Goto): HTMLElement | null {
-  if (!m.story.logs.length) return null;
-  return section(
-    "logs",
-    "Node logs around events",
-    ...m.story.logs.map((log) => excerpt(m, log, go, false)),
-  );
 }
 
 export function leftOut(m: Model): HTMLElement | null {

@@ -12,6 +12,7 @@ export interface Story {
     raftq: string;               // the version that made the run
     started: string | null;      // RFC 3339, UTC
     length: number;              // us
+    origin: number;              // when the rules' clock started: times are shown as counted from then
     folder: string;
     repeat: string[];            // commands that repeat the run, or help to examine it, one per line
   };
@@ -81,7 +82,10 @@ export interface Story {
   links: { from: number; to: number; packets: number; dropped: number; trimmed: number; delayed: number;
            late: { count: number; p50: number; p99: number; max: number } | null }[];   // late: us after the due time
   totals: { name: string; value: number }[];      // counts of the network that are not zero, with their names
-  logs: { node: number; at: number; why: string; file: string; lines: string[]; cut: boolean }[]; // excerpts around events
+  violations: { at: number; check: string; invariant: string; node: number | null; said: string }[]; // the earliest first
+  panics: { at: number; node: number; text: string }[];       // the first one of each node
+  logs: { at: number[]; node: number[]; text: string[] };     // the lines of all nodes
   files: { name: string; what: string }[];        // the run's files, with paths relative to the report
+  sampled: ("messages" | "packets")[];            // the columns that are only a sample
   left_out: string[];                             // what the page leaves out because of its limits, in words
 }

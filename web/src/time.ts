@@ -2,14 +2,27 @@
 
 const MICROS = 1e6;
 
+/** When the rules' clock started. Like the terminal, the page shows all times as counted from then. */
+let origin = 0;
+
+export function countFrom(at: number): void {
+  origin = at;
+}
+
 /** The number of decimals that show a difference of `step` microseconds, in seconds. */
 export function digits(step: number): number {
   return Math.min(6, Math.max(0, Math.ceil(-Math.log10(step / MICROS) - 1e-9)));
 }
 
-/** A point in time, in seconds since the start, precise enough to show `step` microseconds. */
+/** A point in time, on the rules' clock, precise enough to show `step` microseconds. */
 export function clock(at: number, step = 1000): string {
-  return `${(at / MICROS).toFixed(digits(step))} s`;
+  return `${((at - origin) / MICROS).toFixed(digits(step)).replace(/^-(?=[0.]+$)/, "")} s`;
+}
+
+/** The time of day at a moment of a run that `started` then; empty if that is unknown. */
+export function timeOfDay(started: string | null, at: number): string {
+  const day = new Date(Date.parse(started ?? "") + at / 1000);
+  return Number.isNaN(day.getTime()) ? "" : `${day.toISOString().slice(11, 23)} UTC`;
 }
 
 /** A duration with three digits: `180 µs`, `1.20 ms`, `3.40 s`, `2 min 5 s`. */
@@ -51,6 +64,7 @@ export function step(least: number): number {
 export function ticks(from: number, to: number, most: number): { at: number[]; step: number } {
   const distance = step((to - from) / Math.max(1, most));
   const at: number[] = [];
-  for (let i = Math.ceil(from / distance); i * distance <= to; i++) at.push(i * distance);
+  const first = Math.ceil((from - origin) / distance);
+  for (let i = first; origin + i * distance <= to; i++) at.push(origin + i * distance);
   return { at, step: distance };
 }

@@ -118,7 +118,7 @@ test("estimates are marked as such", () => {
 });
 
 test("counts of some messages or packets are marked as a sample", () => {
-  const m = { story: { left_out: ["12 packets", "3 moments", "messages of a group"] } };
+  const m = { story: { sampled: ["packets"] } };
   assert.equal(sample(m as unknown as Model, "packets"), " (a sample)");
   assert.equal(sample(m as unknown as Model, "messages"), "");
 });

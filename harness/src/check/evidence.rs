@@ -88,16 +88,31 @@ impl Evidence {
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", wrapped(&format!("{}: {}", self.object, self.summary)))?;
+        self.table(f, Clock::of(&self.lines))
+    }
+}
+
+impl Evidence {
+    /// As text for the result of a run: the summary in one line, and times in seconds since
+    /// `origin`, which is in nanoseconds since the start of the run.
+    #[must_use]
+    pub fn text(&self, origin: u64) -> String {
+        let mut text = format!("{}: {}\n", self.object, self.summary);
+        let _ = self.table(&mut text, Clock::Seconds(origin));
+        text
+    }
+
+    fn table(&self, f: &mut dyn fmt::Write, clock: Clock) -> fmt::Result {
         let (from, to) = span(&self.lines);
         let width = self.lines.iter().map(|line| line.text.chars().count()).max().unwrap_or(0);
-        let clock = Clock::of(&self.lines);
+        let times = if matches!(clock, Clock::Seconds(_)) { 12 } else { 9 };
         for line in &self.lines {
             let mark = if line.blamed { '>' } else { ' ' };
             let node = line.node.as_deref().unwrap_or("");
             let end = line.end.map_or("?".to_owned(), |end| clock.shown(end));
             writeln!(
                 f,
-                "  {mark} {:>9} .. {end:>9}  {:>5} {node:3} {:width$}  {}",
+                "  {mark} {:>times$} .. {end:>times$}  {:>5} {node:3} {:width$}  {}",
                 clock.shown(line.begin),
                 format!("p{}", line.process),
                 line.text,
@@ -125,6 +140,8 @@ enum Clock {
     Lines,
     /// Relative to this time, in nanoseconds since the start of the run.
     Since(u64),
+    /// The same in seconds, for a clock that other parts of a result use, too.
+    Seconds(u64),
 }
 
 impl Clock {
@@ -137,6 +154,7 @@ impl Clock {
         match self {
             Self::Lines => t.to_string(),
             Self::Since(from) => format!("{:.3}", t.saturating_sub(from) as f64 / 1e6),
+            Self::Seconds(origin) => format!("{:.6} s", (t as f64 - origin as f64) / 1e9),
         }
     }
 }

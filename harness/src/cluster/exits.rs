@@ -19,7 +19,9 @@ pub struct Death {
     pub name: String,
     /// The time at which the death was detected, by [`crate::clock::now`].
     pub at: Duration,
-    /// How the process ended, and the last lines of its log.
+    /// How the process ended.
+    pub status: String,
+    /// The same, and the last lines of its log.
     pub how: String,
     /// A fault that may make a correct node exit, such as a disk error.
     pub excuse: Option<Excuse>,

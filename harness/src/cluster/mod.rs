@@ -53,6 +53,7 @@ pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
 pub use machine::{LocalNode, Machine, NodeAction};
 pub use node::NodeState;
+pub use panics::Panic;
 pub use place::Topology;
 pub use roles::{OnWire, Roles, View};
 

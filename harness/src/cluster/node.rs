@@ -286,10 +286,11 @@ impl Node {
             if self.leaving {
                 self.state = NodeState::Down;
             } else {
-                let how_and_log = format!("{how}; its log ends\n{}", self.log_tail());
+                let how_and_log = format!("{how}; its log ends:\n{}", self.log_tail());
                 let (node, name) = (self.index, self.name.clone());
                 let excuse = self.excuses.at(now());
-                self.deaths.add(Death { node, name, at: now(), how: how_and_log, excuse });
+                let (at, status) = (now(), how.clone());
+                self.deaths.add(Death { node, name, at, status, how: how_and_log, excuse });
                 self.state = NodeState::Died(how);
             }
         }

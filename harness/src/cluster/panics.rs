@@ -2,8 +2,12 @@
 
 use super::Cluster;
 use crate::text::on_terminal;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::fs::File;
 use std::io::Read as _;
+use std::path::Path;
 
 /// Limits: the bytes of a log that are searched, the lines of a traceback, and what is shown.
 const SEARCHED_MAX: u64 = 16 << 20;
@@ -47,15 +51,43 @@ const EXPECTED: [&str; 7] = [
     "KeyboardInterrupt",
 ];
 
+/// A panic, traceback or failed assertion in the log of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Panic {
+    /// The name of the node.
+    pub node: String,
+    /// The number of its first line in the log, from 1.
+    pub line: usize,
+    /// The position of that line, in bytes.
+    pub byte: u64,
+    /// Its message and its place in the source, in one line.
+    pub text: String,
+}
+
+impl Panic {
+    /// The first one in the log of a node. `hide` removes secrets from its text.
+    pub fn first_in(node: &str, log: &Path, hide: impl Fn(&str) -> String) -> Option<Self> {
+        let mut bytes = Vec::new();
+        File::open(log).ok()?.take(SEARCHED_MAX).read_to_end(&mut bytes).ok()?;
+        let (line, text) = first(&String::from_utf8_lossy(&bytes))?;
+        let byte = memchr::memchr_iter(b'\n', &bytes).take(line - 1).last().map_or(0, |at| at + 1);
+        let text: String = hide(&text).chars().take(SHOWN_MAX).collect();
+        let text = on_terminal(&text, false).into_owned();
+        Some(Self { node: node.to_owned(), line, byte: byte as u64, text })
+    }
+}
+
+impl fmt::Display for Panic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.log:{}: {}", self.node, self.line, self.text)
+    }
+}
+
 impl Cluster {
-    /// The first panic of node `i`, in one line.
+    /// The first panic of node `i`.
     #[must_use]
-    pub fn first_panic(&self, i: usize) -> Option<String> {
-        let mut log = Vec::new();
-        File::open(self.log(i)).ok()?.take(SEARCHED_MAX).read_to_end(&mut log).ok()?;
-        let (line, text) = first(&String::from_utf8_lossy(&log))?;
-        let text: String = self.adapter.secrets().hide(&text).chars().take(SHOWN_MAX).collect();
-        Some(format!("{}.log:{line}: {}", self.name(i), on_terminal(&text, false)))
+    pub fn first_panic(&self, i: usize) -> Option<Panic> {
+        Panic::first_in(self.name(i), &self.log(i), |text| self.adapter.secrets().hide(text))
     }
 }
 

@@ -60,7 +60,8 @@ fn capture(adapter: &Adapter) -> Result<PathBuf, Error> {
     let at = directory.display();
     let violated =
         violated.map(|it| format!("warning: {at} violates `{}`: {}", it.check, it.detail));
-    for line in violated.chain(summary.notes.iter().map(|note| format!("note: {note}"))) {
+    let notes = summary.panics.iter().map(ToString::to_string).chain(summary.notes.clone());
+    for line in violated.chain(notes.map(|note| format!("note: {note}"))) {
         status::put(&format!("raftq: {}\n", on_terminal(&line, false)));
     }
     Ok(directory)

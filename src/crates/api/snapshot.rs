@@ -242,4 +242,10 @@ pub struct EventSeen {
     pub what: String,
     /// The nodes concerned.
     pub nodes: Vec<String>,
+    /// Whether it is a warning.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_warning: bool,
+    /// Whether its node has become the leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new_leader: bool,
 }

@@ -41,6 +41,12 @@ pub fn day_at(moment: Nanos) -> String {
         .map_or_else(|_| String::new(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
 }
 
+/// The time since 1970 of a date and time in the format of RFC 3339.
+#[must_use]
+pub fn parse_day(text: &str) -> Option<Nanos> {
+    u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_nanosecond()).ok().map(Nanos)
+}
+
 /// The difference between the wall clock's time since 1970 and [`now`].
 #[must_use]
 pub fn since_1970() -> Nanos {

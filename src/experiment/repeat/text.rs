@@ -1,7 +1,9 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
 use crate::kernel::terminal::color::{TextStyle, paint};
+use crate::results::commands;
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
+use crate::results::recipe::Recipe;
 use crate::results::repeat_stored::{One, Repeat};
 use crate::results::verdicts::RunVerdict;
 use raftq_harness::number::to_u32;
@@ -78,7 +80,7 @@ pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
     let word = paint(verdict.word(), TextStyle::of_verdict(verdict.word()), color);
     let _ = writeln!(text, "\n{word}: {next}");
     let _ = writeln!(text, "  directory {directory}");
-    let _ = writeln!(text, "  compare   raftq report {directory}");
+    let _ = writeln!(text, "  compare   {}", commands::raftq(&["report", directory]));
     text
 }
 
@@ -92,7 +94,10 @@ fn failing(text: &mut String, repeat: &Repeat, directory: &str, color: bool) {
         let result = painted(one, &one.describe(), color);
         let _ = writeln!(text, "  {}, seed {}: {result}", one.directory, one.seed);
         if one.verdict == Some(RunVerdict::Violated) {
-            let _ = writeln!(text, "    raftq replay {directory}/{}", one.directory);
+            let run = format!("{directory}/{}", one.directory);
+            let recipe = Recipe::read(run.as_ref()).map(|recipe| recipe.command(run.as_ref()));
+            let command = recipe.unwrap_or_else(|_| commands::privileged(&["replay", &run]));
+            let _ = writeln!(text, "    {command}");
         }
     }
     if let Some(more) = failing().count().checked_sub(LISTED_MAX).filter(|more| *more > 0) {

@@ -15,6 +15,7 @@ use crate::nemesis::permission::FaultFlags;
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted};
 use raftq_common::error::Context as _;
+use raftq_common::exit_codes::BAD_INPUT;
 use raftq_harness::adapter::{Adapter, NodePlace, in_full};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
@@ -56,9 +57,10 @@ impl Left {
         let (adapter, deadline) = (Adapter::load(&self.adapter)?, Deadline::after(PATIENCE));
         self.pinned.restore();
         // A container that the killed raftq had stopped has only just been started.
+        let exists = || self.target.adapter().is_ok();
         let running = loop {
             match Running::find(&wanted, &adapter) {
-                Err(error) if !deadline.passed() && error.message.contains("members") => {
+                Err(error) if !deadline.passed() && error.code != BAD_INPUT && exists() => {
                     raftq_common::clock::pause(Duration::from_millis(200));
                 }
                 found => break found?,

@@ -111,7 +111,7 @@ impl Recording<'_> {
         check: CheckName,
         evidence: &Evidence,
     ) -> (CheckVerdict, String) {
-        let detail = evidence.to_string().trim_end().to_owned();
+        let detail = evidence.text(self.start.0).trim_end().to_owned();
         let from = evidence.lines.iter().map(|line| line.begin).min().unwrap_or_default();
         let to = evidence.lines.iter().map(|line| line.end.unwrap_or(self.end)).max();
         let span = (from, to.unwrap_or(self.end));

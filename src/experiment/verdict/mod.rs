@@ -32,7 +32,7 @@ use raftq_common::check::CheckName;
 use raftq_harness::adapter::{LeaderSource, Program};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
-use raftq_harness::cluster::{Death, Excuse};
+use raftq_harness::cluster::{Death, Excuse, Panic};
 use raftq_harness::starvation::LoadHistory;
 use raftq_harness::workloads::Workload;
 
@@ -115,6 +115,8 @@ pub struct Findings {
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
     pub notes: Vec<String>,
+    /// The first panic of each node.
+    pub panics: Vec<Panic>,
     /// Whether the user ended the run early.
     pub interrupted: bool,
 }
@@ -148,7 +150,7 @@ impl Summary {
         decided.checks.append(&mut decided.gaps);
         network.warnings.extend(found.died.iter().filter_map(|death| {
             let Excuse { rule, .. } = death.excuse.as_ref().filter(|it| it.is_certain)?;
-            let (name, how) = (&death.name, status_of(death));
+            let (name, how) = (&death.name, &death.status);
             Some(format!("{name} exited during `{rule}`, which is allowed: {how}"))
         }));
         let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
@@ -182,6 +184,7 @@ impl Summary {
                 .collect(),
             unmatched: run.adapter.unmatched(),
             notes: found.notes,
+            panics: found.panics,
             network,
             histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
             directory: run.directory.display().to_string(),
@@ -309,7 +312,7 @@ impl Recording<'_> {
         gaps.extend(found.unhealed.iter().map(|why| self.gap(Missing::Healing, why, after_faults)));
         for death in &found.died {
             let Some(Excuse { rule, is_certain: false }) = &death.excuse else { continue };
-            let (name, how, at) = (&death.name, status_of(death), Nanos::from(death.at).0);
+            let (name, how, at) = (&death.name, &death.status, Nanos::from(death.at).0);
             let cause = format!("{name} exited after `{rule}`, which may not be the cause: {how}");
             gaps.push(self.gap(Missing::ExitCause, cause, (at, at)));
         }
@@ -331,9 +334,4 @@ impl Recording<'_> {
         let seconds = |ns| Nanos(ns).seconds_since(self.start);
         Gap::new(missing, cause, (seconds(from), seconds(to)))
     }
-}
-
-/// How a process ended, without the end of its log.
-fn status_of(death: &Death) -> &str {
-    death.how.split(';').next().unwrap_or_default()
 }

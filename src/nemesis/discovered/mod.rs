@@ -305,6 +305,12 @@ impl Found {
         self.adapter.not_found()
     }
 
+    /// A text without the adapter's secrets.
+    #[must_use]
+    pub fn hide_secrets(&self, text: &str) -> String {
+        self.adapter.secrets().hide(text)
+    }
+
     /// Removes the adapter's secrets from the directory of a session.
     pub fn erase_secrets(&self, directory: &Path) -> Result<(), String> {
         self.adapter.secrets().erase_in(directory).map_err(|e| e.to_string())

@@ -6,10 +6,12 @@
 //! ```text
 //! site.rs        finds the processes of a node
 //! containers.rs  stops and starts containers; no other node can be started again
+//! logs.rs        copies the logs of the nodes from their runtimes
 //! loss.rs        what would be lost for good if a node ended
 //! ```
 
 mod containers;
+pub mod logs;
 mod loss;
 mod site;
 

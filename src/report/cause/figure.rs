@@ -4,7 +4,7 @@
 use super::records::{Happening, happenings};
 use super::{Moment, replay};
 use crate::observe::{ClusterState, NodeState, Seen};
-use crate::results::facts::Fact;
+use crate::results::facts::{Effect, Fact};
 use crate::results::verdict_stored::Summary;
 use crate::results::verdicts::CheckVerdict;
 use raftq_harness::check::Verdict;
@@ -36,21 +36,21 @@ struct Figure<'s> {
     /// The last message on each link, and the one that each active rule holds, if it is known.
     last: HashMap<(usize, usize), String>,
     holding: HashMap<String, String>,
+    /// The sender, the receiver and the message at which the last step has stopped.
+    stopped: Option<(Vec<String>, String)>,
     has_steps: bool,
     /// Whether the next picture begins another episode.
     is_healed: bool,
 }
 
-/// The figure for the first violation of a run, or for that of one check. `None` if there is no
-/// such violation, or if no fault came before it.
+/// The figure for the violation of a check. `at` is its time on the run's clock, unless the
+/// summary has that. `None` if there is no such violation, or if no fault came before it.
 #[must_use]
-pub fn figure(run: &Path, summary: &Summary, check: Option<&str>) -> Option<String> {
-    let is_meant = |it: &&crate::results::verdict_stored::Finding| {
-        it.verdict == CheckVerdict::Violated && check.is_none_or(|check| it.check == check)
-    };
-    let finding = summary.findings.iter().find(is_meant)?;
+pub fn figure(run: &Path, summary: &Summary, check: &str, at: Option<u64>) -> Option<String> {
+    let mut findings = summary.findings.iter();
+    let finding = findings.find(|it| it.verdict == CheckVerdict::Violated && it.check == check)?;
     let start = summary.timeline.rules_start_ns?;
-    let end = time_of(summary, &finding.check).unwrap_or(summary.faults_ns.1);
+    let end = time_of(summary, check).or(at).unwrap_or(summary.faults_ns.1);
     let has_steps = happenings(run).any(|it| matches!(it.fact, Fact::Waited { .. }));
     let mut figure =
         Figure { names: &summary.timeline.nodes, start, has_steps, ..Figure::default() };
@@ -136,20 +136,16 @@ impl Figure<'_> {
         let Happening { run_ns, rule, what, nodes, fact } = event;
         let line = match fact {
             _ if *run_ns < self.start => return,
-            Fact::Active { does, links, sides, .. } => {
-                let does = does.join(", ");
-                if does.starts_with("hold") || does.starts_with("late") {
-                    // A step applies to the message that the one before has stopped at.
-                    let stopped = self.panels.back().and_then(|panel| panel.lines.last());
-                    let is_on = |text: &&str| {
-                        links.iter().any(|(a, b)| text.contains(&format!(" {a}>{b} ")))
-                    };
-                    let message = stopped.and_then(|it| it.strip_prefix("stops at ")).filter(is_on);
-                    self.holding.extend(message.map(|it| (rule.clone(), it.to_owned())));
+            Fact::Active { does, links, sides, effect, .. } => {
+                // A step applies to the message that the one before has stopped at.
+                if let Some((ends, message)) = &self.stopped
+                    && effect.is_some_and(Effect::holds)
+                    && links.iter().any(|(from, to)| ends.iter().eq([from, to]))
+                {
+                    self.holding.insert(rule.clone(), message.clone());
                 }
-                let word = does
-                    .replace(" until the end", "")
-                    .replace(", and reset the connections at the end", "");
+                let short = effect.filter(|it| *it != Effect::Drop && does.len() == 1);
+                let word = short.map_or_else(|| does.join(", "), |it| it.word().to_owned());
                 format!("`{rule}`: {word} {}", sides.clone().unwrap_or_else(|| between(links)))
             }
             Fact::Ended { acted, .. } => match self.holding.remove(rule) {
@@ -165,6 +161,7 @@ impl Figure<'_> {
                 let message = link.and_then(|link| self.last.get(&link));
                 self.lines
                     .push(message.map_or_else(|| what.clone(), |it| format!("stops at {it}")));
+                self.stopped = message.map(|it| (nodes.clone(), it.clone()));
                 self.add(*run_ns, table(cluster, self.names));
                 self.is_healed = word == "heal" && *came;
                 return;
@@ -195,7 +192,7 @@ impl Figure<'_> {
 }
 
 /// Links in few words: `n1 | n2 n3` for all between two sides.
-fn between(links: &[(String, String)]) -> String {
+pub(in crate::report) fn between(links: &[(String, String)]) -> String {
     let ends = |of: fn(&(String, String)) -> &String| links.iter().map(of).collect::<BTreeSet<_>>();
     let (senders, receivers) = (ends(|link| &link.0), ends(|link| &link.1));
     let list = |nodes: &BTreeSet<&String>| {

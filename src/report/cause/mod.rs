@@ -8,6 +8,7 @@
 mod figure;
 pub mod records;
 
+pub(super) use figure::between;
 pub use figure::{figure, time_of};
 
 use crate::observe::file::Header;
@@ -46,10 +47,10 @@ pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &
         let node = timeline.nodes.iter().position(|name| Some(name) == event.nodes.first());
         match (&event.fact, node) {
             (Fact::Role { role, term }, Some(node)) => cluster.hear(node, *role, *term),
-            (Fact::State { state: NodeState::Down | NodeState::Removed }, Some(node)) => {
+            (Fact::State { state: NodeState::Down | NodeState::Removed, .. }, Some(node)) => {
                 cluster.end(node);
             }
-            (Fact::State { state: NodeState::Starting }, Some(node)) => {
+            (Fact::State { state: NodeState::Starting, .. }, Some(node)) => {
                 cluster.start(node);
             }
             _ => {}

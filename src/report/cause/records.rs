@@ -5,23 +5,20 @@ use crate::observe::Event;
 use crate::observe::file::{Header, Reader};
 use crate::results::directory::wire_in;
 use crate::results::facts::Fact;
-use crate::results::recorder::EVENTS;
-use serde::Deserialize;
+use crate::results::recorded::{self, Recorded};
 use std::io::BufRead as _;
 use std::path::Path;
 
 /// A line of `events.jsonl`.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct Happening {
     /// When, on the run's clock.
     pub run_ns: u64,
     /// The rule or step.
     pub rule: String,
     /// What happened, in words.
-    #[serde(default)]
     pub what: String,
     /// The nodes that it is about.
-    #[serde(default)]
     pub nodes: Vec<String>,
     /// What happened, for machines.
     pub fact: Fact,
@@ -33,7 +30,10 @@ fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
 
 /// The events that have a fact.
 pub fn happenings(run: &Path) -> impl Iterator<Item = Happening> + use<> {
-    lines(&run.join(EVENTS)).filter_map(|line| serde_json::from_str(&line).ok())
+    recorded::read(run).into_iter().flatten().flatten().filter_map(|line| {
+        let Recorded { run_ns, rule, what, nodes, fact, .. } = line;
+        Some(Happening { run_ns: run_ns?, rule, what, nodes, fact: fact? })
+    })
 }
 
 /// The recorded messages.

@@ -8,6 +8,7 @@ use super::measure::{MEASURES, Reading};
 use crate::experiment::HAPPENED_MAX;
 use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{CUT_SHORT, Summary};
+use crate::results::old_events;
 use crate::results::statistics::percentile;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_harness::history::Kind;
@@ -248,7 +249,7 @@ fn rules(summary: &Summary) -> Vec<RuleEffect> {
         })
         .collect();
     let of_packets = all.len();
-    for one in summary.done.iter().filter(|one| one.what.contains(" done")) {
+    for one in summary.done.iter().filter(|one| old_events::is_done(one)) {
         if all[..of_packets].iter().any(|did| did.rule == one.rule) {
             continue;
         }

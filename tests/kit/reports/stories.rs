@@ -3,9 +3,9 @@
 use super::traffic::{Down, Reign, calls, messages, nodes};
 use super::{Dice, MS, S};
 use raftq::report::story::{
-    AlarmInfo, Band, ElectionInfo, ErrorCount, EvidenceInfo, EvidenceLine, Excerpt, FileInfo,
-    FindingInfo, Late, LinkSum, LoadInfo, MomentInfo, Outage, Packets, Phase, RecoveryInfo,
-    RuleSum, RunInfo, Span, Story, Total, VERSION, VerdictInfo,
+    AlarmInfo, Band, ElectionInfo, ErrorCount, EvidenceInfo, EvidenceLine, FileInfo, FindingInfo,
+    Late, LinkSum, LoadInfo, MomentInfo, Outage, Packets, Phase, RecoveryInfo, RuleSum, RunInfo,
+    Span, Story, Total, VERSION, VerdictInfo,
 };
 
 fn base(name: &str, length: i64, word: &str) -> Story {
@@ -20,6 +20,7 @@ fn base(name: &str, length: i64, word: &str) -> Story {
             raftq: "0.1.0".into(),
             started: Some("2026-11-20T10:15:00Z".into()),
             length,
+            origin: 3 * S,
             directory: format!("runs/2026-11-20-101500-{name}"),
             repeat: vec![format!("raftq replay runs/2026-11-20-101500-{name}")],
         },
@@ -62,6 +63,7 @@ fn band(rule: &str, does: &str, from: i64, to: i64, links: &[(usize, usize)]) ->
         nodes: vec![],
         links: links.to_vec(),
         does: vec![does.into()],
+        is_cut: does == "drop",
         why: "n1 leads in term 2, as heard on the wire".into(),
         matched: 224,
         acted: 224,
@@ -142,19 +144,17 @@ fn load(story: &mut Story) {
     story.loads = vec![load];
 }
 
-fn log(story: &mut Story, node: usize, at: i64, why: &str) {
+fn log(story: &mut Story, node: usize, at: i64) {
     let name = story.nodes[node].name.clone();
     let line = |i: i64| {
         format!("2026-11-20T10:15:{:09.6}Z INFO raft: {name} became follower at term {i}", i as f64)
     };
-    story.logs.push(Excerpt {
-        node,
-        at,
-        why: why.into(),
-        file: format!("nodes/{name}.log"),
-        lines: (1..14).map(line).collect(),
-        cut: true,
-    });
+    let place = story.logs.at.partition_point(|other| *other <= at);
+    for text in (1..14).rev().map(line) {
+        story.logs.at.insert(place, at);
+        story.logs.node.insert(place, node);
+        story.logs.text.insert(place, text);
+    }
 }
 
 /// Three nodes: the leader is cut off, another node killed, links are slowed. All checks hold.
@@ -189,8 +189,8 @@ pub fn holding() -> Story {
     story.recovery = Some(RecoveryInfo { healed: 27_002 * MS, after: 41 * MS, limit: 5 * S });
     moment(&mut story, 17 * S, "died", 2, "was killed");
     moment(&mut story, 20 * S, "done", 2, "was started again");
-    log(&mut story, 2, 17 * S, "n3 was killed");
-    log(&mut story, 1, 17_900 * MS, "n2 leads in term 4");
+    log(&mut story, 2, 17 * S);
+    log(&mut story, 1, 17_900 * MS);
     story
 }
 
@@ -255,7 +255,7 @@ pub fn violated() -> Story {
     moment(&mut story, 15_100 * MS, "done", 5, "was paused");
     moment(&mut story, 24 * S, "died", 0, "was killed");
     for (node, at) in [(0, 24 * S), (6, 24_640 * MS), (5, 15_100 * MS)] {
-        log(&mut story, node, at, "around what was done");
+        log(&mut story, node, at);
     }
     story.verdict.findings = vec![
         finding(
@@ -404,7 +404,7 @@ pub fn hostile() -> Story {
     }
     story.evidence[0].summary = script.into();
     story.evidence[0].lines[1].text = image.into();
-    story.logs[0].lines[0] = format!("{script}{image}\u{1b}[31m");
+    story.logs.text[0] = format!("{script}{image}\u{1b}[31m");
     story.alarms[0].said = image.into();
     story.verdict.findings[0].detail = format!("{image}\n{script}");
     story.verdict.warnings.push(turned.into());

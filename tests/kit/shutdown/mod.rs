@@ -198,7 +198,8 @@ impl Raftq {
     pub fn attach(lab: &Lab, rules: &Path) -> Self {
         let rules = rules.to_str().expect("a plain path");
         // The time limit is only for a test that is itself killed.
-        let mut raftq = Self::start(lab, "raftq", None, &["--rules", rules, "--for", "120s"]);
+        let args = ["--rules", rules, "--for", "120s", "--verbose"];
+        let mut raftq = Self::start(lab, "raftq", None, &args);
         raftq.await_line("attached to", 1);
         raftq
     }

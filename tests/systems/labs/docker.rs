@@ -49,7 +49,7 @@ fn the_first_cut_needs_no_file_and_every_kind_of_name_finds_the_nodes() {
         let nodes = ["1", "2", "3"].map(|n| format!("n{n}: {}", node.replace('N', n))).join(", ");
         let rules = "rules: [{ between: [n3, rest], do: { delay: 1ms }, for: 1s }]";
         let file = lab.file("named.yaml", &format!("cluster: {{ nodes: {{ {nodes} }} }}\n{rules}"));
-        let (code, _, said) = lab.start(&format!("--rules {file}")).end();
+        let (code, _, said) = lab.start(&format!("--rules {file} --verbose")).end();
         assert!(code == 0 && said.contains("n3 in container compose-etcd3-1"), "{node}\n{said}");
     }
     // The members advertise names that only containers can resolve.

@@ -223,7 +223,23 @@ impl Lab {
         let is_it = |it: &Value| it["check"] == "linearizable" && it["verdict"] == "violated";
         assert!(result["findings"].as_array().expect("a list").iter().any(is_it), "{result:#}");
         assert!(said.contains("`power_failure` needs a disk that raftq has made"), "{said}");
+        self.assert_logs();
         self.assert_clean();
+    }
+
+    /// The report of the last run has the last election in the log of its winner, at its time.
+    fn assert_logs(&self) {
+        let run = sh(&format!("ls -d {}/run-* | tail -n 1", self.directory.path().display()));
+        let story = raftq::report::read_story(run.as_ref()).expect("a run");
+        let (logs, leads) = (&story.logs, story.moments.iter().rfind(|it| it.kind == "leader"));
+        let leads = leads.expect("a node has reported that it leads");
+        let is_it = |i: usize| {
+            let is_near = (leads.at - 10_000_000..leads.at + 1_000_000).contains(&logs.at[i]);
+            let is_own = i64::try_from(logs.node[i]) == Ok(leads.node);
+            is_own && is_near && logs.text[i].contains("became leader")
+        };
+        assert!((0..logs.at.len()).any(is_it), "{leads:?} is not in {logs:#?}");
+        assert!(story.run.repeat[0].contains("--allow-process-faults"), "{:?}", story.run.repeat);
     }
 
     /// The exit code is 0 only if a fault has acted, and most runs have held.

@@ -6,13 +6,16 @@ n1 always leads and has the data; the other nodes ask it. It is no Raft.
 no-status    /state fails
 names-n3     /state names n3 as the leader
 no-reads     reads of the workload's keys fail
+panics       the node exits with a traceback at its next request
 no-replica   local reads find nothing
 sealed       after its next start, the node answers every request with 503
 one-write    after its next start, n1 takes one write and then no more
 """
 
 import json
+import os
 import sys
+import traceback
 import urllib.error
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,6 +24,7 @@ from pathlib import Path
 name, directory, address, leader = sys.argv[1:]
 flaws_at_start = {path.name for path in Path(directory).iterdir()}
 data = {}
+print(f"{name} is starting", flush=True)
 
 
 def has(flaw):
@@ -38,6 +42,12 @@ def ask_leader(path, body):
 
 
 def respond(path, body):
+    if has("panics") and "panics" not in flaws_at_start:
+        try:
+            raise IndexError("entry 7 is not in the log")
+        except IndexError:
+            print(traceback.format_exc(), end="", file=sys.stderr, flush=True)
+            os._exit(70)
     if "sealed" in flaws_at_start:
         return 503, b""
     if path == "/state":

@@ -3,6 +3,7 @@
 
 mod clients;
 mod evidence;
+mod first_violation;
 mod limits;
 mod nodes;
 mod wire;

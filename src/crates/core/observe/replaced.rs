@@ -67,7 +67,6 @@ impl Replaced {
         for mut alarm in alarms.list.split_off(from) {
             if self.explains(&alarm, lives) {
                 alarm.said += "; unless data was lost in a restart that raftq did not make";
-                alarm.said = alarm.said.replace(", although raftq did not wipe it", "");
                 self.excused.push(alarm);
             } else {
                 alarms.list.push(alarm);

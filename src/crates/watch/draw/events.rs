@@ -30,10 +30,10 @@ pub(super) fn lines<'a>(
 
 fn row<'a>(event: &EventSeen, theme: Theme, width: usize) -> Line<'a> {
     let when = format!("{:>9.3} s  ", event.t_s);
-    let is_bad = event.what.starts_with("warning:") || event.rule == "invariants";
+    let is_bad = event.is_warning || event.rule == "invariants";
     let style = match event.rule.as_str() {
         _ if is_bad => theme.bad(),
-        "wire" if event.what.contains(" leads ") => theme.good(),
+        "wire" if event.is_new_leader => theme.good(),
         "wire" => theme.late(),
         _ => Style::new(),
     };

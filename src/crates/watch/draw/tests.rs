@@ -61,6 +61,8 @@ fn look(nodes: usize, t_s: f64) -> Snapshot {
         rule: rule.into(),
         what: what.into(),
         nodes: Vec::new(),
+        is_warning: n == 7,
+        is_new_leader: [1, 4].contains(&n),
     };
     look.events = vec![
         event(1, 0.012, "wire", "n2 leads in term 3"),

@@ -4,7 +4,8 @@
 //! as far as both runs went: by function, key and written value. The generation of a key, and the
 //! value that a compare-and-set expects, depend on the system's responses and are left out.
 
-use crate::rules::table::ProcessAction;
+use crate::results::facts::Fact;
+use crate::results::recorded::{self, Recorded};
 use crate::time::Nanos;
 use raftq_harness::history::{Event, Function, Kind};
 use raftq_harness::input;
@@ -144,31 +145,27 @@ impl Schedule {
 
 fn edges(directory: &Path) -> Edges {
     let mut edges = Edges::new();
-    for line in lines(&directory.join("events.jsonl")) {
-        let (Some(rule), Some(what)) = (line["rule"].as_str(), line["what"].as_str()) else {
-            continue;
-        };
-        let Some(kind) = kind(what) else { continue };
-        let nodes = line["nodes"].as_array().into_iter().flatten();
-        let nodes = nodes.filter_map(|node| node.as_str().map(str::to_owned)).collect();
-        let edge = Edge { t: Nanos(line["t_ns"].as_u64().unwrap_or(0)), nodes };
-        edges.entry((rule.to_owned(), kind.to_owned())).or_default().push(edge);
+    for Recorded { t_ns, rule, nodes, fact, .. } in
+        recorded::read(directory).into_iter().flatten().flatten()
+    {
+        let Some(kind) = fact.as_ref().and_then(kind) else { continue };
+        edges.entry((rule, kind.to_owned())).or_default().push(Edge { t: Nanos(t_ns), nodes });
     }
     edges
 }
 
 /// The kind of an event, if it belongs to the schedule.
-fn kind(what: &str) -> Option<&str> {
-    match what {
-        "active" | "ended" | "phase begins" | "phase ends" => return Some(what),
-        _ if what.starts_with("bound: ") => return Some("bound"),
-        _ if what.starts_with("over, ") => return Some("over"),
-        _ => {}
-    }
-    let action = |action: &ProcessAction| {
-        what.strip_prefix(action.name()).is_some_and(|rest| rest.starts_with(' '))
-    };
-    ProcessAction::each().find(action).map(ProcessAction::name)
+fn kind(fact: &Fact) -> Option<&str> {
+    Some(match fact {
+        Fact::Active { .. } => "active",
+        Fact::Ended { cut_short: false, .. } => "ended",
+        Fact::RulePhase { begins: true } => "phase begins",
+        Fact::RulePhase { begins: false } => "phase ends",
+        Fact::Bound { .. } => "bound",
+        Fact::Ordered { undo: true, .. } => "over",
+        Fact::Ordered { action, .. } => action,
+        _ => return None,
+    })
 }
 
 fn calls(first: &Path, second: &Path) -> Vec<Calls> {
