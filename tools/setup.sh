@@ -31,6 +31,7 @@ wanted() {
         programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
         programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
         programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
+        programs="$programs haproxy:haproxy"
         ;;
     esac
     printf '%s\n' $programs

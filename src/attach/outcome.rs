@@ -10,6 +10,7 @@ use crate::engine::lateness::Lateness;
 use crate::kernel::net::topology::Topology;
 use crate::packet::LinkId;
 use crate::results::capture::{Captured, Traced};
+use crate::results::failover::Failovers;
 use crate::results::gap::{Gap, Missing};
 use crate::results::obligations::{Declared, Obligations};
 use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome, Totals};
@@ -184,6 +185,7 @@ impl Outcome {
             topology: run.topology,
             scheduling: run.scheduling.into(),
             seed: run.table.seed,
+            failovers: Failovers::default(),
             rules,
             links,
             totals,

@@ -10,9 +10,11 @@ pub(super) use cut::{CutArgs, cut};
 
 use super::fleet::FleetArgs;
 use super::listen::ListenArgs;
+use super::probe::ProbeArgs;
 use super::running::DeploymentArgs;
 use super::{bad_input, report};
 use crate::attach::{Options, QueueKind};
+use crate::control::failover::{Cut, FailoverWatch};
 use crate::control::session::Session;
 use crate::control::{self, Run, status};
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
@@ -101,6 +103,9 @@ pub(super) struct AttachArgs {
     /// The rules, if they are in no file.
     #[arg(skip)]
     text: Option<Source>,
+    /// How long they last, if they are those of `raftq cut`.
+    #[arg(skip)]
+    cut: Option<Cut>,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -138,6 +143,8 @@ pub(super) struct AttachArgs {
     /// Implementation of the packet queue
     #[arg(long, value_name = "WHICH", default_value = "raw")]
     queue: QueueArg,
+    #[command(flatten)]
+    probe: ProbeArgs,
     #[command(flatten)]
     fleet: FleetArgs,
 }
@@ -187,6 +194,13 @@ impl AttachArgs {
             let why = format!("{} is an input, and would be overwritten", path.display());
             Err(Error::input_with_hint(why, "name another file for the output"))
         })
+    }
+
+    /// Starts the user's probe, if there is one.
+    fn watch_failovers(&self, table: &Table) -> Result<FailoverWatch, Error> {
+        let allowed = self.target.allows.permission().is_some();
+        let probe = self.probe.over(table.probe.as_ref(), allowed)?;
+        FailoverWatch::start(probe.as_ref(), None, self.cut)
     }
 
     /// Why all packets have to be queued, if they have to.
@@ -265,6 +279,7 @@ fn perform(
             return Err(ExitCode::from(BAD_INPUT));
         }
     };
+    let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
     let fleet = connect(args, &table)?;
     let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
         .map_err(|e| super::failed(&e))?;
@@ -318,6 +333,7 @@ fn perform(
         listen: args.listen.listen(),
         host,
         record: session.as_ref().map(Session::recorder),
+        failovers: Some(&failovers),
         on_event: None,
         beside: None,
         behind: None,
@@ -325,7 +341,7 @@ fn perform(
         controller: None,
     };
     let names: Vec<String> = table.nodes.iter().map(|node| node.name.clone()).collect();
-    let mut result = go(table, run);
+    let mut result = go(table, run).map(|it| Outcome { failovers: failovers.finish(None), ..it });
     if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
         fleet.collect(outcome);
     }

@@ -15,6 +15,7 @@ mod lint;
 mod listen;
 mod new;
 mod node;
+mod probe;
 mod repeat;
 mod replay;
 mod report;

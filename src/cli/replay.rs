@@ -69,6 +69,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         quiet: args.quiet,
         fleet: args.fleet.settings(),
         running: None,
+        probe: super::probe::ProbeArgs::default(),
     };
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,

@@ -3,6 +3,7 @@
 use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
 use super::listen::ListenArgs;
+use super::probe::ProbeArgs;
 use super::report;
 use super::running::RunningArgs;
 use crate::control::status;
@@ -112,6 +113,8 @@ pub(super) struct RunOptions {
     #[arg(long, short)]
     pub(super) quiet: bool,
     #[command(flatten)]
+    probe: ProbeArgs,
+    #[command(flatten)]
     fleet: FleetRunArgs,
     #[command(flatten)]
     running: RunningArgs,
@@ -154,6 +157,8 @@ pub(super) struct Job {
     pub(super) fleet: Option<Settings>,
     /// The cluster, if it runs already.
     pub(super) running: Option<Wanted>,
+    /// What replaces the scenario's probe.
+    pub(super) probe: ProbeArgs,
 }
 
 impl Job {
@@ -204,6 +209,7 @@ impl RunOptions {
             listen: self.listen.listen(),
             budget: self.budget,
             quiet: self.quiet,
+            probe: self.probe.clone(),
             fleet: self.fleet.settings(),
             running: self.running.wanted(self.fleet.is_given(), self.repeat.is_some()),
         }
@@ -310,7 +316,10 @@ fn experiment(
         is_free(out).map_err(|why| ended(&format!("{}: {why}", out.display()), BAD_INPUT))?;
     }
     let recipe = Recipe::new(&scenario, &job.replace, job.trace);
+    let allowed = job.running.as_ref().is_none_or(|it| it.allows.permission().is_some());
+    let probe = job.probe.over(scenario.probe.as_ref(), allowed);
     let experiment = Experiment {
+        probe: probe.map_err(|e| ended(&e.to_string(), e.code))?,
         scenario,
         adapter: running.as_ref().map_or(adapter, |running| running.adapter.clone()),
         running,

@@ -8,6 +8,8 @@ mod asked_roles;
 mod disturbing;
 pub(crate) mod event_rules;
 mod evidence;
+pub mod failover;
+mod failover_waits;
 mod gaps;
 pub mod healing;
 mod live_snapshot;
@@ -16,6 +18,7 @@ mod natural_end;
 mod no_messages;
 mod node_restarts;
 pub(crate) mod phases;
+mod reloading;
 pub mod remote;
 mod reports;
 mod rule_states;
@@ -57,6 +60,7 @@ use crate::rules::{Compiled, Report as RuleReport, Source, Table};
 use crate::time::Nanos;
 use after_rules::RulesEnded;
 use event_rules::Awaited;
+use failover::FailoverWatch;
 use live_snapshot::Recent;
 pub(crate) use natural_end::end_of;
 use raftq_common::{Error, clock};
@@ -97,6 +101,8 @@ pub struct Run<'a> {
     pub host: Option<Hosted>,
     /// Records everything that happens.
     pub record: Option<&'a Recorder>,
+    /// Measures how long each fault is felt.
+    pub failovers: Option<&'a FailoverWatch>,
     /// Called for everything that happens, in addition to the status lines.
     pub on_event: Option<&'a dyn Fn(&Happened)>,
     /// Called ten times a second for a status line that replaces the one about packets. If it
@@ -162,6 +168,9 @@ pub fn apply<T>(
     if let Some(hosted) = &run.host {
         hosted.host.attached(&attached);
     }
+    if let Some(watch) = run.failovers {
+        watch.begin(&attached, run.host.as_ref().map(|hosted| &*hosted.host))?;
+    }
     if let Some(record) = run.record {
         let nodes = attached.table.members().iter().map(|node| node.name.clone()).collect();
         record.rules_start(attached.start, nodes);
@@ -202,6 +211,7 @@ pub fn apply<T>(
         awaited: Awaited::default(),
         single: single_rules::SingleRules::default(),
         waits: waits::Waits::default(),
+        failover: failover_waits::FailoverWaits::default(),
         selecting: Selecting::default(),
         sequence,
         attached,
@@ -238,6 +248,7 @@ struct Control<'a> {
     awaited: Awaited,
     single: single_rules::SingleRules,
     waits: waits::Waits,
+    failover: failover_waits::FailoverWaits,
     selecting: Selecting,
     sequence: steps::Sequence,
     look: PeriodicChecks,
@@ -306,10 +317,11 @@ impl Control<'_> {
         }
         loop {
             let now = clock::now_ns();
-            if self.is_over(now) {
+            if self.may_end(now) {
                 return Ok(());
             }
-            let left = self.end.at.map_or(TICK, |until| until.saturating_sub(now));
+            let end = self.end.at.filter(|_| self.failover.over_since.is_none());
+            let left = end.map_or(TICK, |until| until.saturating_sub(now));
             let due = self.next_due().map_or(TICK, |at| at.saturating_sub(now));
             let tick = if self.attached.is_expecting() { LOOK_EVERY } else { TICK };
             let wait = left.min(tick).min(due).max(Nanos::from_millis(1));
@@ -346,6 +358,7 @@ impl Control<'_> {
                 return Ok(());
             }
             self.take_steps()?;
+            self.await_new_leader()?;
             self.end_waits();
             if self.look_after(clock::now_ns())? {
                 return Ok(());
@@ -401,6 +414,7 @@ impl Control<'_> {
     fn announce(&mut self, happened: &Happened) {
         self.reported.recent.note(happened);
         self.waits.note(happened);
+        self.run.failovers.inspect(|watch| watch.see(happened));
         if let Some(record) = self.run.record {
             if let Some(live) = &self.attached.elsewhere {
                 record.set_clock_error(live.lock().clock_error);
@@ -493,27 +507,6 @@ impl Control<'_> {
             self.status.put_line(&line);
         }
         true
-    }
-
-    fn reload(&mut self) {
-        match (self.run.reload)() {
-            Ok(compiled) => {
-                if !compiled.warnings.is_empty() {
-                    self.status.show(&compiled.warnings.render(status::color()));
-                }
-                if let Err(error) = self.reread(compiled.table) {
-                    self.keep_old(&error.to_string());
-                }
-            }
-            Err(report) => {
-                self.status.show(&report.render(status::color()));
-                self.keep_old("the file has errors");
-            }
-        }
-    }
-
-    fn keep_old(&mut self, why: &str) {
-        self.warn(format!("the rules were not read again, and the old ones stay active: {why}"));
     }
 
     /// Whether SIGHUP came because the terminal was closed. Then the user cannot end raftq there.

@@ -41,6 +41,9 @@ impl Control<'_> {
                     self.look.absences.active(rule, nodes, self.attached.start + edge.at);
                     self.healing.edge(self.attached.start + edge.at, &rule.name, edge.active);
                     let (table, counters) = (&self.attached.table, &self.attached.counters);
+                    if let Some(watch) = self.run.failovers.filter(|_| edge.active) {
+                        watch.activated(edge.at, rule, table);
+                    }
                     let i = usize::from(edge.rule);
                     let fact = self.activations.edge(table, counters, i, edge.active);
                     self.announce(&Happened::rule(edge.at, &rule.name, what).with(fact));
@@ -58,6 +61,7 @@ impl Control<'_> {
             }
             Report::SilenceOver(fault, node, at) => self.disturb.silence_over(fault, node, at),
             Report::Turned(turned) => {
+                self.run.failovers.inspect(|watch| watch.turned(&turned));
                 self.turned(&turned);
                 if self.attached.table.has_decoder_program() && self.attached.copies.is_some() {
                     let turned = Turned { at: Turned::WHEN_HEARD, ..turned };

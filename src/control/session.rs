@@ -4,6 +4,7 @@
 
 use crate::nemesis::discovered::Found;
 use crate::results::directory::{PCAP, RunDirectory, WIRE};
+use crate::results::junit::{self, Made};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{LOGS, Sampler, Watched};
@@ -15,6 +16,7 @@ use raftq_common::clock;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 /// The version of the format. Its key distinguishes such a file from that of `raftq run`.
@@ -33,7 +35,7 @@ pub struct SessionSummary {
     pub verdict: RunVerdict,
     /// The exit code of the process.
     pub exit_code: u8,
-    /// Results for Raft's invariants, if the wire was read.
+    /// Results for Raft's invariants, if the wire was read, and for the downtime.
     pub findings: Vec<Finding>,
     /// The clocks of the session.
     pub timeline: Timeline,
@@ -152,7 +154,10 @@ impl Session {
         outcome.warnings.extend(recorder.missing());
         let summary = SessionSummary::new(&rules, adapter, recorder.timeline(), outcome);
         let written = summary.write(&directory).map_err(|e| e.to_string());
-        let written = written.and(erased);
+        let Timeline { started, length_ns, .. } = &summary.timeline;
+        let made = Made { began: started.clone(), took: Duration::from_nanos(*length_ns) };
+        let suite = junit::attached(&rules, &summary.network, &made);
+        let written = written.and(junit::write(&directory, suite)).and(erased);
         let whole = if recorder.has_failed() {
             Err(format!("{} could not be written", recorder.path().display()))
         } else {

@@ -11,6 +11,7 @@ use super::running::Running;
 use super::verdict::Expected;
 use crate::attach::Options;
 use crate::control::after_rules::{Observing, RulesEnded};
+use crate::control::failover::FailoverWatch;
 use crate::control::{self, Progress, Run};
 use crate::datapath::monitor::counts::Tally;
 use crate::nemesis::allowed_faults::Reach;
@@ -103,6 +104,7 @@ impl RunState<'_> {
         host: &Arc<Host>,
         loads: &Loads,
         episodes: &Episodes,
+        failovers: &FailoverWatch,
     ) -> Result<Disturbed, Error> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
         let lasts = self.run.scenario.lasts.or_else(|| {
@@ -183,6 +185,7 @@ impl RunState<'_> {
                 reach: self.run.running.as_ref().map_or(Reach::Everything, Running::reach),
             }),
             record: Some(recorder),
+            failovers: Some(failovers),
             on_event: Some(&on_event),
             beside: Some(&beside),
             behind: None,

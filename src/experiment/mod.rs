@@ -9,6 +9,7 @@ mod catch_up;
 mod data_loss;
 mod description;
 mod episodes;
+mod failovers;
 mod fast_clocks;
 mod fault_phase;
 mod interrupt;
@@ -135,6 +136,8 @@ pub struct Experiment {
     pub fleet: Option<Settings>,
     /// The cluster, if it runs already.
     pub running: Option<Running>,
+    /// What shows whether the user's application works.
+    pub probe: Option<crate::rules::Probe>,
 }
 
 impl Experiment {
@@ -309,6 +312,7 @@ impl RunState<'_> {
         self.warm_up(&cluster, &loads, &probe)?;
         let disagreement = description::check(&cluster, &attachment.attached)?;
         let leader = leader::Known::of(&cluster, &attachment.table);
+        let failovers = self.watch_failovers(&cluster)?;
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
         probe.allow_latency(partitions::added_latency(&attachment.table).into());
@@ -316,7 +320,7 @@ impl RunState<'_> {
         self.enter("faults");
         let from = since(epoch);
         let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
-            self.disturb(attachment, &host, &loads, &episodes)?;
+            self.disturb(attachment, &host, &loads, &episodes, &failovers)?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings =
@@ -334,6 +338,7 @@ impl RunState<'_> {
             );
         } else if lost().is_none() && cluster.roles().source().is_some() {
             let healed = (mended?.unwrap_or(healed), known.is_violated);
+            failovers.healed(self.on_rules_clock(healed.0));
             findings.recovery = Some(self.settle(&cluster, &probe, healed, &loads)?);
         }
         findings.is_dead = recovery::is_dead(&cluster) && lost().is_none();
@@ -349,11 +354,13 @@ impl RunState<'_> {
             (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
+        let failovers = self.failovers(failovers, &findings);
         findings.lost = lost();
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
+        outcome.failovers = failovers;
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;

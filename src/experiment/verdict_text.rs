@@ -25,7 +25,7 @@ const OPTIONAL_MAX: usize = 12;
 /// The whole text; its last lines are the verdict.
 #[must_use]
 pub fn text(summary: &Summary, color: bool) -> String {
-    let mut text = String::new();
+    let mut text = crate::results::failover_text::text(&summary.network.failovers);
     disturbed(&mut text, summary);
     text += &crate::results::hosts::text(&summary.network.hosts);
     felt(&mut text, summary);

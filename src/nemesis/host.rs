@@ -22,10 +22,13 @@ use crate::rules::host_faults::HostAction;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
 use raftq_common::Error;
-use raftq_harness::adapter::Joining;
-use raftq_harness::cluster::{Cluster, NodeAction, NodeState};
+use raftq_harness::adapter::{Joining, LeaderSource};
+use raftq_harness::cluster::{Cluster, NodeAction, NodeState, View};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+
+/// Returns the last response of a node, unless the node was removed from the cluster.
+pub type Views = Box<dyn Fn(usize) -> Option<View> + Send>;
 
 /// Judges a cluster while its steps are taken.
 pub trait Judge: Send + Sync {
@@ -102,6 +105,20 @@ impl Host {
             Some(it) => (0..it.size()).map(|node| it.roles().fresh(node).map(Into::into)).collect(),
             None => self.found.as_ref().map(|found| found.reports()).unwrap_or_default(),
         }
+    }
+
+    /// What each node has reported last, for another thread. `None` if the nodes are not asked.
+    #[must_use]
+    pub fn views(&self) -> Option<Views> {
+        let Some(cluster) = self.cluster.clone() else {
+            let found = self.found.clone()?;
+            return Some(Box::new(move |node| Some(found.view(node))));
+        };
+        let has_status = cluster.roles().source() == Some(LeaderSource::Status);
+        Some(Box::new(move |node| {
+            let view = || if has_status { cluster.roles().view(node) } else { View::default() };
+            cluster.is_member(node).then(view)
+        }))
     }
 
     /// Whether the nodes can be asked who leads.

@@ -6,8 +6,8 @@
 //! a result). So the suite passes exactly if the exit code is 0.
 
 use super::gap::Missing;
-use super::verdicts::CheckVerdict;
-use crate::results::outcome::{HOLDS, NEVER_MATCHED};
+use super::verdicts::{CheckVerdict, RunVerdict};
+use crate::results::outcome::{HOLDS, NEVER_MATCHED, Outcome};
 use crate::results::run_record::RUN;
 use crate::results::verdict_stored::{Finding, Summary};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -98,9 +98,26 @@ pub fn suite(summary: &Summary, made: &Made) -> TestSuite {
     for finding in summary.findings.iter().filter(|finding| finding.check != RUN) {
         suite.add_test_case(cases.of(finding));
     }
-    suite.add_test_case(cases.case("rules", rules(summary)));
+    suite.add_test_case(cases.case("rules", rules(&summary.network)));
     let all_well = suite.failures + suite.errors == 0;
     suite.add_test_case(cases.case(RUN, run(summary, all_well)));
+    suite
+}
+
+/// A suite for an attached raftq with the rules of this name.
+#[must_use]
+pub fn attached(name: &str, outcome: &Outcome, made: &Made) -> TestSuite {
+    let mut suite = begin(name, outcome.seed, &[("exit code", outcome.exit_code.to_string())], made);
+    let mut cases = Cases { classname: name.to_owned(), seen: HashMap::new() };
+    for finding in &outcome.findings {
+        suite.add_test_case(cases.of(finding));
+    }
+    suite.add_test_case(cases.case("rules", rules(outcome)));
+    let status = match RunVerdict::of(outcome.exit_code).unwrap_or(RunVerdict::Failed) {
+        RunVerdict::Holds | RunVerdict::Violated => TestCaseStatus::success(),
+        other => error(other.word(), outcome.why.as_deref().unwrap_or(other.word())),
+    };
+    suite.add_test_case(cases.case(RUN, status));
     suite
 }
 
@@ -161,18 +178,18 @@ impl Cases {
 }
 
 /// Whether each rule matched something.
-fn rules(summary: &Summary) -> TestCaseStatus {
-    let rules = &summary.network.rules;
+fn rules(network: &Outcome) -> TestCaseStatus {
+    let rules = &network.rules;
     let never = rules.iter().filter(|rule| rule.matched == 0 && !rule.optional);
     let never: Vec<&str> = never.map(|rule| rule.name.as_str()).collect();
-    let idle = summary.network.gaps.iter().find(|gap| gap.missing == Missing::Match);
-    if let Some(gap) = idle.filter(|_| never.is_empty() && !summary.network.interrupted) {
+    let idle = network.gaps.iter().find(|gap| gap.missing == Missing::Match);
+    if let Some(gap) = idle.filter(|_| never.is_empty() && !network.interrupted) {
         return error("never matched", &gap.cause);
     }
     match never.as_slice() {
         [] if rules.is_empty() => skipped("no rule is about packets"),
         [] => TestCaseStatus::success(),
-        _ if summary.network.interrupted => skipped("the run ended before they could match"),
+        _ if network.interrupted => skipped("the run ended before they could match"),
         names => error("never matched", &format!("never matched: {}", names.join(", "))),
     }
 }

@@ -8,6 +8,7 @@
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
 //! wire_gaps                    what was not read on the wire
+//! failover failover_text       the times of each fault, and the downtime of the application
 //! hosts                        the hosts of a fleet
 //! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
 //! recorder facts event         events.jsonl
@@ -21,6 +22,8 @@ pub mod capture;
 pub mod directory;
 pub(crate) mod event;
 pub mod facts;
+pub mod failover;
+pub mod failover_text;
 pub mod gap;
 pub mod hosts;
 pub mod junit;

@@ -1,6 +1,7 @@
 //! The result of a run: one document, printed as tables or as JSON, and its exit code.
 
 use super::capture::{Captured, Traced};
+use super::failover::Failovers;
 use super::gap::{Gap, Missing};
 use super::hosts::HostOutcome;
 use super::run_record::{Finding, RunRecord};
@@ -25,6 +26,9 @@ pub struct Outcome {
     pub scheduling: Cow<'static, str>,
     /// The seed of the random decisions.
     pub seed: u64,
+    /// How long each fault was felt, and how long the user's application was down.
+    #[serde(default, skip_serializing_if = "Failovers::is_empty")]
+    pub failovers: Failovers,
     /// What each rule did, in file order.
     pub rules: Vec<RuleOutcome>,
     /// The traffic of each link that had any.
@@ -46,7 +50,7 @@ pub struct Outcome {
     /// What raftq did not see or did not do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
-    /// The result for Raft's invariants, once [`Outcome::judged`] was called.
+    /// The results for Raft's invariants and the downtime, once [`Outcome::judged`] was called.
     #[serde(skip)]
     pub findings: Vec<Finding>,
     /// Reasons to doubt the other results.
@@ -189,7 +193,7 @@ impl Outcome {
         self.wire.as_ref().is_some_and(WireOutcome::is_violated)
     }
 
-    /// Sets the exit code for a cluster on which only the invariants are checked. Unless the user
+    /// Sets the exit code for a cluster without clients of raftq. Unless the user
     /// `names_protocol`, traffic of which nothing can be read is no gap: it may be encrypted.
     #[must_use]
     pub fn judged(mut self, names_protocol: bool) -> Self {
@@ -206,8 +210,8 @@ impl Outcome {
             }
             checked
         });
-        let record =
-            RunRecord { named: Vec::new(), checked: checked.collect(), gaps: self.gaps.clone() };
+        let checked = checked.chain(self.failovers.checked()).collect();
+        let record = RunRecord { named: Vec::new(), checked, gaps: self.gaps.clone() };
         let decided = record.decide();
         // Rules that may have been left in the firewall are more urgent than a violation.
         if self.exit_code == ENVIRONMENT {

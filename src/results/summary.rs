@@ -2,6 +2,7 @@
 
 use super::outcome::{LinkOutcome, Outcome, RuleOutcome};
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use raftq_common::check::CheckName;
 use std::fmt::Write as _;
 
 /// Links shown; the rest is in the JSON document.
@@ -10,7 +11,11 @@ const LINKS_MAX: usize = 40;
 /// The result of a run as text and tables, at most `width` columns wide.
 #[must_use]
 pub fn summary(outcome: &Outcome, width: u16) -> String {
-    let mut out = String::new();
+    let mut out = super::failover_text::text(&outcome.failovers);
+    for it in outcome.findings.iter().filter(|it| it.check == CheckName::Downtime.word()) {
+        let _ = writeln!(out, "  {} {}: {}", it.check, it.verdict, it.detail);
+    }
+    out += if out.is_empty() { "" } else { "\n" };
     if !outcome.rules.is_empty() {
         out += &rules(&outcome.rules, width);
     }

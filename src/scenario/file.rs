@@ -1,7 +1,7 @@
 //! A scenario as it was written: the types of its grammar.
 
 use super::Load;
-use crate::rules::At;
+use crate::rules::{At, Probe};
 use crate::time::Nanos;
 use crate::yaml::word::{Word, all_words};
 use clap::ValueEnum;
@@ -30,6 +30,7 @@ pub(super) struct ScenarioFile {
     pub(super) progress_within: Option<Nanos>,
     pub(super) elections: Option<ElectionLimits>,
     pub(super) available_within: Option<Duration>,
+    pub(super) probe: Option<Probe>,
 }
 
 /// The system under test.
@@ -211,6 +212,7 @@ pub fn schema() -> String {
             "rounds": whole(1), "optional_steps": { "type": "boolean" },
             "checks": { "type": "array", "items": check }, "progress": progress,
             "elections": elections,
+            "probe": { "$ref": "../../rules/schema.json#/properties/probe" },
             "recovers_within": duration, "available_within": duration,
         },
     });

@@ -18,7 +18,7 @@ use crate::packet::Endpoint;
 use crate::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
 use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar;
-use crate::rules::{Clients, Compiled, Inputs, Report, SetArg, Source, Table};
+use crate::rules::{Clients, Compiled, Inputs, Probe, Report, SetArg, Source, Table};
 use crate::time::Nanos;
 use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
@@ -94,6 +94,8 @@ pub struct Scenario {
     pub available_within: Option<Nanos>,
     /// The limit of the check `progress`, if that is asked for.
     pub progress_within: Option<Nanos>,
+    /// The user's probe: that of the scenario, or else that of its rule file.
+    pub probe: Option<Probe>,
     /// The place of the adapter in the file, unless the command line replaces it.
     adapter_at: Option<Span>,
     lasts_at: Option<Span>,
@@ -246,9 +248,10 @@ impl Scenario {
         Self { clients: Clients { node, always: true }, ..self }
     }
 
-    fn rehearsed(self) -> Result<(Self, Report), Report> {
+    fn rehearsed(mut self) -> Result<(Self, Report), Report> {
         let rehearsal = self.rehearse(Some(protocols::MOST_GENERAL))?;
         self.fits(&rehearsal.table)?;
+        self.probe = self.probe.or(rehearsal.table.probe);
         let upgrades = |fault: &&Fault| {
             matches!(fault.action, ProcessAction::Upgrade | ProcessAction::Downgrade)
         };
@@ -379,6 +382,7 @@ impl Scenario {
             sets_recovery_limit: file.recovers_within.is_some()
                 && !limits::is_default_of_hunt(source.text()),
             available_within: file.available_within.map(|at| at.value),
+            probe: file.probe,
             source,
             rules,
             rule_file: None,

@@ -37,6 +37,7 @@ const KEYS: &[&str] = &[
     "available_within",
     "progress",
     "elections",
+    "probe",
 ];
 const CLUSTER_KEYS: &[&str] = &[
     "adapter",
@@ -130,6 +131,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         checks,
         recovers_within: reader.field(&object, "recovers_within", limit),
         available_within: reader.field(&object, "available_within", gap),
+        probe: reader.field(&object, "probe", crate::rules::read_probe),
         cluster: cluster?,
         loads,
         rules,

@@ -17,6 +17,9 @@ impl Scenario {
             for key in ["groups", "nodes", "phases", "rules", "steps", "rounds", "optional_steps"] {
                 tree[key] = file[key].take();
             }
+            if tree["probe"].is_null() {
+                tree["probe"] = file["probe"].take();
+            }
         }
         for key in ["load", "rules"] {
             tree[key] = match tree[key].take() {

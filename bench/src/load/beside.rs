@@ -64,6 +64,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
         listen: None,
         host: None,
         record: None,
+        failovers: None,
         on_event: None,
         beside: None,
         behind: None,

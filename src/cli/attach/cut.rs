@@ -3,6 +3,8 @@
 use super::{AttachArgs, Target, run};
 use crate::cli::bad_input;
 use crate::cli::fleet::FleetArgs;
+use crate::cli::probe::ProbeArgs;
+use crate::control::failover::{Cut, WAIT_MAX};
 use crate::control::status;
 use crate::discover::survey;
 use crate::kernel::doctor;
@@ -17,7 +19,7 @@ const LASTS: Nanos = Nanos::from_secs(10);
 
 /// Arguments of `raftq cut`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(mut_arg("lasts", |it| it.help("How long the cut lasts [default: 10s]")))]
+#[command(mut_arg("lasts", |it| it.help("How long the cut lasts [default: 10s, or until a new leader is elected]")))]
 #[command(
     after_help = "Without options for the cluster, that of this directory's Compose project \
                         is cut. Outside of a project it is the only one on this host."
@@ -32,10 +34,12 @@ pub(in crate::cli) struct CutArgs {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
+    probe: ProbeArgs,
+    #[command(flatten)]
     fleet: FleetArgs,
 }
 
-pub(in crate::cli) fn cut(CutArgs { node, out, mut target, fleet }: CutArgs) -> ExitCode {
+pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutArgs) -> ExitCode {
     if let Some(Err(error)) = (!fleet.is_given()).then(doctor::privileged) {
         return crate::cli::failed(&error);
     }
@@ -67,12 +71,19 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, fleet }: CutArgs) -> 
             }
         }
     }
-    let lasts = target.lasts.take().unwrap_or(LASTS);
+    let (lasts, cut, longer) = if let Some(lasts) = target.lasts.take() {
+        (lasts, Cut::Exact, String::new())
+    } else {
+        let most = WAIT_MAX.as_secs_f64();
+        (LASTS, Cut::AtLeast(LASTS), format!(" (up to {most} s if no new leader comes)"))
+    };
     let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
-    status::put(&format!("raftq: will cut `{node}` off for {} s{place}\n", lasts.as_secs_f64()));
+    let seconds = lasts.as_secs_f64();
+    status::put(&format!("raftq: will cut `{node}` off for {seconds} s{longer}{place}\n"));
     let lasts = format!("{}ms", lasts.0.div_ceil(1_000_000));
     let rule = json!({ "name": "cut", "between": [node, "rest"], "do": "drop", "for": lasts });
     let text = Some(Source::new("cut", format!("rules:\n  - {rule}\n")));
     let capture_max = crate::rules::size(super::CAPTURE_MAX).expect("it is a size");
-    run(&AttachArgs { text, target, capture_max, out, fleet, ..AttachArgs::default() })
+    let cut = Some(cut);
+    run(&AttachArgs { text, cut, probe, target, capture_max, out, fleet, ..AttachArgs::default() })
 }

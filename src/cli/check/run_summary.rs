@@ -11,9 +11,9 @@ use raftq_harness::check::Judgement;
 use std::path::Path;
 
 /// The checks that need the nodes, or the times of the faults.
-const NOT_REPEATED: [CheckName; 8] = {
-    use CheckName::{Available, Data, Elections, Processes, Progress, Recovers, Rejoins, Replicas};
-    [Available, Data, Elections, Processes, Progress, Recovers, Rejoins, Replicas]
+const NOT_REPEATED: [CheckName; 9] = {
+    use CheckName::{Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas};
+    [Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas]
 };
 
 /// Why the run in this directory does not hold, although all its files do. `judged` has the

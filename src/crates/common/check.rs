@@ -30,6 +30,8 @@ pub enum CheckName {
     Progress,
     /// There were no more elections and terms than the scenario allows.
     Elections,
+    /// The user's application was never down for longer than its limit.
+    Downtime,
     /// No node exited without a fault that can end a process.
     Processes,
     /// No message contradicts Raft.
@@ -60,6 +62,7 @@ impl CheckName {
             Self::Available => "available",
             Self::Progress => "progress",
             Self::Elections => "elections",
+            Self::Downtime => "downtime",
             Self::Processes => "processes",
             Self::Invariants => "invariants",
             Self::OfWorkload(name) => name.as_str(),
@@ -81,7 +84,7 @@ impl CheckName {
     pub const fn is_about_time(self) -> bool {
         matches!(
             self,
-            Self::Recovers | Self::Rejoins | Self::Available | Self::Progress | Self::Elections
+            Self::Recovers | Self::Rejoins | Self::Available | Self::Progress | Self::Elections | Self::Downtime
         )
     }
 }

@@ -219,6 +219,7 @@ impl Recording<'_> {
         checked.extend(self.histories());
         checked.extend(found.replicas.clone());
         checked.extend(self.liveness(network));
+        checked.extend(network.failovers.checked());
         checked.extend(found.died.iter().filter(|death| death.excuse.is_none()).map(|death| {
             let detail = format!("{} exited by itself: {}", death.name, death.how);
             Checked::new(CheckName::Processes, (CheckVerdict::Violated, detail))

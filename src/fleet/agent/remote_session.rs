@@ -113,6 +113,7 @@ pub(super) fn run(
         listen: None,
         host: Some(Hosted { host, reach: Reach::Nothing }),
         record: None,
+        failovers: None,
         on_event: None,
         beside: None,
         behind: Some(Embedding { signal_requests, ready: Box::new(|_| ()) }),

@@ -4,6 +4,7 @@ mod endings;
 mod keys;
 mod ownership;
 mod pinning;
+mod probe;
 
 use nix::sys::signal::Signal;
 use raftq_harness::clock::wait_for;

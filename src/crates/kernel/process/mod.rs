@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! capabilities  the privileges of a thread; rootless: experiments of ordinary users
-//! unprivileged  programs that run without root
+//! unprivileged  programs that run without root; as_user: a user's own commands
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor
@@ -10,6 +10,7 @@
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
+pub mod as_user;
 pub mod capabilities;
 pub mod go_probe;
 pub mod heap;

@@ -143,6 +143,7 @@ pub(super) fn table(
         faults,
         distributions: collected.tables,
         phases: phases.into_vec(),
+        probe: file.probe.clone(),
     })
 }
 

@@ -7,7 +7,7 @@ use super::{processes, rule};
 use crate::rules::actions::{Written, WrittenUntil};
 use crate::rules::file::steps::{Awaited, StepEntry};
 use crate::rules::file::{At, Between, NodeSet, Range, RuleEntry, RuleFile};
-use crate::rules::table::steps::{Act, ENDS, STEPS_MAX, Sides, Step, Steps, Wait, Who};
+use crate::rules::table::steps::{Act, ENDS, ROUND, STEPS_MAX, Sides, Step, Steps, Wait, Who};
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Window};
 use crate::rules::values::fields::is_word;
 use crate::rules::values::shared_data::Collected;
@@ -80,7 +80,7 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             if round > 1 && number == 1 {
                 self.heal(format!("heal before round {round}"));
             }
-            self.suffix = if round > 1 { format!(", round {round}") } else { String::new() };
+            self.suffix = if round > 1 { format!("{ROUND}{round}") } else { String::new() };
             let written = entry.rule.name.as_ref();
             let name = written.map_or(format!("step {number}"), |name| name.value.clone());
             let is_optional = entry.rule.optional.map_or(file.optional_steps, |it| it.value);

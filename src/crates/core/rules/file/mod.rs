@@ -6,6 +6,7 @@
 
 pub(super) mod earlier_hunts;
 pub(crate) mod parse;
+pub(super) mod probe;
 pub(super) mod protocol;
 pub(crate) mod schema;
 pub(crate) mod steps;
@@ -13,6 +14,7 @@ pub(crate) mod top_level;
 
 use super::actions::{Actions, Written};
 use super::conditions::Where;
+use super::model::probe::Probe;
 use super::table::{Event, Unattributed};
 use super::values::schema_forms::forms;
 use crate::time::Nanos;
@@ -61,6 +63,8 @@ pub(super) struct RuleFile {
     /// Whether it is enough that one of the steps acts. Default: each has to.
     #[schemars(with = "Option<bool>")]
     pub(super) optional_steps: bool,
+    /// A request that shows whether your application works. raftq reports its downtime.
+    pub(super) probe: Option<Probe>,
 }
 
 /// A period of time.

@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 pub(crate) const FILE_KEYS: &[&str] =
-    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds", "optional_steps"];
+    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds", "optional_steps", "probe"];
 pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
 pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "nodes",

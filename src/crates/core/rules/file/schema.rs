@@ -16,7 +16,7 @@ pub fn schema() -> String {
 mod tests {
     use super::super::parse;
     use super::*;
-    use crate::rules::file::steps;
+    use crate::rules::file::{probe, steps};
     use crate::rules::values::scalar;
     use crate::rules::{actions, conditions};
     use serde_json::{Value, json};
@@ -66,6 +66,7 @@ mod tests {
             conditions::packet::CONTAINS_KEYS,
             &["leader"],
             steps::KEYS,
+            probe::KEYS,
             &until,
         ];
         let known = known.into_iter().map(<[_]>::to_vec).chain(actions::tests::keys());

@@ -2,7 +2,7 @@
 
 use super::earlier_hunts::is_from_earlier_hunt;
 use super::parse::{FILE_KEYS, cluster, named_sets, phases, rules};
-use super::{RuleFile, steps};
+use super::{RuleFile, probe, steps};
 use crate::rules::values::fields::{Object, Reader};
 use crate::yaml::document::Node;
 
@@ -17,6 +17,7 @@ pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile
         cluster: reader.field(&object, "cluster", cluster),
         has_no_cluster: object.get("cluster").is_none(),
         seed: reader.field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX)),
+        probe: reader.field(&object, "probe", probe::probe),
         ..rules_and_steps(reader, &object)
     })
 }

@@ -5,6 +5,7 @@
 //! roles            sets of nodes that depend on the leader; links: sets of links
 //! random           models of loss and of delays; distribution: netem's tables
 //! pattern          bytes that payloads are searched for
+//! probe            the user's probe
 //! names            valid names; format: shares and ranges as text
 //! ```
 
@@ -13,6 +14,7 @@ pub(crate) mod format;
 pub(crate) mod links;
 pub(crate) mod names;
 pub(crate) mod pattern;
+pub(crate) mod probe;
 pub(crate) mod raft_conditions;
 pub(crate) mod random;
 pub(crate) mod roles;

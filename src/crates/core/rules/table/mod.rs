@@ -20,6 +20,7 @@ pub use super::conditions::{Filter, FlowAge};
 pub use super::model::distribution::DistTable;
 pub use super::model::names::CLIENTS;
 pub use super::model::pattern::{PATTERN_MAX, PATTERNS_MAX, Pattern};
+use super::model::probe::Probe;
 pub use super::model::raft_conditions::{
     Bounds, Event, Masks, MessageFilter, NodeBits, On, OpenSet, OpenSides, OpenWord, Pick,
     ResolvedSides, Role, RoleWord,
@@ -83,6 +84,9 @@ pub struct Table {
     /// What is done one after the other.
     #[serde(default)]
     pub steps: steps::Steps,
+    /// The user's probe. It is never sent to another host.
+    #[serde(skip)]
+    pub probe: Option<Probe>,
 }
 
 /// One member of the cluster.

@@ -14,6 +14,15 @@ pub const STEPS_MAX: usize = 1_000;
 /// The names that stand for the ends of the last packet that a step has waited for.
 pub const ENDS: [&str; 2] = ["sender", "receiver"];
 
+/// What separates the name of a step from its round, from the second round on.
+pub(crate) const ROUND: &str = ", round ";
+
+/// The name of a step as it is in the file.
+#[must_use]
+pub fn without_round(name: &str) -> &str {
+    name.rsplit_once(ROUND).filter(|it| it.1.parse::<u32>().is_ok()).map_or(name, |it| it.0)
+}
+
 /// The steps of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Steps {

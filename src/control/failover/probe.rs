@@ -1,0 +1,203 @@
+//! The user's probe: one thread that calls the application as one of its clients would.
+//!
+//! It sends one request at a time. The application is down from the start of a request until the
+//! next success, so a request that hangs counts until it has timed out.
+
+use super::request::{Caller, public_name};
+use crate::kernel::process::capabilities::{NONE, limit_thread};
+use crate::results::failover::{Application, Outage};
+use crate::rules::{Probe, ProbeTarget};
+use crate::time::Nanos;
+use raftq_common::text::shown;
+use raftq_common::{Error, clock};
+use raftq_harness::netns;
+use raftq_harness::process::leave_signals_to_others;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{Builder, JoinHandle, park_timeout};
+use std::time::Duration;
+
+/// The most outages that are listed. The longest of all is known anyway.
+const OUTAGES_MAX: usize = 10_000;
+
+/// A success is an outage, too, if it takes this much longer than three times the first one.
+const SLOW: Nanos = Nanos::from_millis(250);
+
+/// How much longer than one timeout raftq waits for the first success.
+const FIRST_WITHIN: Nanos = Nanos::from_secs(1);
+
+/// What the probe has seen. Times are on the host's clock.
+#[derive(Debug, Default)]
+struct Seen {
+    /// From this length a wait is an outage. Known after the first success.
+    slow: Option<Nanos>,
+    /// The start of the first request after the last success, and whether one has failed since.
+    waiting: Option<(Nanos, bool)>,
+    /// When the last successful request was sent.
+    succeeded: Nanos,
+    /// When the last request has ended, unless another one is under way.
+    idle: Option<Nanos>,
+    counts: Counts,
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    requests: u64,
+    failed: u64,
+    last_error: Option<String>,
+    longest: Nanos,
+    longest_pause: Nanos,
+    outages: Vec<(Nanos, Nanos)>,
+}
+
+/// A running probe. Dropping it stops the probe.
+#[derive(Debug)]
+pub(super) struct Prober {
+    probe: Probe,
+    seen: Arc<Mutex<Seen>>,
+    stop: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Prober {
+    /// Starts it in a network namespace, and waits for its first success.
+    pub(super) fn start(probe: &Probe, netns: Option<&Path>) -> Result<Self, Error> {
+        let (seen, stop) = (Arc::<Mutex<Seen>>::default(), Arc::<AtomicBool>::default());
+        let (own, netns) = (probe.clone(), netns.map(Path::to_owned));
+        let (shared, stopped) = (Arc::clone(&seen), Arc::clone(&stop));
+        let thread = Builder::new().name("raftq-probe".into()).spawn(move || {
+            leave_signals_to_others();
+            match netns.as_deref().map_or(Ok(()), netns::enter) {
+                Ok(()) => keep_calling(&own, &shared, &stopped),
+                Err(error) => lock(&shared).counts.last_error = Some(error.to_string()),
+            }
+        });
+        let thread = thread.map_err(|e| Error::new(format!("cannot start the probe ({e})")))?;
+        let prober = Self { probe: probe.clone(), seen, stop, thread: Some(thread) };
+        let (limit, step) = (probe.timeout + FIRST_WITHIN, Duration::from_millis(10));
+        match clock::wait_for("the probe", limit.into(), step, || lock(&prober.seen).slow) {
+            Ok(_) => Ok(prober),
+            Err(error) if error.is_interruption() => Err(error),
+            Err(_) => Err(prober.never_succeeded()),
+        }
+    }
+
+    fn never_succeeded(&self) -> Error {
+        let why = lock(&self.seen).counts.last_error.clone().unwrap_or("no response".into());
+        let hint = match self.probe.target {
+            ProbeTarget::Url(_) => "start the application, or correct the URL",
+            ProbeTarget::Command(_) => {
+                "start the application, or correct the command; a URL begins with http://"
+            }
+        };
+        let name = public_name(&self.probe.target);
+        let message = format!("the probe {name} fails before any fault ({why})");
+        Error::with_hint(shown(&message), hint)
+    }
+
+    /// Forgets what happened before the rules.
+    pub(super) fn reset(&self) {
+        lock(&self.seen).counts = Counts::default();
+    }
+
+    /// Whether a request has succeeded that was sent at this time or later.
+    pub(super) fn has_succeeded_since(&self, at: Nanos) -> bool {
+        lock(&self.seen).succeeded >= at
+    }
+
+    /// The limit of the downtime.
+    pub(super) fn limit(&self) -> Option<Nanos> {
+        self.probe.max_downtime
+    }
+
+    /// Stops it. The rules' clock has begun at `start`.
+    pub(super) fn finish(self, start: Nanos) -> Application {
+        let (now, mut seen) = (clock::now_ns(), lock(&self.seen));
+        let is_down = seen.end_wait(now);
+        seen.end_pause(now);
+        let Counts { requests, failed, last_error, longest, longest_pause, outages } =
+            std::mem::take(&mut seen.counts);
+        let outage = |(from, to): (Nanos, Nanos)| Outage {
+            from_s: from.seconds_since(start),
+            to_s: to.seconds_since(start),
+            ended: !is_down || to < now,
+        };
+        Application {
+            probe: public_name(&self.probe.target),
+            timeout_s: self.probe.timeout.as_secs_f64(),
+            requests,
+            failed,
+            last_error,
+            downtime_s: longest.as_secs_f64(),
+            max_downtime_s: self.limit().map(Nanos::as_secs_f64),
+            is_down,
+            unobserved_s: longest_pause.as_secs_f64(),
+            outages: outages.into_iter().map(outage).collect(),
+        }
+    }
+}
+
+impl Drop for Prober {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        let Some(thread) = self.thread.take() else { return };
+        thread.thread().unpark();
+        // A command has to be killed. An HTTP request ends by itself, which may take long.
+        if matches!(self.probe.target, ProbeTarget::Command(_)) {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Seen {
+    fn end_pause(&mut self, now: Nanos) {
+        let pause = self.idle.take().map_or(Nanos::ZERO, |since| now.saturating_sub(since));
+        self.counts.longest_pause = self.counts.longest_pause.max(pause);
+    }
+
+    /// Returns whether the wait was an outage.
+    fn end_wait(&mut self, now: Nanos) -> bool {
+        let Some((since, has_failed)) = self.waiting.take() else { return false };
+        let (counts, took) = (&mut self.counts, now.saturating_sub(since));
+        let is_outage = has_failed || self.slow.is_some_and(|slow| took > slow);
+        counts.longest = counts.longest.max(took);
+        if is_outage && counts.outages.len() < OUTAGES_MAX {
+            counts.outages.push((since, now));
+        }
+        is_outage
+    }
+}
+
+fn keep_calling(probe: &Probe, seen: &Mutex<Seen>, stop: &AtomicBool) {
+    if matches!(probe.target, ProbeTarget::Url(_)) {
+        limit_thread(NONE, None);
+    }
+    let caller = Caller::new(&probe.target, probe.timeout.into());
+    while !stop.load(Ordering::Relaxed) {
+        let sent = clock::now_ns();
+        let mut before = lock(seen);
+        before.end_pause(sent);
+        let (since, _) = *before.waiting.get_or_insert((sent, false));
+        drop(before);
+        let result = caller.call(stop);
+        let (mut after, now) = (lock(seen), clock::now_ns());
+        after.counts.requests += 1;
+        after.idle = Some(now);
+        if let Err(why) = result {
+            after.counts.failed += 1;
+            (after.counts.last_error, after.waiting) = (Some(why), Some((since, true)));
+        } else {
+            let slow = Nanos(3 * now.saturating_sub(sent).0) + SLOW;
+            after.slow.get_or_insert(slow.min(probe.max_downtime.unwrap_or(Nanos::MAX)));
+            after.succeeded = sent;
+            after.end_wait(now);
+        }
+        drop(after);
+        park_timeout(probe.every.into());
+    }
+}
+
+fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
+    seen.lock().unwrap_or_else(PoisonError::into_inner)
+}

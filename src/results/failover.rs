@@ -1,0 +1,174 @@
+//! How long each fault was felt, and how long the user's application was down.
+
+use super::run_record::Checked;
+use super::verdicts::CheckVerdict;
+use raftq_common::check::CheckName;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The times of all faults, and the result of the user's probe.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Failovers {
+    /// One entry for each activation of a rule and each fault of nodes, in order.
+    pub faults: Vec<Failover>,
+    /// The number of further faults, for which there was no room.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub left_out: usize,
+    /// What the probe has seen, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application: Option<Application>,
+}
+
+/// The times of one fault. Faults that overlap share what happened meanwhile.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Failover {
+    /// The name of the rule or step.
+    pub fault: String,
+    /// The nodes that it acted on; for a rule, those that are part of all its links.
+    pub nodes: Vec<String>,
+    /// The leader at its start.
+    pub old_leader: Option<String>,
+    /// The first leader that was elected after its start.
+    pub new_leader: Option<String>,
+    /// Its start, in seconds on the rules' clock.
+    pub start_s: f64,
+    /// From its start to its end.
+    pub lasted: Measured,
+    /// From its start until a node had no leader, or stood for election.
+    pub noticed: Measured,
+    /// From its start until a leader was elected.
+    pub elected: Measured,
+    /// From its start until a write of raftq succeeded again.
+    pub first_write: Measured,
+    /// From its start until the probe succeeded again, after its longest outage.
+    pub answered: Measured,
+    /// The length of that outage.
+    pub downtime: Measured,
+    /// From its end until all members followed one leader.
+    pub all_back: Measured,
+}
+
+/// A time, or why there is none.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "is", content = "seconds", rename_all = "snake_case")]
+pub enum Measured {
+    /// It took so many seconds.
+    Took(f64),
+    /// It was not over after so many seconds, when the next fault began or raftq ended.
+    MoreThan(f64),
+    /// It did not happen.
+    None,
+    /// raftq could not see it.
+    NotMeasured,
+}
+
+/// What the user's probe has seen since the start of the rules' clock.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Application {
+    /// The URL without login and query, or the first word of the command.
+    pub probe: String,
+    /// The time after which a request has failed, in seconds.
+    pub timeout_s: f64,
+    /// The number of requests.
+    pub requests: u64,
+    /// The number of those that failed.
+    pub failed: u64,
+    /// Why the last of them failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
+    /// The longest time from a request to the next success, in seconds.
+    pub downtime_s: f64,
+    /// The limit of that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_downtime_s: Option<f64>,
+    /// Whether the application was still down at the end.
+    pub is_down: bool,
+    /// The longest time in which no request was under way, in seconds.
+    pub unobserved_s: f64,
+    /// The first 10,000 outages: requests failed, or one took unusually long.
+    pub outages: Vec<Outage>,
+}
+
+/// A time without a successful request.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Outage {
+    /// Its start, in seconds on the rules' clock.
+    pub from_s: f64,
+    /// Its end.
+    pub to_s: f64,
+    /// Whether it ended with a success.
+    pub ended: bool,
+}
+
+impl Failovers {
+    /// Whether nothing was measured.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.faults.is_empty() && self.application.is_none()
+    }
+
+    /// The result of the check `downtime`, if there is a limit.
+    #[must_use]
+    pub fn checked(&self) -> Option<Checked> {
+        let app = self.application.as_ref()?;
+        let limit = app.max_downtime_s?;
+        let (verdict, doubt) = if app.downtime_s > limit {
+            (CheckVerdict::Violated, String::new())
+        } else if app.is_down {
+            (CheckVerdict::Undecided, ", but raftq ended before the outage did".into())
+        } else if app.unobserved_s > limit {
+            let pause = app.unobserved_s;
+            (CheckVerdict::Undecided, format!(", but the probe has paused for {pause:.2} s"))
+        } else {
+            (CheckVerdict::Holds, String::new())
+        };
+        let detail = format!("{app}; the limit is {limit} s{doubt}");
+        Some(Checked::new(CheckName::Downtime, (verdict, detail)))
+    }
+}
+
+impl fmt::Display for Application {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let longest = self.downtime_s;
+        match self.outages.len() {
+            0 => write!(f, "the application always answered within {longest:.2} s")?,
+            1 => write!(f, "the application was down for {longest:.2} s")?,
+            n => write!(f, "the application was down {n} times, for up to {longest:.2} s")?,
+        }
+        f.write_str(if self.is_down { ", and is still down" } else { "" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_holds_only_if_the_application_was_seen_to_keep_it() {
+        use CheckVerdict::{Holds, Undecided, Violated};
+        for (max_downtime_s, downtime_s, is_down, unobserved_s, expected) in [
+            (Some(2.0), 1.9, false, 0.1, Some(Holds)),
+            (Some(2.0), 2.1, false, 0.1, Some(Violated)),
+            (Some(2.0), 2.1, true, 3.0, Some(Violated)),
+            (Some(2.0), 1.9, true, 0.1, Some(Undecided)),
+            (Some(2.0), 0.0, false, 3.0, Some(Undecided)),
+            (None, 9.0, true, 0.1, None),
+        ] {
+            let application = Some(Application {
+                probe: "check".into(),
+                timeout_s: 5.0,
+                requests: 9,
+                failed: 1,
+                last_error: None,
+                downtime_s,
+                max_downtime_s,
+                is_down,
+                unobserved_s,
+                outages: Vec::new(),
+            });
+            let all = Failovers { application, ..Failovers::default() };
+            assert_eq!(all.checked().map(|it| it.verdict), expected, "{all:?}");
+        }
+    }
+}
