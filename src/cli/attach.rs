@@ -173,6 +173,15 @@ enum FlavourArg {
     Legacy,
 }
 
+impl From<FlavourArg> for Flavour {
+    fn from(arg: FlavourArg) -> Self {
+        match arg {
+            FlavourArg::Nft => Self::Nft,
+            FlavourArg::Legacy => Self::Legacy,
+        }
+    }
+}
+
 const WIRE_MAX: u64 = 100_000_000;
 
 fn wire_max(text: &str) -> Result<u64, String> {
@@ -308,10 +317,7 @@ fn perform(
         options: Options {
             queue: args.queue.into(),
             urgent: !args.target.no_realtime,
-            flavour: args.target.iptables.map(|flavour| match flavour {
-                FlavourArg::Nft => Flavour::Nft,
-                FlavourArg::Legacy => Flavour::Legacy,
-            }),
+            flavour: args.target.iptables.map(Into::into),
             trace: args.trace.as_deref(),
             pcap: pcap.map(|path| Pcap {
                 path,

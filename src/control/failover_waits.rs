@@ -65,8 +65,11 @@ impl Control<'_> {
             return false;
         }
         if let Some(leader) = watch.unreplaced_leader().filter(|_| watch.cut.is_some()) {
-            let hint = if watch.cut == Some(Cut::Exact) { "; without --for, raftq waits" } else { "" };
-            self.warn(format!("no failover: no leader was elected after {leader} was cut off{hint}"));
+            let hint =
+                if watch.cut == Some(Cut::Exact) { "; without --for, raftq waits" } else { "" };
+            self.warn(format!(
+                "no failover: no leader was elected after {leader} was cut off{hint}"
+            ));
         }
         if !missing.is_empty() {
             let (missing, waited) = (missing.join(", "), now.seconds_since(since));

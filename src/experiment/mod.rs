@@ -371,17 +371,27 @@ impl RunState<'_> {
         let timeline = recorder.timeline();
         self.phase.set("judging");
         self.say(if run.running.is_some() { "judging" } else { "everything is stopped; judging" });
+        self.judge_histories(ended, &mut findings)?;
+        drop(listening);
+        outcome.warnings.extend(recorder.missing());
+        Ok(Summary::new(run, outcome, findings, timeline))
+    }
+
+    /// Judges the history of each load.
+    fn judge_histories(
+        &self,
+        ended: Vec<LoadResults>,
+        findings: &mut Findings,
+    ) -> Result<(), Error> {
         for LoadResults { workload, counts, history, unread, .. } in ended {
             let mut status = self.status.borrow_mut();
-            let (file, budget) = (history.clone(), run.budget);
+            let (file, budget) = (history.clone(), self.run.budget);
             let work = move |watch: Watch<'_>| judge_watched(&file, budget, watch);
             let judgement = judge(&history, &mut status, interrupted, work)?;
             let history = name_of(&history);
             findings.loads.push(Judged { workload, counts, history, judgement, unread });
         }
-        drop(listening);
-        outcome.warnings.extend(recorder.missing());
-        Ok(Summary::new(run, outcome, findings, timeline))
+        Ok(())
     }
 
     /// Starts the loads, which call through `spread` if there is such a way, and the probe.

@@ -107,7 +107,8 @@ pub fn suite(summary: &Summary, made: &Made) -> TestSuite {
 /// A suite for an attached raftq with the rules of this name.
 #[must_use]
 pub fn attached(name: &str, outcome: &Outcome, made: &Made) -> TestSuite {
-    let mut suite = begin(name, outcome.seed, &[("exit code", outcome.exit_code.to_string())], made);
+    let mut suite =
+        begin(name, outcome.seed, &[("exit code", outcome.exit_code.to_string())], made);
     let mut cases = Cases { classname: name.to_owned(), seen: HashMap::new() };
     for finding in &outcome.findings {
         suite.add_test_case(cases.of(finding));

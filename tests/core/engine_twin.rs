@@ -234,6 +234,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         faults: Vec::new(),
         distributions: Vec::new(),
         phases: Vec::new(),
+        probe: None,
         steps: raftq::rules::table::steps::Steps::default(),
         nodes: (0..nodes).map(node).collect(),
         seed,

@@ -85,5 +85,5 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
     let text = Some(Source::new("cut", format!("rules:\n  - {rule}\n")));
     let capture_max = crate::rules::size(super::CAPTURE_MAX).expect("it is a size");
     let cut = Some(cut);
-    run(&AttachArgs { text, cut, probe, target, capture_max, out, fleet, ..AttachArgs::default() })
+    run(&AttachArgs { text, cut, target, capture_max, out, probe, fleet, ..AttachArgs::default() })
 }

@@ -12,7 +12,9 @@ use std::path::Path;
 
 /// The checks that need the nodes, or the times of the faults.
 const NOT_REPEATED: [CheckName; 9] = {
-    use CheckName::{Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas};
+    use CheckName::{
+        Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas,
+    };
     [Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas]
 };
 

@@ -117,9 +117,8 @@ impl Members {
                 return true;
             }
             if self.is_asked && reported.is_some() {
-                let follows = |(own, (leader, of_leader))| {
-                    node == leader || self.follows(own, of_leader)
-                };
+                let follows =
+                    |(own, (leader, of_leader))| node == leader || self.follows(own, of_leader);
                 return status(node).zip(leader).is_some_and(follows);
             }
             let is_in = |(_, term, _)| now.term.is_none_or(|own| own == term);

@@ -65,21 +65,21 @@ impl Prober {
     pub(super) fn start(probe: &Probe, netns: Option<&Path>) -> Result<Self, Error> {
         let (seen, stop) = (Arc::<Mutex<Seen>>::default(), Arc::<AtomicBool>::default());
         let (own, netns) = (probe.clone(), netns.map(Path::to_owned));
-        let (shared, stopped) = (Arc::clone(&seen), Arc::clone(&stop));
+        let (shared, ends) = (Arc::clone(&seen), Arc::clone(&stop));
         let thread = Builder::new().name("raftq-probe".into()).spawn(move || {
             leave_signals_to_others();
             match netns.as_deref().map_or(Ok(()), netns::enter) {
-                Ok(()) => keep_calling(&own, &shared, &stopped),
+                Ok(()) => keep_calling(&own, &shared, &ends),
                 Err(error) => lock(&shared).counts.last_error = Some(error.to_string()),
             }
         });
         let thread = thread.map_err(|e| Error::new(format!("cannot start the probe ({e})")))?;
-        let prober = Self { probe: probe.clone(), seen, stop, thread: Some(thread) };
-        let (limit, step) = (probe.timeout + FIRST_WITHIN, Duration::from_millis(10));
-        match clock::wait_for("the probe", limit.into(), step, || lock(&prober.seen).slow) {
-            Ok(_) => Ok(prober),
+        let started = Self { probe: probe.clone(), seen, stop, thread: Some(thread) };
+        let (limit, pause) = (probe.timeout + FIRST_WITHIN, Duration::from_millis(10));
+        match clock::wait_for("the probe", limit.into(), pause, || lock(&started.seen).slow) {
+            Ok(_) => Ok(started),
             Err(error) if error.is_interruption() => Err(error),
-            Err(_) => Err(prober.never_succeeded()),
+            Err(_) => Err(started.never_succeeded()),
         }
     }
 

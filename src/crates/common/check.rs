@@ -84,7 +84,12 @@ impl CheckName {
     pub const fn is_about_time(self) -> bool {
         matches!(
             self,
-            Self::Recovers | Self::Rejoins | Self::Available | Self::Progress | Self::Elections | Self::Downtime
+            Self::Recovers
+                | Self::Rejoins
+                | Self::Available
+                | Self::Progress
+                | Self::Elections
+                | Self::Downtime
         )
     }
 }

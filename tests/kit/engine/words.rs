@@ -41,6 +41,7 @@ impl TableLines {
                 faults: Vec::new(),
                 distributions: Vec::new(),
                 phases: Vec::new(),
+                probe: None,
                 steps: raftq::rules::table::steps::Steps::default(),
                 nodes: Vec::new(),
                 seed: 7,

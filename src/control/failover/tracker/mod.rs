@@ -95,7 +95,9 @@ impl Tracker {
         let named = |name: &str| ProcessAction::each().find(|it| it.name() == name);
         let revives = |name: &str| matches!(named(name), Some(Start | Resume));
         match fact {
-            Some(Fact::Ordered { action, undo: false }) if !nodes.is_empty() && !revives(action) => {
+            Some(Fact::Ordered { action, undo: false })
+                if !nodes.is_empty() && !revives(action) =>
+            {
                 self.begin(*t, rule, nodes.clone(), false);
             }
             Some(Fact::Done { action, undo: false, failed: false }) if revives(action) => {

@@ -16,8 +16,18 @@ use crate::yaml::document::{Node, Value};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-pub(crate) const FILE_KEYS: &[&str] =
-    &["cluster", "groups", "nodes", "seed", "phases", "rules", "steps", "rounds", "optional_steps", "probe"];
+pub(crate) const FILE_KEYS: &[&str] = &[
+    "cluster",
+    "groups",
+    "nodes",
+    "seed",
+    "phases",
+    "rules",
+    "steps",
+    "rounds",
+    "optional_steps",
+    "probe",
+];
 pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
 pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "nodes",
