@@ -98,7 +98,10 @@ impl Prober {
 
     /// Forgets what happened before the rules.
     pub(super) fn reset(&self) {
-        lock(&self.seen).counts = Counts::default();
+        let (now, mut seen) = (clock::now_ns(), lock(&self.seen));
+        seen.counts = Counts::default();
+        seen.waiting = seen.waiting.map(|(_, has_failed)| (now, has_failed));
+        seen.idle = seen.idle.and(Some(now));
     }
 
     /// Whether a request has succeeded that was sent at this time or later.

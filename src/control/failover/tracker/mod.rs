@@ -149,6 +149,13 @@ impl Tracker {
     pub(super) fn leads(&mut self, t: Nanos, node: usize, term: u64, is_elected: bool) {
         let change = self.members.leads(node, term, is_elected);
         self.note(t, change);
+        // A sample may have shown it first, with a later time.
+        for &i in self.open.iter().filter(|_| is_elected) {
+            let Fault { start, noticed, elected, .. } = &mut self.faults[i];
+            if t > *start && elected.is_some_and(|(at, it)| it == node && at > t) {
+                (*noticed, *elected) = ((*noticed).min(Some(t)), Some((t, node)));
+            }
+        }
     }
 
     /// Takes in a sample of each node.
@@ -171,7 +178,7 @@ impl Tracker {
             let fault = &mut self.faults[i];
             let is_later = t > fault.start;
             for change in changes.iter().filter(|_| is_later) {
-                fault.noticed.get_or_insert(t);
+                fault.noticed = Some(fault.noticed.map_or(t, |at| at.min(t)));
                 if let Change::Elected(node) = *change {
                     fault.elected.get_or_insert((t, node));
                 }
