@@ -19,7 +19,7 @@ const LASTS: Nanos = Nanos::from_secs(10);
 
 /// Arguments of `raftq cut`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(mut_arg("lasts", |it| it.help("How long the cut lasts [default: 10s, or until a new leader is elected]")))]
+#[command(mut_arg("lasts", |it| it.help("Length of the cut [default: 10s, or until failover]")))]
 #[command(
     after_help = "Without options for the cluster, that of this directory's Compose project \
                         is cut. Outside of a project it is the only one on this host."
