@@ -10,9 +10,11 @@ pub(super) use cut::{CutArgs, cut};
 
 use super::fleet::FleetArgs;
 use super::listen::ListenArgs;
+use super::probe::ProbeArgs;
 use super::running::DeploymentArgs;
 use super::{bad_input, report};
 use crate::attach::{Options, QueueKind};
+use crate::control::failover::{Cut, FailoverWatch};
 use crate::control::session::Session;
 use crate::control::{self, Run, status};
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
@@ -105,6 +107,9 @@ pub(super) struct AttachArgs {
     /// The rules, if they are in no file.
     #[arg(skip)]
     text: Option<Source>,
+    /// How long they last, if they are those of `raftq cut`.
+    #[arg(skip)]
+    cut: Option<Cut>,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -146,6 +151,8 @@ pub(super) struct AttachArgs {
     #[arg(long, value_name = "WHICH", default_value = "raw")]
     queue: QueueArg,
     #[command(flatten)]
+    probe: ProbeArgs,
+    #[command(flatten)]
     fleet: FleetArgs,
 }
 
@@ -171,6 +178,15 @@ impl From<QueueArg> for QueueKind {
 enum FlavourArg {
     Nft,
     Legacy,
+}
+
+impl From<FlavourArg> for Flavour {
+    fn from(arg: FlavourArg) -> Self {
+        match arg {
+            FlavourArg::Nft => Self::Nft,
+            FlavourArg::Legacy => Self::Legacy,
+        }
+    }
 }
 
 const WIRE_MAX: u64 = 100_000_000;
@@ -202,6 +218,13 @@ impl AttachArgs {
         } else {
             inputs.compile()
         }
+    }
+
+    /// Starts the user's probe, if there is one.
+    fn watch_failovers(&self, table: &Table) -> Result<FailoverWatch, Error> {
+        let allowed = self.target.allows.permission().is_some();
+        let probe = self.probe.over(table.probe.as_ref(), allowed)?;
+        FailoverWatch::start(probe.as_ref(), None, self.cut)
     }
 
     /// Why all packets have to be queued, if they have to.
@@ -281,6 +304,7 @@ fn perform(
             return Err(ExitCode::from(BAD_INPUT));
         }
     };
+    let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
     let fleet = connect(args, &table)?;
     let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
         .map_err(|e| super::failed(&e))?;
@@ -309,10 +333,7 @@ fn perform(
         options: Options {
             queue: args.queue.into(),
             urgent: !args.target.no_realtime,
-            flavour: args.target.iptables.map(|flavour| match flavour {
-                FlavourArg::Nft => Flavour::Nft,
-                FlavourArg::Legacy => Flavour::Legacy,
-            }),
+            flavour: args.target.iptables.map(Into::into),
             trace: args.trace.as_deref(),
             pcap: pcap.map(|path| Pcap {
                 path,
@@ -334,6 +355,7 @@ fn perform(
         listen: args.listen.listen(),
         host,
         record: session.as_ref().map(Session::recorder),
+        failovers: Some(&failovers),
         on_event: None,
         beside: None,
         behind: None,
@@ -341,7 +363,7 @@ fn perform(
         controller: None,
     };
     let names: Vec<String> = table.nodes.iter().map(|node| node.name.clone()).collect();
-    let mut result = go(table, run);
+    let mut result = go(table, run).map(|it| Outcome { failovers: failovers.finish(None), ..it });
     if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
         fleet.collect(outcome);
     }

@@ -74,6 +74,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         fleet: args.fleet.settings(),
         running: args.running.wanted(args.fleet.is_given(), false),
         running_words: [args.running.words(), args.fleet.words()].concat(),
+        probe: super::probe::ProbeArgs::default(),
     };
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,

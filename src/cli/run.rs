@@ -3,6 +3,7 @@
 use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
 use super::listen::ListenArgs;
+use super::probe::ProbeArgs;
 use super::report;
 use super::running::RunningArgs;
 use crate::control::status;
@@ -116,6 +117,8 @@ pub(super) struct RunOptions {
     #[arg(long, short)]
     pub(super) verbose: bool,
     #[command(flatten)]
+    probe: ProbeArgs,
+    #[command(flatten)]
     fleet: FleetRunArgs,
     #[command(flatten)]
     running: RunningArgs,
@@ -160,6 +163,8 @@ pub(super) struct Job {
     pub(super) running: Option<Wanted>,
     /// The options that name that cluster.
     pub(super) running_words: Vec<String>,
+    /// What replaces the scenario's probe.
+    pub(super) probe: ProbeArgs,
 }
 
 impl Job {
@@ -210,6 +215,7 @@ impl RunOptions {
             listen: self.listen.listen(),
             budget: self.budget,
             quiet: self.quiet,
+            probe: self.probe.clone(),
             fleet: self.fleet.settings(),
             running: self.running.wanted(self.fleet.is_given(), self.repeat.is_some()),
             running_words: [self.running.words(), self.fleet.words()].concat(),
@@ -319,7 +325,10 @@ fn experiment(
         directory: std::env::current_dir().unwrap_or_default().display().to_string(),
         words: job.running_words.iter().map(|it| running.adapter.secrets().hide(it)).collect(),
     });
+    let allowed = job.running.as_ref().is_none_or(|it| it.allows.permission().is_some());
+    let probe = job.probe.over(scenario.probe.as_ref(), allowed);
     let experiment = Experiment {
+        probe: probe.map_err(|e| ended(&e.to_string(), e.code))?,
         scenario,
         adapter: running.as_ref().map_or(adapter, |running| running.adapter.clone()),
         running,

@@ -9,6 +9,7 @@ mod catch_up;
 mod data_loss;
 mod description;
 mod episodes;
+mod failovers;
 mod fast_clocks;
 mod fault_phase;
 mod interrupt;
@@ -136,6 +137,8 @@ pub struct Experiment {
     pub fleet: Option<Settings>,
     /// The cluster, if it runs already.
     pub running: Option<Running>,
+    /// What shows whether the user's application works.
+    pub probe: Option<crate::rules::Probe>,
 }
 
 impl Experiment {
@@ -311,6 +314,7 @@ impl RunState<'_> {
         self.warm_up(&cluster, &loads, &probe)?;
         let disagreement = description::check(&cluster, &attachment.attached)?;
         let leader = leader::Known::of(&cluster, &attachment.table);
+        let failovers = self.watch_failovers(&cluster)?;
         drop(listening);
         let undisturbed = cluster.host().course().counted_from(epoch);
         probe.allow_latency(partitions::added_latency(&attachment.table).into());
@@ -318,7 +322,7 @@ impl RunState<'_> {
         self.enter("faults");
         let from = since(epoch);
         let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
-            self.disturb(attachment, &host, &loads, &episodes)?;
+            self.disturb(attachment, &host, &loads, &episodes, &failovers)?;
         let to = since(epoch);
         let listening = Listening::start(&signals)?;
         let mut findings =
@@ -336,6 +340,7 @@ impl RunState<'_> {
             );
         } else if lost().is_none() && cluster.roles().source().is_some() {
             let healed = (mended?.unwrap_or(healed), known.is_violated);
+            failovers.healed(self.on_rules_clock(healed.0));
             findings.recovery = Some(self.settle(&cluster, &probe, healed, &loads)?);
         }
         findings.is_dead = recovery::is_dead(&cluster) && lost().is_none();
@@ -351,12 +356,14 @@ impl RunState<'_> {
             (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
+        let failovers = self.failovers(failovers, &findings);
         findings.lost = lost();
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
         findings.panics = run.read_logs(&logs, &cluster, epoch, &mut outcome);
+        outcome.failovers = failovers;
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;
@@ -367,17 +374,27 @@ impl RunState<'_> {
         let timeline = recorder.timeline();
         self.phase.set("judging");
         self.say(if run.running.is_some() { "judging" } else { "everything is stopped; judging" });
+        self.judge_histories(ended, &mut findings)?;
+        drop(listening);
+        outcome.warnings.extend(recorder.missing());
+        Ok(Summary::new(run, outcome, findings, timeline))
+    }
+
+    /// Judges the history of each load.
+    fn judge_histories(
+        &self,
+        ended: Vec<LoadResults>,
+        findings: &mut Findings,
+    ) -> Result<(), Error> {
         for LoadResults { workload, counts, history, unread, .. } in ended {
             let mut status = self.status.borrow_mut();
-            let (file, budget) = (history.clone(), run.budget);
+            let (file, budget) = (history.clone(), self.run.budget);
             let work = move |watch: Watch<'_>| judge_watched(&file, budget, watch);
             let judgement = judge(&history, &mut status, interrupted, work)?;
             let history = name_of(&history);
             findings.loads.push(Judged { workload, counts, history, judgement, unread });
         }
-        drop(listening);
-        outcome.warnings.extend(recorder.missing());
-        Ok(Summary::new(run, outcome, findings, timeline))
+        Ok(())
     }
 
     /// Starts the loads, which call through `spread` if there is such a way, and the probe.
