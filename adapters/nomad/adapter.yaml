@@ -34,6 +34,21 @@ node:
   start_within: 60s
   recovers_within: 30s
 
+connect:
+  variables:
+    NOMAD_TOKEN: token
+    NOMAD_ADDR: tls
+    NOMAD_CACERT: cacert
+    NOMAD_CLIENT_CERT: cert
+    NOMAD_CLIENT_KEY: key
+    NOMAD_TLS_SERVER_NAME: server_name
+  headers: { X-Nomad-Token: "{{ connect.token }}" }
+  denied:
+    - when: status == 403
+      hint: the token needs read for agent, and all capabilities for the variables raftq-test/*
+  # As in server.global.nomad.
+  server_names: [server]
+
 status:
   get: /v1/agent/self
   leads: body.stats.raft.state == "Leader"

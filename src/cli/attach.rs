@@ -331,6 +331,7 @@ fn perform(
     }
     if let (Some(found), Ok(outcome)) = (&found, &mut result) {
         outcome.gaps.extend(adapter_paths::gaps(&found.not_found(), (0.0, outcome.seconds)));
+        outcome.warnings.extend(args.pcap.as_ref().and_then(|it| found.erase_secrets(it).err()));
     }
     if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {
         let term = |node: usize| found.reports().get(node).copied().flatten()?.term;

@@ -4,6 +4,7 @@ mod adapter;
 mod attach;
 mod check;
 mod clean;
+mod connect;
 mod decode;
 mod doctor;
 mod exec;
@@ -123,7 +124,7 @@ enum Command {
 /// All commands and options, for manual pages and completions.
 #[must_use]
 pub fn command() -> clap::Command {
-    help::complete(Cli::command().name("raftq"))
+    help::complete(connect::add_options(Cli::command().name("raftq")))
 }
 
 /// The command's entry.
@@ -145,7 +146,11 @@ pub fn main() -> ExitCode {
 }
 
 fn dispatch() -> ExitCode {
-    match command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let matches = command().try_get_matches();
+    if let Ok(Err(error)) = matches.as_ref().map(connect::apply) {
+        return failed(&error);
+    }
+    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(Cli { command: Some(Command::Cut(args)), .. }) => attach::cut(args),
         Ok(Cli { command: Some(Command::Exec(args)), .. }) => exec::run(&args),
         Ok(Cli { command: Some(Command::ExecAs(args)), .. }) => exec::inner(&args),

@@ -147,7 +147,8 @@ fn for_this_host() -> String {
 
 fn for_cluster(adapter: &str, target: &Target) -> Result<String, Error> {
     let adapter = Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))?;
-    Ok(with_cluster(&target.find(&adapter, &Names::new(false))?.lasting_cluster()))
+    let found = target.find(&adapter, &Names::new(false)).map(|it| it.lasting_cluster());
+    Ok(with_cluster(&found.or_else(|error| super::connect::section(target, &adapter, error))?))
 }
 
 /// The rules, for a cluster that was found.

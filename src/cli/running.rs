@@ -3,8 +3,10 @@
 use crate::experiment::running::Wanted;
 use crate::experiment::running::budget::{RUN_MAX, SERIES_MAX, WriteBudget};
 use crate::experiment::running::keys::Left;
+use crate::kernel::recovery::undo::Recorded;
 use crate::nemesis::discovered::target::Target;
 use crate::nemesis::permission::FaultFlags;
+use crate::results::outcome::BAD_INPUT;
 use crate::rules::locator::Deployment;
 use raftq_common::Error;
 use std::process::ExitCode;
@@ -94,9 +96,12 @@ impl RunningArgs {
 pub(super) fn remove_keys(record: &str) -> ExitCode {
     let left = serde_json::from_str::<Left>(record).map_err(|e| Error::input(e.to_string()));
     let again = format!("raftq remove-keys '{}'", record.replace('\'', r"'\''"));
-    let hint = |e: Error| {
-        Error::with_hint(e.to_string(), format!("the next run tries again, or: {again}"))
+    let hint = |left: &Left, e: Error| {
+        // A record runs only once, but this one needs nothing but the credentials.
+        let is_kept = e.code == BAD_INPUT && left.needs_credentials() && left.record().map(Recorded::leave).is_ok();
+        let next = if is_kept { "`raftq clean`" } else { "the next run" };
+        Error::with_hint(e.to_string(), format!("{next} tries again, or: {again}"))
     };
-    left.and_then(|left| left.remove().map_err(hint))
+    left.and_then(|left| left.remove().map_err(|e| hint(&left, e)))
         .map_or_else(|e| super::failed(&e), |_| ExitCode::SUCCESS)
 }

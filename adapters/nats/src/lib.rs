@@ -7,10 +7,12 @@
 //!
 //! ```text
 //! line      the lines that raftq and a driver exchange
+//! access    the user's credentials
 //! bucket    reads and changes keys, and classifies each outcome
 //! name      encodes keys as NATS accepts them
 //! ```
 
+mod access;
 mod bucket;
 mod line;
 mod name;
@@ -49,10 +51,20 @@ async fn serve() -> io::Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let Some(first) = lines.next_line().await? else { return Ok(()) };
     let hello: Hello = serde_json::from_str(&first)?;
-    let bucket = match connect(&hello).await {
+    let bucket = match connect(hello.connect.options()?, &hello).await {
         Ok(client) => Rc::new(Bucket::new(client, &hello)),
         Err(error) => {
-            say(&serde_json::json!({ "ready": false, "why": error.to_string() }));
+            let denied = access::denied(&error);
+            say(&serde_json::json!({ "ready": denied.is_some(), "why": error.to_string() }));
+            // A refusal is the response to the first request.
+            if denied.is_some()
+                && let Some(text) = lines.next_line().await?
+            {
+                let asked: Call = serde_json::from_str(&text)?;
+                let mut line = Outcome::not_done(error.to_string()).line(asked.id);
+                line["denied"] = denied.into();
+                say(&line);
+            }
             return Err(io::Error::other(error));
         }
     };
@@ -70,9 +82,9 @@ async fn serve() -> io::Result<()> {
     Ok(())
 }
 
-async fn connect(hello: &Hello) -> Result<async_nats::Client, async_nats::ConnectError> {
+async fn connect(options: ConnectOptions, hello: &Hello) -> Result<async_nats::Client, async_nats::ConnectError> {
     let dialled = AtomicBool::new(false);
-    let options = ConnectOptions::new()
+    let options = options
         .name("raftq")
         .connection_timeout(CONNECT_MAX)
         .ignore_discovered_servers()

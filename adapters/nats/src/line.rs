@@ -1,5 +1,6 @@
 //! The lines that raftq and a driver exchange.
 
+use crate::access::Credentials;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -9,6 +10,8 @@ pub(crate) struct Hello {
     pub(crate) node: Node,
     pub(crate) nodes: Vec<Node>,
     pub(crate) options: Options,
+    #[serde(default)]
+    pub(crate) connect: Credentials,
 }
 
 /// The part of a node's description that is needed here.

@@ -327,6 +327,7 @@ impl<'t> Checker<'t> {
     fn meaning(&mut self, tree: &Tree, file: &AdapterFile) {
         self.has_no_data(tree, file);
         self.header_names(tree, &["headers"], &file.headers);
+        self.header_names(tree, &["connect", "headers"], &file.connect.headers);
         let protos = file.proto.compile(self.directory).unwrap_or_else(|why| {
             self.wrong(tree.place(&["proto"]), "proto", &why);
             None
@@ -355,7 +356,8 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &here("headers"), &ask.headers);
             let answers = path.iter().try_fold(tree, |tree, key| tree.get(key));
             let says = answers.is_some_and(|call| call.get("answers").is_some());
-            if !says && ask.driver.is_none() && !matches!(path[..], ["status" | "members"]) {
+            if !says && ask.driver.is_none() && !matches!(path[0], "status" | "members" | "connect")
+            {
                 self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
             }
         }

@@ -3,6 +3,7 @@
 //! `adapters/schema.json` is generated from these types, and `check.rs` checks a file against that
 //! schema before the file is converted to them.
 
+use super::connect::ConnectFields;
 use super::ports::Port;
 use super::protos::Files;
 use super::request::RequestSpec;
@@ -51,6 +52,9 @@ pub(super) struct AdapterFile {
     /// Secrets, which are never shown. Templates use them as `{{ secret.NAME }}`.
     #[serde(default)]
     pub(super) secrets: BTreeMap<String, SecretFields>,
+    /// How the system takes credentials.
+    #[serde(default)]
+    pub(super) connect: ConnectFields,
     /// A program that makes calls for which neither HTTP nor a command is enough.
     pub(super) driver: Option<DriverFields>,
     /// Requests after the start of a node, in this order. Each is repeated until it is `done`.
@@ -371,6 +375,7 @@ impl AdapterFile {
         let extras = self.extras.iter().map(|(it, call)| ("extras", it.word(), call));
         let mut all: Vec<_> = self.status.iter().map(|it| (path(&["status"]), &it.ask)).collect();
         all.extend(self.members.iter().map(|it| (path(&["members"]), &it.ask)));
+        all.extend(self.connect.login.iter().map(|it| (path(&["connect", "login"]), &it.ask)));
         for (section, word, call) in operations.chain(extras) {
             all.push((path(&[section, word]), &call.request.ask));
             all.extend(call.first.iter().map(|it| (path(&[section, word, "first"]), &it.ask)));

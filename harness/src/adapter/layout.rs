@@ -1,5 +1,6 @@
 //! Where the nodes of an adapter can run: their ports, their addresses and their number.
 
+use super::connect::given_port;
 use super::ports::Port;
 use super::{Adapter, NodePlace};
 use crate::{Error, Result};
@@ -9,10 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 const USUAL_SIZE: usize = 3;
 
 impl Adapter {
-    /// The ports of the first node by name, if it has its own address.
+    /// The ports of the first node by name, if it has its own address. The user may give others.
     #[must_use]
     pub fn ports(&self) -> BTreeMap<String, u16> {
-        self.ports_of(0, 0).expect("checked when it was read")
+        let mut all = self.ports_of(0, 0).expect("checked when it was read");
+        for (name, port) in &mut all {
+            *port = given_port(name).unwrap_or(*port);
+        }
+        all
     }
 
     /// The ports of node `i`. `offset` is added to those that are the same for all nodes.

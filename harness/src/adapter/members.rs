@@ -67,7 +67,7 @@ impl Adapter {
         resolve: Resolve<'_>,
     ) -> Result<Vec<Member>> {
         let members = self.ask_members(url, limit, resolve);
-        members.map_err(|e| Error::new(self.inner.secrets.hide(&e.to_string())))
+        members.map_err(|e| Error { message: self.inner.secrets.hide(&e.message), ..e })
     }
 
     /// The fields of the node at a URL. Its name is not known yet.
@@ -83,12 +83,14 @@ impl Adapter {
 
     fn ask_members(&self, url: &str, limit: Duration, resolve: Resolve<'_>) -> Result<Vec<Member>> {
         let fields = self.members_fields()?;
-        let at = Endpoint::parse(url)?.url();
+        let at = Endpoint::parse(url)?;
+        let at = format!("{}://{}", at.scheme.unwrap_or(self.scheme()), at.host);
         let node = self.asked_node(url)?;
         let known = context! { node };
         let mut session = NodeSession::new(self, &[place_at(url, url, None)?], 0)?;
         (session.node.base, session.node.alias) = (at.clone(), None);
-        let answer = session.ask(&fields.ask, &[], &known, limit);
+        let answer = session.ask_first(&fields.ask, &known, limit);
+        session.refusal.map_or(Ok(()), Err)?;
         let raw = answer.map_err(|silent| {
             let (Failure::NotDone(why) | Failure::Unknown(why)) = silent;
             Error::new(format!("{at}: {why}"))
@@ -117,6 +119,7 @@ impl Adapter {
                 Ok::<_, Error>(text.filter(|text| !text.is_empty()))
             };
             let one = member_of(fields, text, resolve)?;
+            let one = Member { url: self.client_url(one.url, at.starts_with("https:")), ..one };
             if let Some(other) = members.insert(one.name.clone(), one.clone()) {
                 return Err(Error::new(format!(
                     "the members at {} and {} are both called `{}`: name the nodes in the \
@@ -298,7 +301,7 @@ mod tests {
         );
         assert!(refused("ftp://n1:1").contains("raftq supports http and https, not ftp"));
         let said = refused("http://me:hidden@n1:1");
-        assert!(said.contains("from its `secrets`") && !said.contains("hidden"), "{said}");
+        assert!(said.contains("with --user") && !said.contains("hidden"), "{said}");
         assert!(refused("n1").contains("write http://HOST:PORT"));
         assert!(
             gives_up_tls("https://n1:1", "http://n2:1") && gives_up_tls("https://n1:1", "n2:1")

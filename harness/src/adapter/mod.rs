@@ -34,12 +34,15 @@
 //! status    what a node reports about itself, or shows by taking a write
 //! program   the program of a node, and its version
 //! admin     requests about the cluster itself: its members, its leader, its snapshots
+//! connect   the user's credentials; login: requests with them; access: whether nodes take them
 //! members   finds the members of a running cluster
 //! running   clients of such a cluster: a prefix for their keys, and nodes that move
 //! ```
 
+mod access;
 mod admin;
 mod check;
+mod connect;
 mod file;
 mod find;
 mod get;
@@ -47,6 +50,7 @@ mod image;
 mod launch;
 mod layout;
 mod log;
+mod login;
 mod lookups;
 mod members;
 mod package;
@@ -88,13 +92,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use template::Templates;
-use texts::Template;
-use ureq::http::{HeaderMap, HeaderName, HeaderValue};
 use ureq::tls::TlsConfig;
 use workdir::WorkDir;
 
 pub use admin::{Admin, Joining, Subject};
 pub use check::schema;
+pub use connect::{Settings, find_names_by};
 pub(crate) use find::raftq;
 pub use find::{in_full, of_scenario, shipped};
 pub use launch::NodeLaunch;
@@ -183,6 +186,7 @@ struct Inner {
     templates: Templates,
     tls: TlsConfig,
     secrets: Arc<Secrets>,
+    connection: connect::Lazy,
     drivers: Mutex<transport::Drivers>,
     /// The directory of the file.
     folder: PathBuf,
@@ -224,7 +228,7 @@ impl Adapter {
         })?;
         let tls = checked.file.tls.config(&directory);
         let tls = tls.map_err(|(key, why)| Error::new(checked.wrong(&["tls", key], &why)))?;
-        templates.know(&secrets, &directory);
+        templates.know(&secrets, &directory, &checked.file.connect.options);
         find::check_programs(text);
         let inner = Inner {
             source: Portable {
@@ -243,6 +247,7 @@ impl Adapter {
             templates,
             tls,
             secrets: Arc::new(secrets),
+            connection: Arc::default(),
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
             progress: steps::Progress::default(),
@@ -281,6 +286,7 @@ impl Adapter {
             templates: templates.again(),
             tls: tls.clone(),
             secrets: Arc::clone(secrets),
+            connection: Arc::clone(&self.inner.connection),
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
             progress: steps::Progress::default(),
@@ -392,13 +398,6 @@ impl Adapter {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.inner.source.name
-    }
-
-    /// `https` if clients use it, or else `http`.
-    #[must_use]
-    pub fn scheme(&self) -> &'static str {
-        let is_tls = self.inner.file.base.as_ref().is_some_and(|it| it.0.starts_with("https:"));
-        if is_tls { "https" } else { "http" }
     }
 
     /// How long a cluster may take from its start until it has a known leader.
@@ -531,27 +530,6 @@ impl Inner {
         let filled = self.templates.fill(text, fields)?;
         self.secrets.learn(text, &filled);
         Ok(filled)
-    }
-
-    /// The headers of every request, and the request's own headers, which take precedence.
-    fn headers(
-        &self,
-        own: &BTreeMap<String, Template>,
-        fields: &minijinja::Value,
-    ) -> Result<HeaderMap> {
-        let mut headers = HeaderMap::new();
-        for (name, template) in self.file.headers.iter().chain(own) {
-            let text = match self.fill(&template.0, fields) {
-                // The step that gets a token cannot send it.
-                Err(_) if template.0.contains("kept.") && !own.contains_key(name) => continue,
-                text => text?,
-            };
-            let unfit = || format!("invalid value for the header `{name}`");
-            let mut value = HeaderValue::from_str(&text).context(unfit)?;
-            value.set_sensitive(true);
-            headers.insert(HeaderName::from_bytes(name.as_bytes()).context(unfit)?, value);
-        }
-        Ok(headers)
     }
 }
 

@@ -198,7 +198,7 @@ impl Adapter {
                 });
             }
         }
-        [fields, requests].concat()
+        self.lost_access().into_iter().chain(fields).chain(requests).collect()
     }
 
     /// Records that a request got no usable response from the undisturbed cluster.

@@ -158,6 +158,7 @@ impl<'a> Caller<'a> {
                 Err(error) if !error.is_interruption() && !deadline.passed() => pause(STEP),
                 result => return result,
             }
+            self.adapter.refusal_of_most().map_or(Ok(()), Err)?;
             self.node = (self.node + 1) % self.nodes.len();
         }
     }

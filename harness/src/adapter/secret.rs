@@ -67,13 +67,7 @@ impl SecretFields {
                 let not_text = |_| Error::new(format!("the variable {name} is not text"));
                 (value.map_err(not_text)?, format!("the environment variable {name}"))
             }
-            (None, Some(file)) => {
-                let path = directory.join(file);
-                let from = path.display().to_string();
-                let bytes = input::read(&path, SECRET_MAX).context(|| from.clone())?;
-                let value = text::decode(bytes).context(|| from.clone())?;
-                (value.trim_end_matches(['\r', '\n']).to_owned(), from)
-            }
+            (None, Some(file)) => return read_file(&directory.join(file)),
             (None, None) => return Err(Error::new("it needs `env` or `file`")),
         };
         if value.trim().is_empty() {
@@ -81,6 +75,16 @@ impl SecretFields {
         }
         Ok(value)
     }
+}
+
+/// Reads a file with a secret. A line break at its end is ignored.
+pub(super) fn read_file(path: &Path) -> Result<String> {
+    let name = || path.display().to_string();
+    let value = text::decode(input::read(path, SECRET_MAX).context(name)?).context(name)?;
+    if value.trim().is_empty() {
+        return Err(Error::new(format!("{} is empty", name())));
+    }
+    Ok(value.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// All secrets of an adapter.
@@ -128,10 +132,20 @@ impl Secrets {
         forms.sort_by_key(|form| std::cmp::Reverse(form.len()));
     }
 
+    /// Hides a password or a token of a running cluster, unless it is so short that it is in any
+    /// text. Peers may exchange only a part of a token, as those of etcd do.
+    pub(super) fn add_credential(&self, secret: &str) {
+        if secret.len() >= PART {
+            self.add(secret);
+            secret.split('.').filter(|part| part.len() >= 2 * ENCODED).for_each(|it| self.add(it));
+        }
+    }
+
     /// Also hides encoded secrets from a filled template, such as the user and password of
     /// `Authorization: Basic`.
     pub(super) fn learn(&self, template: &str, filled: &str) {
-        if !template.contains("secret") || !template.contains("b64encode") {
+        let has_secret = template.contains("secret") || template.contains("connect.");
+        if !has_secret || !template.contains("b64encode") {
             return;
         }
         for word in filled.split_whitespace().filter(|word| word.len() >= ENCODED) {
@@ -201,10 +215,13 @@ impl Secrets {
     }
 
     /// Overwrites every secret in the files of a run's directory that contain output of other
-    /// programs.
+    /// programs, or in one file.
     pub fn erase_in(&self, directory: &Path) -> Result<()> {
-        if self.values.is_empty() {
+        if self.longest() == 0 {
             return Ok(());
+        }
+        if directory.is_file() {
+            return self.erase(directory);
         }
         for directory in
             [directory.to_owned(), directory.join("nodes")].iter().filter(|it| it.is_dir())

@@ -5,15 +5,15 @@ use super::request::{RequestSpec, Way};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch};
 use super::transport::{self, Arguments, Call, Destination, Transport};
 use super::{Adapter, Inner, NodePlace, bracketed, cluster_fields, url};
-use crate::Result;
 use crate::clock::Deadline;
 use crate::system::{Extra, Failure, Promise, Request, Response, Session};
+use crate::{Error, Result};
 use minijinja::value::merge_maps;
 use minijinja::{Value, context};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// A session with one node.
@@ -28,6 +28,8 @@ pub(super) struct NodeSession {
     pub(super) transports: BTreeMap<Way, Box<dyn Transport>>,
     /// Whether the last request was sent.
     pub(super) was_sent: bool,
+    /// The error for the user, if a running node did not accept raftq for the last request.
+    pub(super) refusal: Option<Error>,
     /// What the system promises for the last response, if the response has its own promise.
     promise: Option<Promise>,
 }
@@ -39,8 +41,11 @@ impl NodeSession {
         let socket = SocketAddr::new(place.address, place.ports["client"]);
         let base = inner.file.base.as_ref().map(|base| inner.templates.fill(&base.0, &cluster));
         let mut base = base.transpose()?.unwrap_or_else(|| format!("http://{socket}"));
+        let connection = (!place.is_ours()).then(|| adapter.connection()).transpose()?;
         if let Some(url) = &place.url {
             base = url::moved(&base, &socket.to_string(), url);
+        } else if connection.as_ref().is_some_and(|it| it.uses_tls) {
+            base = url::moved(&base, &socket.to_string(), &format!("https://{socket}"));
         }
         let host = place.url.as_deref().and_then(|url| url::Endpoint::parse(url).ok());
         let followed = nodes.iter().filter(|_| inner.file.follow_redirects);
@@ -53,6 +58,8 @@ impl NodeSession {
             redirects_to: followed.flat_map(authorities).collect(),
             logs: adapter.logs.clone(),
             directory: adapter.directory(),
+            connection,
+            nodes: nodes.iter().map(|node| (node.address, node.name.clone())).collect(),
         };
         Ok(Self {
             adapter: Arc::clone(inner),
@@ -61,6 +68,7 @@ impl NodeSession {
             target: Value::UNDEFINED,
             transports: BTreeMap::new(),
             was_sent: false,
+            refusal: None,
             promise: None,
         })
     }
@@ -158,7 +166,8 @@ impl NodeSession {
             Response::Data(data) => shows(&data.to_string()),
             _ => false,
         };
-        if shows_secret {
+        // A user's password may be any word, such as `test`, and raftq never writes it to a key.
+        if shows_secret && !adapter.file.secrets.is_empty() {
             // A value is recorded unchanged or not at all: the checkers would treat a modified
             // value as real.
             return Err(Failure::Unknown(
@@ -176,8 +185,8 @@ impl NodeSession {
         }
     }
 
-    /// Makes a request and returns the raw response.
-    pub(super) fn ask(
+    /// Sends a request once, as it is. `ask` adds the credentials.
+    pub(super) fn send(
         &mut self,
         ask: &RequestSpec,
         arguments: &Arguments<'_>,
@@ -219,6 +228,13 @@ impl Session for NodeSession {
         self.promise =
             interpretation.as_ref().ok().and_then(|interpretation| interpretation.promise);
         let result = interpretation.map(|interpretation| interpretation.answer);
+        if let Some(connection) = &self.node.connection
+            && request.operation().is_some_and(|_| !request.only_reads())
+            && (result.is_ok() || self.refusal.is_some())
+        {
+            let mut writes = connection.writes.lock().unwrap_or_else(PoisonError::into_inner);
+            writes.insert(self.node.name.clone(), self.refusal.take());
+        }
         if self.adapter.offered(request).is_some() {
             self.adapter.templates.paths.attempted(request.word(), result.as_ref());
         }

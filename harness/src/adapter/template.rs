@@ -8,7 +8,7 @@ use crate::{Error, Result};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use minijinja::{AutoEscape, Environment, Expression, UndefinedBehavior, Value};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
@@ -65,8 +65,10 @@ impl Templates {
         Self { paths: Arc::default(), ..self.clone() }
     }
 
-    /// Makes the secrets and the directory of the adapter file available to templates.
-    pub(super) fn know(&mut self, secrets: &Secrets, directory: &Path) {
+    /// Makes the secrets, the directory of the adapter file and the defaults of its settings
+    /// available to templates.
+    pub(super) fn know(&mut self, secrets: &Secrets, directory: &Path, defaults: &BTreeMap<String, String>) {
+        self.strict.add_global("connect", Value::from(defaults.clone()));
         self.strict.add_global("secret", Value::from(secrets.values().clone()));
         self.strict.add_global("folder", directory.display().to_string());
     }

@@ -33,6 +33,23 @@ pub(super) struct TlsFields {
 }
 
 impl TlsFields {
+    /// The same with the files that a user has given for a running cluster.
+    pub(super) fn with(&self, ca: Option<&str>, cert: Option<&str>, key: Option<&str>) -> Self {
+        let mut all = self.clone();
+        if let Some(ca) = ca {
+            (all.ca, all.insecure) = (Some(ca.into()), false);
+        }
+        if cert.or(key).is_some() {
+            (all.cert, all.key) = (cert.map(Into::into), key.map(Into::into));
+        }
+        all
+    }
+
+    /// Whether only chosen authorities are trusted, and not the public ones.
+    pub(super) fn has_authority(&self) -> bool {
+        self.ca.is_some()
+    }
+
     /// Reads the files. Returns an error with the key that it belongs to.
     pub(super) fn config(&self, directory: &Path) -> Result<TlsConfig, (&'static str, Error)> {
         let mut config = TlsConfig::builder().disable_verification(self.insecure);

@@ -25,8 +25,7 @@ impl<'u> Endpoint<'u> {
         if rest.contains('@') {
             // The URL is not part of this error, because it contains a password.
             return Err(Error::new(
-                "user and password in a URL are not supported; send them in `headers` of the \
-                 adapter, from its `secrets`",
+                "user and password in a URL are not supported; pass them with --user",
             ));
         }
         let host = rest.trim_end_matches('/');

@@ -3,13 +3,13 @@
 //! who leads.
 
 use super::AttachArgs;
-use crate::cli::{bad_input, failed};
+use crate::cli::{bad_input, connect, failed};
 use crate::control::status;
 use crate::discover::names::Names;
 use crate::discover::survey::Seen;
 use crate::nemesis::discovered::Found;
 use crate::nemesis::discovered::target::Target;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use crate::results::outcome::BAD_INPUT;
 use crate::rules::{Inputs, Report, Source, Table};
 use crate::scenario::aliases;
 use raftq_common::Error;
@@ -59,7 +59,18 @@ fn by_name(args: &AttachArgs, target: &Target, known: Discovered) -> Result<Disc
         return Ok(Discovered { cluster: Some(target.cluster(None)?), ..known });
     };
     let adapter = Adapter::load(name).map_err(|e| Error::input(e.to_string()))?;
-    let found = target.find(&adapter, &known.names)?;
+    let found = match target.find(&adapter, &known.names) {
+        Ok(found) => found,
+        Err(error) => {
+            let with = |cluster: &Source| Discovered {
+                cluster: Some(cluster.clone()),
+                found: None,
+                names: Arc::clone(&known.names),
+            };
+            let fits = |it: &Source| read(args, &with(it)).and_then(Inputs::compile).is_ok();
+            return connect::without_asking(target, &adapter, error, fits).map(|it| with(&it));
+        }
+    };
     let own = found.cluster();
     let cluster = Source::new(own.name(), aliases(&found.node_names()) + own.text());
     Ok(Discovered { found: Some(Arc::new(found)), cluster: Some(cluster), ..known })
@@ -130,7 +141,7 @@ fn ask(
     if !table.is_some_and(|table| Found::needs_no_members(urls, table)) {
         adapter.check_members(urls).map_err(|e| fail(&e, BAD_INPUT))?;
     }
-    Found::ask(&adapter, urls, table, names).map_err(|e| fail(&e, ENVIRONMENT))
+    Found::ask(&adapter, urls, table, names).map_err(|e| failed(&e))
 }
 
 /// The rule files, and the cluster that was found.

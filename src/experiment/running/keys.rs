@@ -15,7 +15,7 @@ use crate::nemesis::permission::FaultFlags;
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted};
 use raftq_common::error::Context as _;
-use raftq_harness::adapter::{Adapter, NodePlace, in_full};
+use raftq_harness::adapter::{Adapter, NodePlace, Settings, in_full};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -43,9 +43,25 @@ pub struct Left {
     prefix: String,
     #[serde(default)]
     pinned: Pinned,
+    /// How to connect, without passwords and tokens.
+    #[serde(default)]
+    connect: Option<Settings>,
 }
 
 impl Left {
+    /// Whether the run had any settings to connect.
+    #[must_use]
+    pub fn needs_credentials(&self) -> bool {
+        self.connect.is_some()
+    }
+
+    /// Records them for `raftq clean`.
+    pub fn record(&self) -> Result<Recorded, Error> {
+        let left = serde_json::to_string(self).unwrap_or_default();
+        let words = vec!["/proc/self/exe".into(), "remove-keys".into(), left];
+        Recorded::until_run("keys", words, CLEANING_MAX)
+    }
+
     /// Removes them, and returns how many there were.
     pub fn remove(&self) -> Result<usize, Error> {
         if !self.prefix.starts_with(PREFIX) {
@@ -55,6 +71,7 @@ impl Left {
         let wanted = Wanted { budget, target: self.target.clone(), allows: FaultFlags::default() };
         let (adapter, deadline) = (Adapter::load(&self.adapter)?, Deadline::after(PATIENCE));
         self.pinned.restore();
+        self.connect.iter().for_each(Settings::restore);
         // A container that the killed raftq had stopped has only just been started.
         let running = loop {
             match Running::find(&wanted, &adapter) {
@@ -115,11 +132,10 @@ impl Keys {
             adapter: in_full(self.adapter.name()),
             prefix,
             pinned: Pinned::without_members(),
+            connect: self.adapter.public_settings(),
         };
-        let left = serde_json::to_string(&left).unwrap_or_default();
-        let words = vec!["/proc/self/exe".into(), "remove-keys".into(), left];
         // Without root there is no record.
-        self.record = Some(Recorded::until_run("keys", words, CLEANING_MAX));
+        self.record = Some(left.record());
         self.adapter.check_prefix(&self.places, all.start_within()).map(|()| earlier)
     }
 

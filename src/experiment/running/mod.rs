@@ -69,6 +69,7 @@ impl Running {
         if places.len() > NODES_MAX as usize {
             return Err(Error::input(format!("an experiment has at most {NODES_MAX} nodes")));
         }
+        adapter.check_key_access(&places, &format!("{}unused/", keys::PREFIX))?;
         Ok(Self {
             wanted: wanted.clone(),
             found: Arc::new(found),

@@ -22,6 +22,7 @@ use crate::rules::{Source, Table};
 use crate::wire::Protocol;
 use claims::{Claim, Claims};
 use raftq_common::Error;
+use raftq_common::exit_codes::BAD_INPUT;
 use raftq_harness::adapter::{
     Adapter, Member, NodePlace, NotFound, gives_up_tls, is_same_place, place_at,
 };
@@ -140,6 +141,7 @@ impl Found {
                 "give --attach http://HOST:PORT for each node, in the order of `cluster.nodes`",
             ));
         }
+        adapter.check_status_access(&places)?;
         let own = Path::new("/proc/self/ns/net");
         let roles =
             Roles::start(adapter, &places, own).map_err(|e| failed(format!("no roles: {e}")))?;
@@ -353,6 +355,8 @@ fn ask_members<'u>(
         let resolve = |name: &str, port| names.resolve(asked.clone().ok()?, nodes, name, port);
         match adapter.members_by(url, ANSWER_MAX, &resolve) {
             Ok(members) => return Ok((members, url)),
+            // It is about the credentials, which all nodes get.
+            Err(e) if e.code == BAD_INPUT => return Err(e),
             Err(e) => silent.push(e.to_string()),
         }
     }

@@ -6,6 +6,7 @@ use crate::discover::survey;
 use crate::rules::locator::Deployment;
 use crate::rules::{Inputs, Source, Table};
 use raftq_common::Error;
+use raftq_common::exit_codes::BAD_INPUT;
 use raftq_harness::adapter::Adapter;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -76,8 +77,8 @@ impl Target {
                 urls.extend(at.map(|at| format!("{}://{at}", adapter.scheme())));
             }
             super::ask_members(adapter, &urls, &table.nodes, names).map_err(|error| {
-                let hint = "start all members, and check `tls` and `headers` of the adapter";
-                Error::with_hint(error.message, hint)
+                let hint = "start all members, and check --client-port and the certificates";
+                if error.code == BAD_INPUT { error } else { Error::with_hint(error.message, hint) }
             })?;
         }
         let found = Found::ask(adapter, &urls, Some(&table), names)?;

@@ -1,5 +1,7 @@
 //! The Compose project of `examples/compose`.
 
+mod credentials;
+
 use super::{Lab, RAFTQ, ROOT, Scratch, endless, sh, until};
 
 fn up() -> Lab {

@@ -5,6 +5,7 @@ mod admin;
 mod calls;
 mod files;
 mod http;
+mod logins;
 mod paths;
 mod reshaping;
 mod secured;

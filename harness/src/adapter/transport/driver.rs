@@ -65,6 +65,11 @@ impl DriverCalls {
         let start = self.start(fields, call)?;
         let open = || {
             let failed = || format!("the driver {}", start.program.display());
+            // Through its input: other users can read a command line.
+            let (mut start, Destination { connection, socket, nodes, .. }) = (start.clone(), call.node);
+            if let Some(connection) = connection {
+                start.hello["connect"] = connection.for_driver(socket.ip(), nodes);
+            }
             Driver::start(&start).map(Arc::new).context(failed)
         };
         // A driver calls from the network namespace of the thread that starts it.

@@ -38,9 +38,11 @@ fn connect(call: &Call<'_>, to: SocketAddr, deadline: Deadline) -> Result<Channe
     if !node.base.starts_with("https:") {
         return Channel::connect(to, None, deadline);
     }
-    let config = node.adapter.file.tls.for_grpc(&node.adapter.folder).map_err(not_sent)?;
+    let tls = node.connection.as_ref().map_or(&node.adapter.file.tls, |it| &it.tls_fields);
+    let config = tls.for_grpc(&node.adapter.folder).map_err(not_sent)?;
+    let given = node.connection.as_ref().and_then(|it| it.settings.get("server_name"));
     let host = node.alias.as_ref().and_then(|it| Some(it.rsplit_once(':')?.0.to_owned()));
-    let name = host.and_then(|host| ServerName::try_from(host).ok());
+    let name = given.map(str::to_owned).or(host).and_then(|host| ServerName::try_from(host).ok());
     Channel::connect(to, Some((config, name.unwrap_or(to.ip().into()))), deadline)
 }
 

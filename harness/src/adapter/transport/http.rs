@@ -5,9 +5,11 @@
 //! asks for that. A response with any status counts as a response.
 
 use super::{Call, Destination, Parts, RESPONSE_MAX, Transport};
+use crate::adapter::connect::{ByName, Refusal};
 use crate::adapter::response::RawResponse;
 use crate::clock::Deadline;
 use crate::system::Failure;
+use std::cell::RefCell;
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +18,7 @@ use ureq::http::header::{CONTENT_TYPE, LOCATION};
 use ureq::http::request::Builder;
 use ureq::http::{HeaderMap, HeaderValue, Response, Uri};
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+use ureq::unversioned::transport::NextTimeout;
 use ureq::{AsSendBody, Body};
 
 /// A watch ends after this many bytes.
@@ -47,6 +49,7 @@ impl HttpRequest<'_> {
 #[derive(Debug)]
 pub(super) struct Connection {
     agent: ureq::Agent,
+    refusal: RefCell<Option<Refusal>>,
     /// The hosts and ports to which a redirect is followed. No other place gets its secrets.
     redirects_to: Vec<String>,
 }
@@ -94,6 +97,10 @@ impl Transport for Connection {
         let filled = lines.filter(|text| !text.is_empty());
         Ok(Box::new(filled.map(move |text| RawResponse::http(status, text))))
     }
+
+    fn refusal(&mut self) -> Option<Refusal> {
+        self.refusal.take()
+    }
 }
 
 impl Connection {
@@ -109,10 +116,11 @@ impl Connection {
             // A client opens a new connection after each failure, and both buffers are zeroed.
             .input_buffer_size(32 << 10)
             .output_buffer_size(32 << 10)
-            .tls_config(node.adapter.tls.clone())
+            .tls_config(node.connection.as_ref().map_or(&node.adapter.tls, |it| &it.tls).clone())
             .build();
-        let agent = ureq::Agent::with_parts(config, DefaultConnector::new(), AddressFirst(pinned));
-        Self { agent, redirects_to: node.redirects_to.clone() }
+        let connector = ByName { connection: node.connection.clone(), nodes: node.nodes.clone() };
+        let agent = ureq::Agent::with_parts(config, connector, AddressFirst(pinned));
+        Self { agent, refusal: RefCell::default(), redirects_to: node.redirects_to.clone() }
     }
 
     fn open(&self, mut asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
@@ -167,7 +175,10 @@ impl Connection {
     ) -> Result<Response<Body>, Failure> {
         let request = request.body(body).map_err(|e| Failure::NotDone(e.to_string()))?;
         let request = self.agent.configure_request(request).timeout_global(Some(limit)).build();
-        self.agent.run(request).map_err(|error| silent(&error))
+        self.agent.run(request).map_err(|error| {
+            self.refusal.replace(Refusal::of_http(&error));
+            silent(&error)
+        })
     }
 }
 
@@ -183,9 +194,8 @@ fn silent(error: &ureq::Error) -> Failure {
 
 /// Why a server's certificate was refused. This happens before a request is sent.
 fn refused_certificate(error: &ureq::Error) -> Option<String> {
-    let ureq::Error::Io(cause) = error else { return None };
-    let why = cause.get_ref()?.downcast_ref::<rustls::Error>()?;
-    matches!(why, rustls::Error::InvalidCertificate(_)).then(|| why.to_string())
+    let Refusal::Certificate(why) = Refusal::of_http(error)? else { return None };
+    Some(why)
 }
 
 /// Whether the error certainly happened before the first byte of a request was sent.

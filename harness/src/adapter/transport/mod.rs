@@ -21,13 +21,14 @@ mod reflection;
 mod resp;
 
 use super::Inner;
+use super::connect::{Connection, Refusal};
 use super::request::{Body, RequestSpec, Way};
 use super::response::RawResponse;
 use super::texts::Template;
 use crate::system::Failure;
 use minijinja::Value;
 use std::fmt::{Debug, Display};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +53,11 @@ pub(super) trait Transport: Send + Debug {
     fn stream(&mut self, call: &Call<'_>) -> Result<Parts, Failure> {
         Ok(Box::new(std::iter::once(self.call(call)?)))
     }
+
+    /// Takes the refusal that has failed the last request before it had a response.
+    fn refusal(&mut self) -> Option<Refusal> {
+        None
+    }
 }
 
 /// A transport without a connection yet.
@@ -67,7 +73,7 @@ pub(super) fn open(way: Way, node: &Destination) -> Box<dyn Transport> {
 }
 
 /// The node that gets the requests of a session.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Destination {
     pub(super) adapter: Arc<Inner>,
     pub(super) name: String,
@@ -83,6 +89,10 @@ pub(super) struct Destination {
     pub(super) logs: Option<PathBuf>,
     /// The working directory of commands and drivers.
     pub(super) directory: Option<PathBuf>,
+    /// The user's settings, if raftq did not start the node.
+    pub(super) connection: Option<Arc<Connection>>,
+    /// The address and the name of each node, for their certificates.
+    pub(super) nodes: Vec<(IpAddr, String)>,
 }
 
 /// One request.

@@ -5,12 +5,13 @@
 //! unprivileged  programs that run without root
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
-//! signals       signals as a descriptor
+//! signals       signals as a descriptor; environment: variables for all children
 //! go_probe      the secrets of TLS in Go processes
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
 pub mod capabilities;
+pub mod environment;
 pub mod go_probe;
 pub mod heap;
 pub mod heartbeat;

@@ -1,0 +1,54 @@
+//! The section `connect` of an adapter file: how its system takes credentials.
+
+use crate::adapter::request::RequestSpec;
+use crate::adapter::texts::{Expression, Template};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// How the system takes the credentials that a user gives for a running cluster. Requests have them
+/// as `connect.user`, `connect.password` and `connect.token`.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct ConnectFields {
+    /// The environment variables of the system's own client, each with the setting that it gives,
+    /// such as `ETCDCTL_CACERT: cacert`.
+    #[serde(default)]
+    pub(in crate::adapter) variables: BTreeMap<String, String>,
+    /// Further settings, with their defaults. Templates have them as `connect.NAME`.
+    #[serde(default)]
+    pub(in crate::adapter) options: BTreeMap<String, String>,
+    /// Headers of every request. One whose settings are missing is left out.
+    #[serde(default)]
+    pub(in crate::adapter) headers: BTreeMap<String, Template>,
+    /// How a node gives a token for the user and the password.
+    pub(in crate::adapter) login: Option<LoginFields>,
+    /// The error responses that mean that the credentials are missing, wrong, or not enough.
+    #[serde(default)]
+    pub(in crate::adapter) denied: Vec<Denial>,
+    /// The names in the certificates of all nodes, if the system prescribes them.
+    #[serde(default)]
+    pub(in crate::adapter) server_names: Vec<String>,
+}
+
+/// The request with which raftq logs in at a node, each time that the node asks for it.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct LoginFields {
+    /// Whether an error response to another request asks for a login. raftq then sends that request
+    /// again, so it must have had no effect.
+    pub(in crate::adapter) when: Expression,
+    /// The request.
+    #[serde(flatten)]
+    pub(in crate::adapter) ask: RequestSpec,
+    /// The token in its response. It becomes `connect.token` for that node.
+    pub(in crate::adapter) token: Expression,
+}
+
+/// An error response that denies access.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct Denial {
+    /// The condition for this entry.
+    pub(in crate::adapter) when: Expression,
+    /// What the user can do, such as the permissions to grant.
+    #[serde(default)]
+    pub(in crate::adapter) hint: String,
+}

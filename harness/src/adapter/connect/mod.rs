@@ -1,0 +1,195 @@
+//! How raftq connects to a cluster that it did not start: the user gives credentials, certificates
+//! and ports once, and the adapter says only how its system takes them.
+//!
+//! ```text
+//! settings  what the user gives, by options, a file or variables
+//! fields    the section `connect` of an adapter
+//! names     the name by which a node's certificate is verified
+//! tokens    the login at each node
+//! refusal   why a node does not accept raftq, with a hint
+//! ```
+
+mod fields;
+mod names;
+mod refusal;
+mod settings;
+mod tokens;
+
+use super::tls::TlsFields;
+use super::{Adapter, Inner};
+use crate::text::shown;
+use crate::{Error, Result};
+use minijinja::{Value, context};
+use settings::{COMMON, SECRETS, given};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock};
+use ureq::tls::TlsConfig;
+
+pub(super) use fields::{ConnectFields, LoginFields};
+pub(super) use names::ByName;
+pub use names::find_names_by;
+pub(super) use refusal::Refusal;
+pub use settings::Settings;
+pub(super) use tokens::NoToken;
+
+/// The connection of an adapter and its copies. It is set up when a running node is first called.
+pub(super) type Lazy = Arc<OnceLock<Result<Arc<Connection>>>>;
+
+/// The settings for one adapter, and what its nodes have made of them.
+pub(super) struct Connection {
+    pub(super) settings: Settings,
+    pub(super) fields: ConnectFields,
+    /// The variables that have given a setting.
+    variables: Vec<String>,
+    /// The settings over the adapter's defaults, for templates.
+    values: Value,
+    /// Whether the settings ask for TLS.
+    pub(super) uses_tls: bool,
+    pub(super) tls_fields: TlsFields,
+    pub(super) tls: TlsConfig,
+    /// The name by which the certificate at an address was verified last.
+    verified: Mutex<BTreeMap<SocketAddr, String>>,
+    pub(super) tokens: Arc<tokens::Tokens>,
+    /// For each node that has taken or refused a write, the error if it has refused the last one.
+    pub(super) writes: Mutex<BTreeMap<String, Option<Error>>>,
+    /// Whether any request has succeeded.
+    pub(super) was_answered: AtomicBool,
+}
+
+impl Connection {
+    /// Combines the given settings with those of the adapter's variables.
+    pub(super) fn new(
+        adapter: &Inner,
+        given: &Settings,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self> {
+        let fields = adapter.file.connect.clone();
+        let set = fields.variables.iter().filter_map(|(name, setting)| {
+            let value = variable(name).filter(|it| !it.is_empty())?;
+            let value = if setting == "tls" { means_tls(&value).then(|| "true".into())? } else { value };
+            Some((name.clone(), (setting.clone(), value)))
+        });
+        let (mut variables, set): (Vec<String>, Vec<_>) = set.unzip();
+        let settings = given.clone().over(Settings::of(set, Path::new(""))?);
+        variables.retain(|name| {
+            let setting = fields.variables[name].as_str();
+            settings.has_any(&[setting]) && !given.has_any(&[setting])
+        });
+        check_names(&settings, adapter)?;
+        let settings = settings.with_secrets()?;
+        for secret in SECRETS.iter().filter_map(|[secret, _]| settings.get(secret)) {
+            adapter.secrets.add_credential(secret);
+        }
+        let has_certificates = settings.has_any(&["cacert", "cert", "key", "server_name"]);
+        let uses_tls = settings.get("tls").map_or(has_certificates, |it| it == "true");
+        let [ca, cert, key] = ["cacert", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
+        let values = fields.options.iter().chain(&settings.0);
+        let mut connection = Self {
+            values: values.map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            tls_fields: adapter.file.tls.with(ca, cert, key),
+            tls: adapter.tls.clone(),
+            settings,
+            fields,
+            variables,
+            uses_tls,
+            verified: Mutex::default(),
+            tokens: Arc::default(),
+            writes: Mutex::default(),
+            was_answered: AtomicBool::new(false),
+        };
+        connection.tls = connection.tls_fields.config(&adapter.folder).map_err(|(_, why)| {
+            let origin = connection.origin(&["cacert", "cert", "key"]);
+            Error::input(format!("the certificates{origin}: {why}"))
+        })?;
+        Ok(connection)
+    }
+
+    /// Adds `connect` to the fields of a request, with the token of a login if there is one.
+    pub(super) fn fields(&self, token: Option<&str>, fields: &Value) -> Value {
+        let own = token.map(|token| context! { token, ..self.values.clone() });
+        context! { connect => own.unwrap_or_else(|| self.values.clone()), ..fields.clone() }
+    }
+
+    /// What a driver gets in its first line.
+    pub(super) fn for_driver(&self, at: IpAddr, nodes: &[(IpAddr, String)]) -> serde_json::Value {
+        let server_names = if self.uses_tls { self.names(at, nodes) } else { Vec::new() };
+        let mut all = serde_json::json!(self.values);
+        (all["tls"], all["server_names"]) = (self.uses_tls.into(), server_names.into());
+        all
+    }
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connection").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}
+
+/// Whether a variable that is a switch or a URL asks for TLS.
+fn means_tls(value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    value == "1" || ["true", "https://", "tls://"].iter().any(|it| value.starts_with(it))
+}
+
+/// A misspelled setting must not be ignored.
+fn check_names(settings: &Settings, adapter: &Inner) -> Result<()> {
+    let mut known: Vec<String> = COMMON.map(String::from).into();
+    let ports = adapter.file.node.ports.keys().map(String::as_str).filter(|it| *it != "client");
+    known.extend(["client"].into_iter().chain(ports).map(|name| format!("{name}_port")));
+    known.extend(adapter.file.connect.options.keys().cloned());
+    settings.0.keys().find(|name| !known.contains(name)).map_or(Ok(()), |name| {
+        Err(Error::input_with_hint(
+            format!("the adapter {} has no setting `{}`", adapter.source.name, shown(name)),
+            format!("there are {}", known.join(", ")),
+        ))
+    })
+}
+
+/// The port with this name, if the user has given it.
+pub(super) fn given_port(name: &str) -> Option<u16> {
+    given().get(&format!("{name}_port"))?.parse().ok()
+}
+
+impl Adapter {
+    pub(super) fn connection(&self) -> Result<Arc<Connection>> {
+        let new = || {
+            let given = given().clone();
+            Connection::new(&self.inner, &given, |name| std::env::var(name).ok()).map(Arc::new)
+        };
+        self.inner.connection.get_or_init(new).clone()
+    }
+
+    /// `https` if the clients of a running cluster use it, or else `http`.
+    #[must_use]
+    pub fn scheme(&self) -> &'static str {
+        let is_tls = self.inner.file.base.as_ref().is_some_and(|it| it.0.starts_with("https:"));
+        if is_tls || self.connection().is_ok_and(|it| it.uses_tls) { "https" } else { "http" }
+    }
+
+    /// The settings that may be stored: all but passwords and tokens. `None` if it has none at all.
+    #[must_use]
+    pub fn public_settings(&self) -> Option<Settings> {
+        let mut all = self.connection().ok().filter(|it| !it.settings.0.is_empty())?.settings.clone();
+        all.0.retain(|name, _| SECRETS.iter().all(|[secret, _]| secret != name));
+        Some(all)
+    }
+
+    /// The URL at which raftq calls a member that reports `url`. Some systems report neither their
+    /// scheme nor their port, so that the adapter can only assume them.
+    pub(super) fn client_url(&self, url: String, asked_by_tls: bool) -> String {
+        let usual = self.ports_of(0, 0).map(|ports| format!(":{}", ports["client"]));
+        let host = usual.ok().and_then(|port| url.strip_suffix(&port));
+        let url = match host.zip(given_port("client")) {
+            Some((host, port)) => format!("{host}:{port}"),
+            None => url,
+        };
+        if asked_by_tls && self.connection().is_ok_and(|it| it.uses_tls) {
+            return format!("https://{}", url.split_once("://").map_or(&*url, |(_, rest)| rest));
+        }
+        url
+    }
+}

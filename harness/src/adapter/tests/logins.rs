@@ -1,0 +1,67 @@
+//! Logins at a running node, against a server that responds as etcd does.
+
+use super::*;
+use crate::adapter::connect::Connection;
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::thread::JoinHandle;
+
+const DONE: (u16, &str) = (200, r#"{"header": {"revision": "1"}}"#);
+const EXPIRED: (u16, &str) = (401, r#"{"error": "etcdserver: invalid auth token"}"#);
+
+/// Sends one response for each connection. Its thread returns the requests.
+fn serve(responses: Vec<(u16, &'static str)>) -> (u16, JoinHandle<Vec<String>>) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let port = listener.local_addr().expect("bound").port();
+    let one = move |(status, body): (u16, &str)| {
+        let (mut stream, _) = listener.accept().expect("a call");
+        let request = asked(&mut stream);
+        let head = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length:");
+        write!(stream, "{head} {}\r\n\r\n{body}", body.len()).expect("a response");
+        request
+    };
+    (port, std::thread::spawn(move || responses.into_iter().map(one).collect()))
+}
+
+fn etcd(user: &str) -> Adapter {
+    let adapter = Adapter::load("etcd").expect("the adapter");
+    let variable = |name: &str| (name == "ETCDCTL_USER").then(|| user.to_owned());
+    let connection = Connection::new(&adapter.inner, &Settings::default(), variable);
+    adapter.inner.connection.get_or_init(|| connection.map(Arc::new));
+    adapter
+}
+
+#[test]
+fn a_password_is_sent_only_when_a_node_asks_and_again_when_its_token_has_expired() {
+    let (first, second) = ((200, r#"{"token": "first.1"}"#), (200, r#"{"token": "second.2"}"#));
+    let (port, server) = serve(vec![DONE, EXPIRED, first, DONE, DONE, EXPIRED, second, DONE]);
+    let adapter = etcd("me:pass\"word");
+    for _ in 0..4 {
+        assert_eq!(session(&adapter, port).call(&write(), LIMIT), Ok(Response::Done));
+    }
+    let secrets = [r#""pass\"word""#, "first.1", "second.2"];
+    let sent = |request: &String| secrets.iter().position(|it| request.contains(it));
+    let sent: Vec<_> = server.join().expect("a server").iter().map(sent).collect();
+    assert_eq!(sent, [None, None, Some(0), Some(1), Some(1), Some(1), Some(0), Some(2)]);
+    assert_eq!(adapter.secrets().hide("pass\"word second.2"), "*** ***");
+}
+
+#[test]
+fn a_node_that_stops_accepting_the_login_explains_violations_until_it_accepts_it_again() {
+    let (port, _server) = serve(vec![DONE, (403, "permission denied for hidden"), DONE]);
+    let adapter = etcd("me:hidden");
+    let mut causes = Vec::new();
+    for _ in 0..3 {
+        let _ = session(&adapter, port).call(&write(), LIMIT);
+        causes.push(adapter.not_found().pop().filter(|it| it.explains.nodes).map(|it| it.cause));
+    }
+    let [None, Some(cause), None] = &causes[..] else { panic!("{causes:?}") };
+    assert!(cause.contains("(from ETCDCTL_USER): HTTP 403: permission denied for ***"), "{cause}");
+}
+
+#[test]
+fn a_listing_may_contain_the_word_that_is_the_password() {
+    let (port, _server) = serve(vec![(200, r#"{"header": {"a": 1}, "kvs": [{"key": "dGVzdA=="}]}"#)]);
+    let listing = session(&etcd("me:test"), port).call(&Request::List { prefix: "t".into() }, LIMIT);
+    assert_eq!(listing, Ok(Response::Listing(vec![("test".into(), String::new())])));
+}
