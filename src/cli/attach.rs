@@ -216,6 +216,11 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
     });
     match came {
         Ok(came) => {
+            if let Some((found, pcap)) = came.found.as_ref().zip(args.pcap.as_ref())
+                && let Err(why) = found.erase_secrets(pcap)
+            {
+                status::put(&format!("raftq: warning: {why}\n"));
+            }
             let printed = came.result.as_ref().map_or(0, |outcome| outcome.printed);
             let states = match &came.found {
                 _ if args.quiet => None,
@@ -331,7 +336,6 @@ fn perform(
     }
     if let (Some(found), Ok(outcome)) = (&found, &mut result) {
         outcome.gaps.extend(adapter_paths::gaps(&found.not_found(), (0.0, outcome.seconds)));
-        outcome.warnings.extend(args.pcap.as_ref().and_then(|it| found.erase_secrets(it).err()));
     }
     if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {
         let term = |node: usize| found.reports().get(node).copied().flatten()?.term;

@@ -82,20 +82,23 @@ pub(super) fn apply(mut matches: &ArgMatches) -> Result<(), Error> {
     let inherited = inherited.map(|path| Settings::read(path.as_ref())).transpose();
     let mut settings = inherited.context(|| VARIABLE.into())?.unwrap_or_default();
     let mut pairs = Vec::new();
-    let is_name = |text: &str| text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
+    let is_name =
+        |text: &str| text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
     for text in matches.get_many::<String>("connect").into_iter().flatten() {
         match text.split_once('=').filter(|(name, _)| is_name(name)) {
             Some((name, value)) => pairs.push((name.to_owned(), value.to_owned())),
             None => settings = Settings::read(text.as_ref())?.over(settings),
         }
     }
-    let given = |[name, ..]: [&str; 3]| Some((name.into(), matches.get_one::<String>(name)?.clone()));
+    let given =
+        |[name, ..]: [&str; 3]| Some((name.to_owned(), matches.get_one::<String>(name)?.clone()));
     pairs.extend(OPTIONS.into_iter().filter_map(given));
     let settings = Settings::of(pairs, Path::new(""))?.over(settings);
     if settings == Settings::default() {
         return Ok(());
     }
-    environment::set(VARIABLE, settings.give()?.as_os_str()).context(|| format!("setting {VARIABLE}"))
+    environment::set(VARIABLE, settings.give()?.as_os_str())
+        .context(|| format!("setting {VARIABLE}"))
 }
 
 /// The names of the container or the pod with this address.

@@ -98,7 +98,9 @@ pub(super) fn remove_keys(record: &str) -> ExitCode {
     let again = format!("raftq remove-keys '{}'", record.replace('\'', r"'\''"));
     let hint = |left: &Left, e: Error| {
         // A record runs only once, but this one needs nothing but the credentials.
-        let is_kept = e.code == BAD_INPUT && left.needs_credentials() && left.record().map(Recorded::leave).is_ok();
+        let is_kept = e.code == BAD_INPUT
+            && left.needs_credentials()
+            && left.record().map(Recorded::leave).is_ok();
         let next = if is_kept { "`raftq clean`" } else { "the next run" };
         Error::with_hint(e.to_string(), format!("{next} tries again, or: {again}"))
     };

@@ -47,14 +47,19 @@ impl Credentials {
         })
     }
 
+    #[expect(deprecated, reason = "it is the provider of the client library")]
     fn config(&self, ca: &Path) -> Result<ClientConfig, Box<dyn Error + Send + Sync>> {
-        let read = |path: &Path| CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>();
+        let read =
+            |path: &Path| CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(read(ca)?);
         let names = self.server_names.iter().filter_map(|it| it.clone().try_into().ok()).collect();
-        let verifier = AnyOf { names, inner: WebPkiServerVerifier::builder(roots.into()).build()? };
-        let builder =
-            ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let inner = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
+        let verifier = Arc::new(AnyOf { names, inner: inner.build()? });
+        let builder = ClientConfig::builder_with_provider(provider);
+        let builder = builder.with_safe_default_protocol_versions()?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         Ok(match self.cert.as_deref().zip(self.key.as_deref()) {
             Some((cert, key)) => {
                 builder.with_client_auth_cert(read(cert)?, PrivateKeyDer::from_pem_file(key)?)?
@@ -99,8 +104,9 @@ impl ServerCertVerifier for AnyOf {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let verify =
-            |name: &ServerName<'_>| self.inner.verify_server_cert(certificate, chain, name, ocsp, now);
+        let verify = |name: &ServerName<'_>| {
+            self.inner.verify_server_cert(certificate, chain, name, ocsp, now)
+        };
         self.names.iter().map(verify).reduce(Result::or).unwrap_or_else(|| verify(dialled))
     }
 

@@ -82,7 +82,10 @@ async fn serve() -> io::Result<()> {
     Ok(())
 }
 
-async fn connect(options: ConnectOptions, hello: &Hello) -> Result<async_nats::Client, async_nats::ConnectError> {
+async fn connect(
+    options: ConnectOptions,
+    hello: &Hello,
+) -> Result<async_nats::Client, async_nats::ConnectError> {
     let dialled = AtomicBool::new(false);
     let options = options
         .name("raftq")

@@ -55,7 +55,8 @@ impl Adapter {
     /// Whether an error in finding a cluster may be only that raftq cannot ask its nodes.
     #[must_use]
     pub fn cannot_ask(&self, error: &Error) -> bool {
-        let was_answered = self.connection().is_ok_and(|it| it.was_answered.load(Ordering::Relaxed));
+        let was_answered =
+            self.connection().is_ok_and(|it| it.was_answered.load(Ordering::Relaxed));
         error.code == BAD_INPUT || !was_answered
     }
 

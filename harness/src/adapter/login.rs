@@ -38,8 +38,9 @@ impl NodeSession {
         self.refusal = None;
         let deadline = Deadline::after(limit);
         let send = |session: &mut Self, token: Option<&str>, limit| {
-            let raw = session.send(ask, arguments, &connection.fields(token, fields), limit);
-            if let Some(refusal) = session.transports.get_mut(&ask.way()).and_then(|it| it.refusal())
+            let raw = session.send(ask, arguments, &connection.add_to(token, fields), limit);
+            if let Some(refusal) =
+                session.transports.get_mut(&ask.way()).and_then(|it| it.refusal())
             {
                 session.refuse(&refusal);
             }
@@ -55,9 +56,11 @@ impl NodeSession {
                 let refusal = Refusal::Login { response: raw.shown(), hint: String::new() };
                 return Err(Failure::NotDone(self.refuse(&refusal)));
             }
-            let (node, own, fields) = (self.node.clone(), login.clone(), connection.fields(None, fields));
+            let (node, own, fields) =
+                (self.node.clone(), login.clone(), connection.add_to(None, fields));
             let log_in = move || log_in(&node, &own, &fields);
-            let token = connection.tokens.renew(&self.node.name, token.as_deref(), deadline, &log_in);
+            let token =
+                connection.tokens.renew(&self.node.name, token.as_deref(), deadline, &log_in);
             let token = token.map_err(|why| match why {
                 NoToken::Refused(refusal) => Failure::NotDone(self.refuse(&refusal)),
                 NoToken::Failed(why) => Failure::NotDone(format!("the login has failed: {why}")),
@@ -87,7 +90,8 @@ impl NodeSession {
 fn log_in(node: &Destination, login: &LoginFields, fields: &Value) -> Result<String, NoToken> {
     let call = Call { node, spec: &login.ask, arguments: &[], fields, limit: LOGIN_MAX };
     let raw = transport::open(login.ask.way(), node).call(&call);
-    let raw = raw.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| NoToken::Failed(why))?;
+    let raw =
+        raw.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| NoToken::Failed(why))?;
     if let Some(refusal) = node.adapter.denial(&raw) {
         return Err(NoToken::Refused(refusal));
     }

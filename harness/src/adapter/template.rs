@@ -67,7 +67,12 @@ impl Templates {
 
     /// Makes the secrets, the directory of the adapter file and the defaults of its settings
     /// available to templates.
-    pub(super) fn know(&mut self, secrets: &Secrets, directory: &Path, defaults: &BTreeMap<String, String>) {
+    pub(super) fn know(
+        &mut self,
+        secrets: &Secrets,
+        directory: &Path,
+        defaults: &BTreeMap<String, String>,
+    ) {
         self.strict.add_global("connect", Value::from(defaults.clone()));
         self.strict.add_global("secret", Value::from(secrets.values().clone()));
         self.strict.add_global("folder", directory.display().to_string());

@@ -70,7 +70,8 @@ impl Connection {
         let fields = adapter.file.connect.clone();
         let set = fields.variables.iter().filter_map(|(name, setting)| {
             let value = variable(name).filter(|it| !it.is_empty())?;
-            let value = if setting == "tls" { means_tls(&value).then(|| "true".into())? } else { value };
+            let value =
+                if setting == "tls" { means_tls(&value).then(|| "true".into())? } else { value };
             Some((name.clone(), (setting.clone(), value)))
         });
         let (mut variables, set): (Vec<String>, Vec<_>) = set.unzip();
@@ -86,7 +87,8 @@ impl Connection {
         }
         let has_certificates = settings.has_any(&["cacert", "cert", "key", "server_name"]);
         let uses_tls = settings.get("tls").map_or(has_certificates, |it| it == "true");
-        let [ca, cert, key] = ["cacert", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
+        let [ca, cert, key] =
+            ["cacert", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
         let values = fields.options.iter().chain(&settings.0);
         let mut connection = Self {
             values: values.map(|(name, value)| (name.as_str(), value.as_str())).collect(),
@@ -109,7 +111,7 @@ impl Connection {
     }
 
     /// Adds `connect` to the fields of a request, with the token of a login if there is one.
-    pub(super) fn fields(&self, token: Option<&str>, fields: &Value) -> Value {
+    pub(super) fn add_to(&self, token: Option<&str>, fields: &Value) -> Value {
         let own = token.map(|token| context! { token, ..self.values.clone() });
         context! { connect => own.unwrap_or_else(|| self.values.clone()), ..fields.clone() }
     }
@@ -173,7 +175,8 @@ impl Adapter {
     /// The settings that may be stored: all but passwords and tokens. `None` if it has none at all.
     #[must_use]
     pub fn public_settings(&self) -> Option<Settings> {
-        let mut all = self.connection().ok().filter(|it| !it.settings.0.is_empty())?.settings.clone();
+        let mut all =
+            self.connection().ok().filter(|it| !it.settings.0.is_empty())?.settings.clone();
         all.0.retain(|name, _| SECRETS.iter().all(|[secret, _]| secret != name));
         Some(all)
     }

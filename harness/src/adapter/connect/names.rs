@@ -99,8 +99,10 @@ fn presented(error: &ureq::Error) -> Option<&[String]> {
 
 /// The name of a certificate that stands for one of a node's `names`.
 fn fitting(presented: &[String], names: &[String], allows_longer: bool) -> Option<String> {
-    let hosts = presented.iter().filter_map(|it| it.strip_prefix("DnsName(\"")?.strip_suffix("\")"));
-    let is_label = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
+    let hosts =
+        presented.iter().filter_map(|it| it.strip_prefix("DnsName(\"")?.strip_suffix("\")"));
+    let is_label =
+        |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
     let fits = |host: &str, name: &str| match host.split_once('.').filter(|_| allows_longer) {
         _ if host.eq_ignore_ascii_case(name) => Some(host.to_owned()),
         Some(("*", domain)) if is_label(name) => Some(format!("{name}.{domain}")),
@@ -124,7 +126,8 @@ mod tests {
             ("db-01", None, None),
             ("localhost", None, None),
         ] {
-            let found = [false, true].map(|it| fitting(&[format!("DnsName({host:?})")], &names, it));
+            let found =
+                [false, true].map(|it| fitting(&[format!("DnsName({host:?})")], &names, it));
             assert_eq!(found.each_ref().map(Option::as_deref), [public, private], "{host}");
         }
     }

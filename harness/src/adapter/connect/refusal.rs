@@ -3,6 +3,7 @@
 use super::Connection;
 use crate::Error;
 use crate::text::shown;
+use rustls::AlertDescription::{InternalError, ProtocolVersion};
 use std::fmt::Write as _;
 
 /// A failure that no further attempt cures.
@@ -25,6 +26,7 @@ impl Refusal {
     pub(in crate::adapter) fn of_http(error: &ureq::Error) -> Option<Self> {
         match tls_error(error)? {
             why @ rustls::Error::InvalidCertificate(_) => Some(Self::Certificate(why.to_string())),
+            rustls::Error::AlertReceived(InternalError | ProtocolVersion) => None,
             why @ rustls::Error::AlertReceived(_) => Some(Self::ClientCertificate(why.to_string())),
             _ => None,
         }
@@ -113,7 +115,8 @@ impl Connection {
         let names = self.variables_of(settings);
         if !names.is_empty() {
             let all = names.join(",");
-            let _ = write!(hint, "; or use variables, which sudo drops without --preserve-env={all}");
+            let _ =
+                write!(hint, "; or use variables, which sudo drops without --preserve-env={all}");
         }
         hint
     }

@@ -98,7 +98,8 @@ impl Settings {
     /// Reads a file. Errors quote no value of it.
     pub fn read(path: &Path) -> Result<Self> {
         let name = path.display().to_string();
-        let bytes = input::read(path, FILE_MAX).map_err(|e| Error::input(format!("{name}: {e}")))?;
+        let bytes =
+            input::read(path, FILE_MAX).map_err(|e| Error::input(format!("{name}: {e}")))?;
         let text = text::decode(bytes).map_err(|e| Error::input(format!("{name}: {e}")))?;
         let wrong = |offset: u32| {
             let (line, _) = Source::new(name.as_str(), text.as_str()).line_column(offset as usize);

@@ -51,7 +51,7 @@ impl Tokens {
         node: &str,
         stale: Option<&str>,
         deadline: Deadline,
-        log_in: &(impl FnOnce() -> Result<String, NoToken> + Clone + Send + 'static),
+        attempt: &(impl FnOnce() -> Result<String, NoToken> + Clone + Send + 'static),
     ) -> Result<String, NoToken> {
         let mut nodes = self.nodes();
         loop {
@@ -61,10 +61,10 @@ impl Tokens {
             }
             if login.began.is_none_or(|began| since(began) >= AGAIN) {
                 (login.began, login.failure) = (Some(now()), None);
-                let (tokens, node, log_in) = (Arc::clone(self), node.to_owned(), log_in.clone());
+                let (tokens, node, attempt) = (Arc::clone(self), node.to_owned(), attempt.clone());
                 let work = move || {
                     leave_signals_to_others();
-                    tokens.record(node, log_in());
+                    tokens.record(node, attempt());
                 };
                 let thread = std::thread::Builder::new().name("login".into()).spawn(work);
                 thread.map_err(|e| NoToken::Failed(e.to_string()))?;

@@ -61,7 +61,9 @@ fn a_node_that_stops_accepting_the_login_explains_violations_until_it_accepts_it
 
 #[test]
 fn a_listing_may_contain_the_word_that_is_the_password() {
-    let (port, _server) = serve(vec![(200, r#"{"header": {"a": 1}, "kvs": [{"key": "dGVzdA=="}]}"#)]);
-    let listing = session(&etcd("me:test"), port).call(&Request::List { prefix: "t".into() }, LIMIT);
+    let (port, _server) =
+        serve(vec![(200, r#"{"header": {"a": 1}, "kvs": [{"key": "dGVzdA=="}]}"#)]);
+    let listing =
+        session(&etcd("me:test"), port).call(&Request::List { prefix: "t".into() }, LIMIT);
     assert_eq!(listing, Ok(Response::Listing(vec![("test".into(), String::new())])));
 }

@@ -66,7 +66,8 @@ impl DriverCalls {
         let open = || {
             let failed = || format!("the driver {}", start.program.display());
             // Through its input: other users can read a command line.
-            let (mut start, Destination { connection, socket, nodes, .. }) = (start.clone(), call.node);
+            let (mut start, Destination { connection, socket, nodes, .. }) =
+                (start.clone(), call.node);
             if let Some(connection) = connection {
                 start.hello["connect"] = connection.for_driver(socket.ip(), nodes);
             }
