@@ -82,7 +82,7 @@ impl Adapter {
 }
 
 impl NodeSession {
-    /// Makes the first request to a node. If it fails, finds out whether only one side uses TLS.
+    /// Makes the first request to a node. If it fails, finds out whether TLS is the cause.
     pub(super) fn ask_first(
         &mut self,
         ask: &RequestSpec,
@@ -96,9 +96,12 @@ impl NodeSession {
             Err(failure) => matches!(failure, Failure::Unknown(_)) && !deadline.passed(),
         };
         if is_garbled && self.refusal.is_none() && ask.way() == Way::Http {
-            let refusal = match (self.node.base.starts_with("https:"), self.node.socket) {
-                (false, at) if uses_tls(at) => Refusal::NeedsTls,
-                (true, at) if !uses_tls(at) && uses_http(at) => Refusal::NoTls,
+            let at = self.node.socket;
+            let refusal = match (self.node.base.starts_with("https:"), uses_tls(at), &raw) {
+                (false, true, _) => Refusal::NeedsTls,
+                (true, false, _) if uses_http(at) => Refusal::NoTls,
+                // In TLS 1.3 the node may close the connection before raftq reads its alert.
+                (true, true, Err(Failure::Unknown(why))) => Refusal::ClientCertificate(why.clone()),
                 _ => return raw,
             };
             self.refuse(&refusal);

@@ -102,7 +102,8 @@ fn files_without_password(path: &Path) -> usize {
     let mut bytes = if path.is_file() { fs::read(path).expect("a file") } else { Vec::new() };
     if path.extension().is_some_and(|it| it == "gz") {
         let packed = std::mem::take(&mut bytes);
-        flate2::read::MultiGzDecoder::new(&*packed).read_to_end(&mut bytes).expect("gzip");
+        // That of a killed run has no end.
+        let _ = flate2::read::MultiGzDecoder::new(&*packed).read_to_end(&mut bytes);
     }
     // A record has the values of variables as lists of numbers.
     let numbers = json!(PASSWORD.as_bytes()).to_string();
@@ -120,6 +121,7 @@ fn credentials_are_asked_for_and_last_through_a_kill_a_hunt_and_a_sigkill() {
     for (words, expected) in [
         ("cut".into(), ["uses TLS", "--preserve-env=ETCDCTL_CACERT"]),
         ("cut --server-name etcd1".into(), ["cannot verify", "--cacert"]),
+        ("cut --cacert certs/ca.pem".into(), ["needs a client certificate", "--cert and --key"]),
         (with("--server-name other"), ["cannot verify", "--server-name"]),
         (with(""), ["needs a login", "ETCDCTL_USER"]),
         (with(&format!("--user {login}x")), ["denies access", "authentication failed"]),
