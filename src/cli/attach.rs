@@ -255,6 +255,11 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
     });
     match came {
         Ok(came) => {
+            if let Some((found, pcap)) = came.found.as_ref().zip(args.pcap.as_ref())
+                && let Err(why) = found.erase_secrets(pcap)
+            {
+                status::put(&format!("raftq: warning: {why}\n"));
+            }
             let printed = came.result.as_ref().map_or(0, |outcome| outcome.printed);
             let states = match &came.found {
                 _ if args.quiet => None,
