@@ -5,6 +5,7 @@ pub mod attached;
 pub mod gaps;
 pub mod guardian;
 pub mod node_locations;
+pub(crate) mod node_starts;
 pub(crate) mod one_process;
 pub mod outcome;
 pub mod peer_sockets;
@@ -28,7 +29,8 @@ use crate::kernel::firewall::chains::Spec;
 use crate::kernel::firewall::iptables;
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::links;
-use crate::kernel::net::topology::{self, Plan};
+use crate::kernel::net::topology::{self, Hook, Plan};
+use crate::kernel::net::translations::{self, Translations};
 use crate::kernel::packets::inject::Injectors;
 use crate::kernel::process::capabilities::{self, limit_thread};
 use crate::kernel::process::heartbeat::Heartbeat;
@@ -115,10 +117,15 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
         log::info!("cleaned up after raftq pid {}, which no longer runs", run.pid);
     }
     let mut warnings = cleaned.failed;
-    let plan = match options.local {
+    let mut plan = match options.local {
         Some(local) => topology::plan_part(&table.nodes, local)?,
         None => topology::plan(&table.nodes)?,
     };
+    // Elsewhere packets are queued before their source is translated.
+    let dialled = translations::find(&table.nodes);
+    for site in plan.sites.iter_mut().filter(|it| it.hook == Hook::Input && !it.shared) {
+        site.dialled.clone_from(&dialled);
+    }
     let flavour = options.flavour.map_or_else(Flavour::found, Ok)?;
     let lock = record::lock()?;
     if let Some(other) = record::conflict(&table.nodes, &plan) {
@@ -154,6 +161,7 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
     attached.warnings.append(&mut warnings);
     attached.standing = standing;
     attached.keep_guarded()?;
+    attached.translate()?;
     attached.select_first(&mut prepared, options);
     attached.install(&prepared, &lock)?;
     drop(lock);
@@ -216,6 +224,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
         tracer,
         message_reader,
         injectors,
+        translations: Translations::default(),
         heartbeat: Arc::clone(&heartbeat),
     };
     let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan));

@@ -14,6 +14,7 @@ use super::senders::{Between, Entered, Senders};
 use super::socket_lookup::Stacks;
 use super::wall_clock::WallClock;
 use crate::engine::{Content, Turned};
+use crate::kernel::net::translations::Translations;
 use crate::kernel::packets::tap::{Counted, LATEST, SHORT_MAX, Tap};
 use crate::kernel::poll;
 use crate::kernel::process::capabilities::{self, limit_thread};
@@ -111,6 +112,7 @@ pub fn start(
         wall: WallClock::new(clock::now_ns(), since_1970()),
         entered: Entered::new(watches_exits),
         senders: Senders::new(table, shared, stacks),
+        translations: Translations::default(),
         nodes: table.nodes.clone(),
         elsewhere,
         leaders: Arc::clone(&leaders),
@@ -211,6 +213,7 @@ struct Reader {
     wall: WallClock,
     entered: Entered,
     senders: Senders,
+    translations: Translations,
     /// With their first addresses; only their ports are used.
     nodes: Vec<Node>,
     /// Nodes on other hosts. Packets to them are counted there, and only read here.
@@ -259,7 +262,10 @@ impl Reader {
             // First, because after a loss nothing is known of the connections.
             self.shorten();
             self.count_missed(now);
-            while let Ok(Relocation { identity, endpoints, .. }) = self.relocated.try_recv() {
+            while let Ok(Relocation { identity, translations, endpoints, .. }) =
+                self.relocated.try_recv()
+            {
+                self.translations = translations;
                 self.senders.relocate(identity);
                 self.decoding.iter_mut().for_each(|it| it.reader().add_peers(&endpoints));
             }
@@ -329,6 +335,7 @@ impl Reader {
             decoding,
             tracer,
             reports,
+            translations,
             ..
         } = self;
         let Source { tap, mtu, site, read_until } = &mut sources[i];
@@ -336,7 +343,8 @@ impl Reader {
             let (at, bytes) = (copied.at, copied.bytes);
             *read_until = at.max(*read_until);
             let mtu = if copied.len > *mtu { *mtu } else { 0 };
-            if let Ok(view) = PacketView::parse(bytes, copied.len, mtu)
+            if let Ok(view) =
+                PacketView::parse(bytes, copied.len, mtu).map(|it| translations.apply(&it))
                 && entered.is_new(&view, copied.leaves)
                 && let Some((between, from)) = senders.of(at, &view, to_u16(*site))
             {
@@ -388,7 +396,7 @@ impl Reader {
             for Counted { from, to, proto, leaves, packets, segments, bytes } in
                 all.unwrap_or_default()
             {
-                let view = PacketView::between(from, to, proto);
+                let view = self.translations.apply(&PacketView::between(from, to, proto));
                 if self.entered.is_new(&view, leaves)
                     && let Some((between, _)) = self.senders.of(now, &view, to_u16(*site))
                     && between.link().is_none_or(|link| {

@@ -8,6 +8,7 @@
 use super::monitor::MessageReader;
 use crate::engine::identity::Identity;
 use crate::engine::{Edge, Prepared, Question, Reached, Silenced, SocketOwner, Turned};
+use crate::kernel::net::translations::Translations;
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, NodeId};
 use crate::rules::table::Event;
@@ -35,6 +36,8 @@ pub struct KnownConnections {
 pub struct Relocation {
     /// The addresses of all nodes from now on.
     pub identity: Identity,
+    /// The addresses that stand for them.
+    pub translations: Translations,
     /// The index of the node's site, if it is on this host.
     pub site: Option<usize>,
     /// Its endpoints; none while it is absent.

@@ -78,6 +78,8 @@ impl PacketHandler for PacketPath<'_> {
         if let Some(from) = packet.from {
             self.wiring.injectors.learn(view.src.addr, from);
         }
+        // What is written or sent needs the addresses that the packet really has.
+        let (own, view) = (view, self.wiring.translations.apply(&view));
         let whole = packet.bytes.len() == packet.len as usize;
         if self.first && self.lane.has_second && self.engine.diverts(self.now, &view, whole) {
             if let Some(tracer) = &mut self.wiring.tracer {
@@ -86,8 +88,8 @@ impl PacketHandler for PacketPath<'_> {
             return PacketVerdict::Segment;
         }
         let decision = self.decide(packet, &view);
-        let bytes = self.rewrite(packet, &view, &decision);
-        self.answer(token, packet, &view, &decision, bytes)
+        let bytes = self.rewrite(packet, &own, &decision);
+        self.answer(token, packet, &own, &decision, bytes)
     }
 }
 

@@ -451,8 +451,9 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         Ok(())
     }
 
-    fn relocate(&mut self, Relocation { identity, site, endpoints }: Relocation) {
+    fn relocate(&mut self, Relocation { identity, translations, site, endpoints }: Relocation) {
         self.engine.relocate(identity);
+        self.wiring.translations = translations;
         if let Some(site) = site {
             self.wiring.injectors.relocate(site, endpoints.iter().map(|end| end.addr));
         }

@@ -4,6 +4,7 @@ use super::capture::Tracer;
 use super::mailbox::{Inbox, Order, Post, Report};
 use super::monitor::MessageReader;
 use crate::engine::Question;
+use crate::kernel::net::translations::Translations;
 use crate::kernel::packets::inject::Injectors;
 use crate::kernel::process::heartbeat::Heartbeat;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ pub struct Wiring {
     pub message_reader: Option<MessageReader>,
     /// Sends raftq's own packets.
     pub injectors: Injectors,
+    /// The addresses that stand for nodes.
+    pub translations: Translations,
     /// The heartbeat, which the guardian watches.
     pub heartbeat: Arc<Heartbeat>,
 }

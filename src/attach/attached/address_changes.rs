@@ -25,6 +25,7 @@ use crate::kernel::firewall::iptables::{self, Installed};
 use crate::kernel::net::links;
 use crate::kernel::net::netns::NetNs;
 use crate::kernel::net::topology::{Hook, Plan, Site};
+use crate::kernel::net::translations::Translations;
 use crate::kernel::packets::inject::Exits;
 use crate::kernel::queue::losses::LossReader;
 use crate::kernel::recovery::record;
@@ -116,6 +117,11 @@ pub(crate) fn may_move(nodes: &[Node], site: &Site) -> bool {
     let place = |id: &NodeId| &nodes[usize::from(id.0)].place;
     let is_free = |id| matches!(place(id), Place::Container(_) | Place::Unsaid);
     alone && of_process && site.local.iter().all(is_free)
+}
+
+fn translations(plan: &Plan, nodes: &[Node]) -> Translations {
+    let site = plan.sites.iter().find(|site| !site.dialled.is_empty());
+    site.map(|site| Translations::new(&site.dialled, nodes)).unwrap_or_default()
 }
 
 impl Following {
@@ -236,6 +242,22 @@ impl Attached {
         if addresses.is_empty() { Ok(()) } else { self.end_silence(node) }
     }
 
+    /// Has the threads that read packets recognize the addresses that stand for nodes.
+    pub(crate) fn translate(&mut self) -> Result<(), Error> {
+        if self.plan.sites.iter().all(|site| site.dialled.is_empty()) {
+            return Ok(());
+        }
+        let shared = socket_lookup::shared_nodes(&self.plan);
+        let relocation = Relocation {
+            translations: translations(&self.plan, self.nodes()),
+            identity: Identity::new(self.nodes(), |node| shared.contains(&node)),
+            site: None,
+            endpoints: Vec::new(),
+        };
+        self.copies.iter().for_each(|copies| copies.relocate(relocation.clone()));
+        self.order(Order::Relocate(Box::new(relocation)))
+    }
+
     /// Has the threads that read packets recognize a node by these addresses.
     fn recognize(&mut self, node: NodeId, addresses: &[IpAddr]) -> Result<(), Error> {
         let Following { nodes, strangers, .. } = &mut self.following;
@@ -244,6 +266,7 @@ impl Attached {
         let shared = socket_lookup::shared_nodes(&self.plan);
         let own = nodes[usize::from(node.0)].endpoints.iter().copied();
         let mut relocation = Relocation {
+            translations: translations(&self.plan, nodes),
             identity: Identity::new(nodes, |node| shared.contains(&node)),
             site: self.plan.sites.iter().position(|site| site.local == [node]),
             endpoints: own.filter(|end| end.is_known()).collect(),

@@ -128,6 +128,7 @@ impl<Q: Tested> Ready<Q> {
         let (ask, questions) = mailbox::post(setup.questions).expect("descriptors are left");
         let heartbeat = Arc::new(Heartbeat::new().expect("memory is left"));
         let wiring = Wiring {
+            translations: raftq::kernel::net::translations::Translations::default(),
             orders: orders_in,
             reports: reports_out,
             questions: ask,

@@ -112,6 +112,31 @@ fn responses_from_a_translated_address_are_missed() {
 }
 
 #[test]
+fn responses_from_a_known_translated_address_are_delayed() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let real = net.peer(1, Family::V4);
+    let service = SocketAddr::new(real.ip(), 7100);
+    let rule = format!("-t nat -A PREROUTING -p tcp --dport 7100 -j DNAT --to {real}");
+    net.outside().run("iptables", &rule.split(' ').collect::<Vec<_>>()).expect("a rule");
+    let _idle = net.node(0).inside(|| TcpListener::bind(net.peer(0, Family::V4)));
+    let listener = net.node(1).inside(|| TcpListener::bind(real)).expect("inside").expect("a port");
+    let client = net.node(0).inside(|| TcpStream::connect(service)).expect("inside");
+    let mut ends = [client.expect("a connection"), listener.accept().expect("a connection").0];
+    let text = net.cluster().replace("  optional: any\n", "");
+    let rules = "rules: [{ name: slow, from: n2, to: n1, do: { delay: 50ms } }]";
+    let mut raftq = Raftq::start_with(&text, Vec::new(), Some(net.outside()), rules, &[]);
+    raftq.await_line("\"slow\" active");
+    let began = raftq_harness::clock::now();
+    for turn in 0..20 {
+        ends[turn % 2].write_all(b"x").expect("it is sent");
+        ends[1 - turn % 2].read_exact(&mut [0]).expect("it arrives");
+    }
+    assert!(raftq_harness::clock::since(began).as_millis() >= 500);
+    let ending = raftq.interrupt();
+    assert_eq!(ending.code, 0, "{ending}");
+}
+
+#[test]
 fn a_short_test_waits_for_its_evidence() {
     for (sides, expected) in [(&[][..], 0), (&["n1", "n2"], 0), (&["n2", "n3"], 2)] {
         let (code, said) = played("short.py", sides);

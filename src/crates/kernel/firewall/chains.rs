@@ -159,7 +159,7 @@ fn pairs(spec: &Spec<'_>, family: Family, links: &Links) -> Option<Vec<(IpAddr, 
     for (from, to) in ends {
         let to = of(usize::from(to.0));
         let both =
-            of(usize::from(from.0)).into_iter().flat_map(|a| to.iter().map(move |b| (a, *b)));
+            sources(spec, from, family).into_iter().flat_map(|a| to.iter().map(move |b| (a, *b)));
         pairs.extend(both);
         if pairs.len() > PAIRS_MAX {
             return None;
@@ -168,12 +168,23 @@ fn pairs(spec: &Spec<'_>, family: Family, links: &Links) -> Option<Vec<(IpAddr, 
     Some(pairs)
 }
 
+/// The addresses from which the packets of a node arrive: its own, and those that lead to it.
+fn sources(spec: &Spec<'_>, id: NodeId, family: Family) -> BTreeSet<IpAddr> {
+    let node = &spec.nodes[usize::from(id.0)];
+    // A node without endpoints has left its address to another program.
+    let dialled = spec.site.dialled.iter().filter(|it| it.node == id && !node.endpoints.is_empty());
+    let all = ips(node).chain(dialled.map(|it| it.dialled.socket_addr().ip()));
+    all.filter(|ip| Family::of(*ip) == family).collect()
+}
+
 type Chain = (String, Vec<String>);
 
 /// For nodes with addresses of their own: the source is a node, the destination is a node of this
 /// site, and either port is a peer port.
 fn apart(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> Vec<Chain> {
-    let ports: BTreeSet<u16> = endpoints(spec.nodes.iter(), family).map(|e| e.port).collect();
+    let ends =
+        endpoints(spec.nodes.iter(), family).chain(spec.site.dialled.iter().map(|it| it.dialled));
+    let ports: BTreeSet<u16> = ends.map(|e| e.port).collect();
     let by_port = ports.iter().flat_map(|p| {
         let queue = queue(spec);
         ["tcp --dport", "tcp --sport", "udp --dport", "udp --sport"]
@@ -202,9 +213,9 @@ pub fn by_address(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> [Ju
         return [(source, pairs), (destination, Vec::new())];
     }
     // A node's packets to itself are no peer traffic; on a bridge they do not pass anyway.
+    let senders = (0..spec.nodes.len()).map(NodeId::at).filter(|id| spec.site.local != [*id]);
     let senders =
-        spec.nodes.iter().enumerate().filter(|(i, _)| spec.site.local != [NodeId::at(*i)]);
-    let senders = addresses(senders.map(|(_, node)| node), family).into_iter();
+        senders.flat_map(|id| sources(spec, id, family)).collect::<BTreeSet<_>>().into_iter();
     let receivers = addresses(local(spec), family).into_iter();
     [
         (source, senders.map(|a| jump(Some(a), None, &destination)).collect()),
@@ -289,6 +300,7 @@ mod tests {
             families: vec![Family::V4],
             translates: hook == Hook::Bridge,
             is_part: false,
+            dialled: Vec::new(),
         }
     }
 

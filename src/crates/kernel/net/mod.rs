@@ -5,6 +5,7 @@
 //! netns        finds, compares and enters namespaces; container: by container
 //! links        the interfaces and addresses of a namespace
 //! topology     where a cluster's packets can be queued exactly once
+//! translations the addresses that nodes dial in place of each other's
 //! sock_diag    the kernel's list of sockets; listeners: ports in use; round_trips: their times
 //! owners       which process holds a socket
 //! ```
@@ -18,3 +19,4 @@ pub mod owners;
 pub mod round_trips;
 pub(crate) mod sock_diag;
 pub mod topology;
+pub mod translations;

@@ -8,6 +8,7 @@
 
 use super::links::{self, LinkAddr, addresses};
 use super::netns::{self, NetNs};
+use super::translations::Translated;
 use raftq_common::{Error, clock};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::table::{Node, Place};
@@ -81,6 +82,8 @@ pub struct Site {
     pub translates: bool,
     /// Some nodes of the cluster are on other hosts.
     pub is_part: bool,
+    /// The addresses from which responses of nodes arrive here, besides their own.
+    pub dialled: Vec<Translated>,
 }
 
 /// All sites of a cluster.
@@ -364,7 +367,8 @@ impl Here {
         let hook = Hook::Bridge;
         let (ns, translates) = (self.ns.clone(), tracks_connections(&self.ns));
         let is_part = all.len() < nodes.len();
-        let site = Site { ns, hook, local: all, shared: false, families, translates, is_part };
+        let (shared, dialled) = (false, Vec::new());
+        let site = Site { ns, hook, local: all, shared, families, translates, is_part, dialled };
         Ok(Plan { topology: Topology::Bridge, sites: vec![site], reason })
     }
 }
@@ -435,6 +439,7 @@ fn namespaces_plan(nodes: &[Node], found: &[(NodeId, NodeLocation)]) -> Result<P
                 families: Vec::new(),
                 translates: false,
                 is_part: found.len() < nodes.len(),
+                dialled: Vec::new(),
             }),
         }
     }

@@ -80,8 +80,9 @@ pub struct Counted {
 /// are copied, to read their data. If some nodes are on other hosts, packets to them are then
 /// copied, too, because answers can only be read after their questions.
 pub fn open_all(site: &Site, sites: usize, nodes: &[Node], whole: bool) -> io::Result<Vec<Tap>> {
+    let dialled = site.dialled.iter().map(|it| &it.dialled);
     let ports: BTreeSet<u16> =
-        nodes.iter().flat_map(|node| &node.endpoints).map(|at| at.port).collect();
+        nodes.iter().flat_map(|node| &node.endpoints).chain(dialled).map(|at| at.port).collect();
     let copy = if whole { WHOLE } else { HEADERS };
     let bytes = MEMORY / (sites * site.families.len()).max(1);
     let mut taps = Vec::new();
