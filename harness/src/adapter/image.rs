@@ -60,7 +60,8 @@ impl Image {
         if id.len() < 12 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(Error::new(format!("`{}` is not the id of an image", shown(&id))));
         }
-        let root = images()?.join(&id);
+        // Exports without this suffix have lost the owners of their files.
+        let root = images()?.join(format!("{id}-owners"));
         if !root.exists() {
             export(client, &id, &root)?;
         }
@@ -123,8 +124,13 @@ fn export(client: &Path, id: &str, root: &Path) -> Result<()> {
     let unpack = |container: String| {
         let exported = run(client, &["export", "--output", &archive, container.trim()]);
         exported.and(run(client, &["rm", "--volumes", container.trim()]))?;
-        let words = ["--no-same-owner", "--exclude=dev/*", "-xf", &archive, "-C"];
-        run("tar".as_ref(), &[&words[..], &[&files.display().to_string()]].concat())
+        let to = files.display().to_string();
+        let tar = |owners| {
+            let words = [owners, "--numeric-owner", "--exclude=dev/*", "-xf", &archive, "-C", &to];
+            run("tar".as_ref(), &words)
+        };
+        // An entry script that drops root needs its own files. Only root can give them away.
+        tar("--same-owner").or_else(|_| tar("--no-same-owner"))
     };
     // The container is never started, so its command need not exist.
     let done = run(client, &["create", id, "none"]).and_then(unpack);

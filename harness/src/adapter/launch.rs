@@ -86,6 +86,8 @@ impl Adapter {
             let shared = [data.as_path()].into_iter().chain(own);
             launch.launcher.extend(shared.map(|path| format!("--shares={}", path.display())));
             launch.launcher.push(format!("--root={}", root.display()));
+            launch.launcher.push(format!("--address={}", nodes[i].address));
+            launch.launcher.push(format!("--data={}", data.display()));
             launch.launcher.push(format!("--directory=/{}", settings.working_dir));
         } else if node.private_tmp {
             let texts = launch.files.iter().map(|(_, text)| format!("--shares={}", in_tmp(text)));

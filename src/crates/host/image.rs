@@ -2,11 +2,26 @@
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use std::net::IpAddr;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// Where the host's files are until the shared ones are mounted.
 const HOST: &str = ".raftq-host";
+
+/// Provides what a runtime would, after [`enter`]: a host name that resolves, and a data directory
+/// that a program can use after its entry script has dropped root.
+pub(crate) fn furnish(address: IpAddr, data: &Path) -> io::Result<()> {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname")?;
+    fs::create_dir_all("/etc")?;
+    fs::write("/etc/hosts", format!("127.0.0.1 localhost\n::1 localhost\n{address} {name}"))?;
+    // A script that has taken the directory has also chosen its mode.
+    if fs::metadata(data)?.uid() == 0 {
+        fs::set_permissions(data, fs::Permissions::from_mode(0o1777))?;
+    }
+    Ok(())
+}
 
 /// What is written there, outside the `shared` directories of the host, ends with the process, as
 /// in a new container.

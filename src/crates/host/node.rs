@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,6 +29,12 @@ pub struct Node {
     /// The working directory there
     #[arg(long)]
     directory: Option<PathBuf>,
+    /// The address that the host name has there
+    #[arg(long, requires = "root")]
+    address: Option<std::net::IpAddr>,
+    /// The data directory, in which any user of the image may write
+    #[arg(long, requires = "address")]
+    data: Option<PathBuf>,
     /// A directory of the host that is there, too; or a text with further paths in /tmp that stay
     #[arg(long)]
     shares: Vec<String>,
@@ -75,8 +82,17 @@ impl Node {
         }
         let mut program = PathBuf::from(&self.words[0]);
         if let Some((root, directory)) = self.root.as_ref().zip(self.directory.as_ref()) {
+            // Other users of the host must not reach a directory in which everyone may write.
+            if let Some(above) = self.data.as_deref().and_then(Path::parent) {
+                let private = fs::set_permissions(above, fs::Permissions::from_mode(0o700));
+                private.context(|| format!("cannot protect {}", above.display()))?;
+            }
             let entered = crate::image::enter(root, &self.shares, directory);
             entered.context(|| format!("cannot enter {}", root.display()))?;
+            if let Some((address, data)) = self.address.zip(self.data.as_ref()) {
+                crate::image::furnish(address, data)
+                    .context(|| "cannot prepare the image".into())?;
+            }
             program = Path::new("/").join(program.strip_prefix(root).unwrap_or(&program));
         }
         for words in due(&self.before) {
