@@ -158,10 +158,14 @@ impl Loads {
         let names: Vec<String> = cluster.places().iter().map(|p| p.name.clone()).collect();
         let netns = cluster.clients().path();
         let mut ended = Vec::new();
-        for Running { workload, load, value_size, timeout, writer, path } in self.running {
+        // All stop first. One that went on while the others are read would add ever more keys.
+        let stop = |Running { workload, load, value_size, timeout, writer, path }| {
+            (workload, load.stop(), value_size, timeout, writer, path)
+        };
+        let all: Vec<_> = self.running.into_iter().map(stop).collect();
+        for (workload, stopped, value_size, timeout, writer, path) in all {
             let from = clients::From { netns: Some(&netns), nodes: &names, epoch, timeout };
             let sessions = &clients::padded(sessions, value_size);
-            let stopped = load.stop();
             let recorder = writer.recorder();
             let (keys, process) = (&stopped.keys, stopped.process);
             // A system that never answered is asked again, but not for long.
