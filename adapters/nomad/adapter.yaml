@@ -41,6 +41,17 @@ status:
   member: node.peer
   term: body.stats.raft.term
 
+# Autopilot removes a server that was cut off, and takes it back without a vote for some time. Until
+# then the cluster is not healed: another fault would leave it without a majority.
+running:
+  store:
+    status:
+      get: /v1/agent/self
+      leads: body.stats.raft.state == "Leader"
+      leader: none if "Nonvoter" in body.stats.raft.latest_configuration else (body.stats.nomad.leader_addr or none)
+      member: node.peer
+      term: body.stats.raft.term
+
 # A path may not have a dot. A deposed leader may answer a read, as Nomad's documentation says.
 operations:
   read:

@@ -278,7 +278,8 @@ fn perform(
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
         // Only now can the agents be asked.
         Some(fleet) => fleet.attach(table, options).and_then(|it| {
-            check_reversible(&it.table, it.table.members(), &foreign, allows).map(|()| it)
+            let known = (&*foreign, found.as_deref());
+            check_reversible(&it.table, it.table.members(), known, allows).map(|()| it)
         }),
         None => crate::attach::attach(table, options)
             .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
@@ -286,7 +287,6 @@ fn perform(
     let title = args.rules.as_deref().map_or(String::new(), |path| path.display().to_string());
     let pcap = args.pcap.as_deref().or(session.as_ref().map(Session::pcap));
     let pcap = pcap.filter(|_| args.capture != CaptureWord::None);
-    let all = args.capture == CaptureWord::All;
     let wire = session.as_ref().and_then(Session::wire);
     let wire = wire.map(|it| monitor::Copy::File(it, Some(args.wire_max.unwrap_or(WIRE_MAX))));
     let run = Run {
@@ -300,7 +300,7 @@ fn perform(
             trace: args.trace.as_deref(),
             pcap: pcap.map(|path| Pcap {
                 path,
-                all,
+                all: args.capture == CaptureWord::All,
                 is_survey: false,
                 max: args.capture_max,
                 title: &title,

@@ -6,7 +6,9 @@ use super::bad_input;
 use crate::control::status;
 use crate::discover::names::Names;
 use crate::discover::survey;
+use crate::nemesis::discovered::restarts::stays_down;
 use crate::nemesis::discovered::target::Target;
+use crate::nemesis::foreign::Foreign;
 use crate::results::outcome::ENVIRONMENT;
 use crate::results::ownership;
 use raftq_common::Error;
@@ -16,9 +18,20 @@ use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 const RULES: &str = include_str!("new/rules.yaml");
+const VICTIM: &str = "
+# raftq cannot read the messages of these nodes. For `leader`, it has to ask them: --adapter NAME.
+groups:
+  victim: random
+
+rules:
+";
 const SCENARIO: &str = include_str!("new/scenario.yaml");
+
+/// A system that needs so long to recover does not notice a short cut.
+const SLOW: Duration = Duration::from_secs(30);
 
 /// How clients call a system.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -162,19 +175,43 @@ fn with_cluster(cluster: &str) -> String {
     text.replace("[leader, rest]", "[victim, rest]")
         .replace("the leader off", "a node off")
         .replace("a follower, node: random 1 of followers", "a node, node: random")
-        .replace("\nrules:\n", "\ngroups:\n  victim: random\n\nrules:\n")
+        .replace("\nrules:\n", VICTIM)
 }
 
 /// The scenario for the cluster that [`for_this_host`] finds.
 fn scenario_for_this_host() -> String {
-    let seen = survey::all().first().map(|seen| (seen.adapter, seen.options()));
-    let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?)));
-    let Some((adapter, options)) = seen.or_else(own) else { return with_adapter("embedded") };
+    let seen = survey::all().first().map(|seen| (seen.adapter, seen.options(), seen.located()));
+    let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?), Vec::new()));
+    let Some((adapter, options, nodes)) = seen.or_else(own) else {
+        return with_adapter("embedded");
+    };
+    let is_slow = match Adapter::load(adapter).and_then(|it| it.for_running_cluster()) {
+        Ok(usable) => usable.recovers_within() >= SLOW,
+        Err(error) => {
+            status::put(&format!("raftq: warning: the scenario is not for {adapter}: {error}\n"));
+            return with_adapter("embedded");
+        }
+    };
+    let lost = || Foreign::default().loss(&nodes, 0).or_else(|| stays_down(None, &nodes, 0));
+    let may_kill = !nodes.is_empty() && lost().is_none();
     let options = shown(&options);
     status::put(&format!("raftq: found {adapter}; `raftq run` uses it with {options}\n"));
     let running =
         format!("run THIS_FILE\n#   sudo raftq run THIS_FILE {options} --allow-process-faults\n");
-    with_adapter(adapter).replacen("run THIS_FILE\n", &running, 1)
+    for_running(&with_adapter(adapter), is_slow, may_kill).replacen("run THIS_FILE\n", &running, 1)
+}
+
+/// A scenario with a lighter load, and with faults that a running cluster notices and survives.
+fn for_running(scenario: &str, is_slow: bool, may_kill: bool) -> String {
+    let mut text = scenario.replace("rate: 300", "rate: 60");
+    if is_slow {
+        text = text.replace("for: 4s", "for: 20s").replace("at: 9s", "at: 30s");
+    }
+    if !may_kill {
+        text = text.replace("killed", "paused").replace("kill", "pause");
+        text = text.replace("started again after 2 s", "raftq could not undo a kill");
+    }
+    text
 }
 
 /// The scenario, for another system.

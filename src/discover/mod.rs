@@ -6,6 +6,7 @@
 //! kubernetes.rs     the API of Kubernetes, by kubectl or from inside a pod
 //! forward.rs        a port of a pod, on the loopback address of a laptop
 //! survey.rs         the clusters that seem to run on this host
+//! peer_ports.rs     their peer ports, by their connections
 //! pinned.rs         the project, context and members that raftq works on
 //! member_states.rs  how the members are when raftq ends
 //! ```
@@ -15,5 +16,6 @@ pub mod kubernetes;
 pub mod member_states;
 pub mod names;
 pub mod offline;
+mod peer_ports;
 pub mod pinned;
 pub mod survey;

@@ -5,7 +5,7 @@ use super::kubernetes::{self, Pod};
 use super::pinned;
 use crate::kernel::net::container::{self, Container, Proxy};
 use crate::kernel::net::owners::Owners;
-use crate::kernel::net::{links, topology};
+use crate::kernel::net::{links, topology, translations};
 use crate::packet::{Endpoint, NodeId};
 use crate::rules::locator::{Deployment, Located, Locator, Wanted};
 use crate::rules::table::{Node, Place};
@@ -117,7 +117,14 @@ impl Names {
         let (all, at) = (listening_at(port), behind_proxy(asked));
         let own = all.iter().find(|one| one.addresses().contains(&at));
         let askers = own.map_or(&all[..], std::slice::from_ref);
-        let [one] = resolved_among(askers, &all, name)[..] else { return None };
+        let [one] = resolved_among(askers, &all, name)[..] else {
+            // The address of a Service is no container's.
+            let (known, mut said) =
+                (translations::find(nodes), askers.iter().flat_map(|it| it.resolve(name)));
+            let is_dialled =
+                |ip: &IpAddr| known.iter().any(|it| it.dialled.socket_addr().ip() == *ip);
+            return said.find(is_dialled);
+        };
         let (own, mut said) = (one.addresses(), askers.iter().flat_map(|it| it.resolve(name)));
         said.find(|ip| own.contains(ip))
     }
@@ -143,14 +150,15 @@ impl Names {
     }
 
     /// Where clients on this host reach a node that is a container or a pod: at the first of these
-    /// ports that it has.
+    /// ports that it has, in a network in which it listens there.
     pub fn client_address(&self, node: &Node, ports: &[u16]) -> Result<Option<SocketAddr>, Error> {
         let Some((name, ip)) = node.container().zip(topology::ips(node).next()) else {
             return Ok(None);
         };
         if !self.is_remote {
-            let own = container::by_name(name)?.map(|one| one.ports()).unwrap_or_default();
-            return Ok(ports.iter().find(|port| own.contains(port)).map(|port| (ip, *port).into()));
+            let Some(one) = container::by_name(name)? else { return Ok(None) };
+            let at = |&port: &u16| topology::ips(node).map(move |ip| SocketAddr::new(ip, port));
+            return Ok(ports.iter().flat_map(at).find(|at| one.listens_at(*at)));
         }
         let Some(((namespace, pod), &port)) = name.split_once('/').zip(ports.first()) else {
             return Ok(None);
@@ -165,6 +173,14 @@ impl Names {
         let forward = Forward::start(namespace, &format!("pod/{pod}"), port)?;
         Ok(Some(all.entry((name.to_owned(), port)).or_insert(forward).at))
     }
+}
+
+/// The only port of a node's container besides its peer port, which has to be that for clients.
+#[must_use]
+pub fn only_other_port(node: &Node) -> Option<u16> {
+    let mut ports = container::by_name(node.container()?).ok()??.ports();
+    ports.retain(|port| node.endpoints.iter().all(|at| at.port != *port));
+    ports.pop_first().filter(|_| ports.is_empty())
 }
 
 /// A hint, after the one that an ordinary user needs first.
@@ -246,12 +262,28 @@ fn of_project(name: &str, port: u16) -> Result<Vec<Located>, Error> {
         let why = format!("no container of the Compose project listens at the port {port}");
         return Err(Error::with_hint(why, format!("give the peer port; they listen at {ports:?}")));
     }
-    // A sidecar in the network of a node has its ports, too.
-    all.sort_by_key(|one| one.pid);
+    named_apart(&with_port(all, port)).into_iter().map(with_address).collect()
+}
+
+/// Of containers that share a network, and so their ports, keeps the one that owns its port.
+pub(super) fn one_per_network(mut all: Vec<(Container, u16)>) -> Vec<(Container, u16)> {
+    let network = |one: &Container| one.network().map(|it| it.id());
+    let ids: Vec<_> = all.iter().map(|(one, _)| network(one)).collect();
+    all.sort_by_cached_key(|(one, port)| {
+        let own = network(one);
+        let is_shared = ids.iter().filter(|id| **id == own).count() > 1;
+        (is_shared && !one.owns_port(*port), one.pid)
+    });
     let mut networks = BTreeSet::new();
-    all.retain(|one| networks.insert(one.network().map(|it| it.id())) || !one.has_own_network());
-    all.sort_by(|one, other| one.name.cmp(&other.name));
-    named_apart(&all).into_iter().map(with_address).collect()
+    all.retain(|(one, _)| networks.insert(network(one)) || !one.has_own_network());
+    all.sort_by(|one, other| one.0.name.cmp(&other.0.name));
+    all
+}
+
+/// The same for containers that all have this port.
+fn with_port(all: Vec<Container>, port: u16) -> Vec<Container> {
+    let all = one_per_network(all.into_iter().map(|one| (one, port)).collect());
+    all.into_iter().map(|(one, _)| one).collect()
 }
 
 /// These containers, by the names of their services if those differ.
@@ -266,7 +298,7 @@ pub(super) fn named_apart(all: &[Container]) -> Vec<Located> {
 
 fn listening_at(port: u16) -> Vec<Container> {
     let is_node = |one: &Container| one.has_own_network() && one.ports().contains(&port);
-    Container::all().into_iter().filter(is_node).collect()
+    with_port(Container::all().into_iter().filter(is_node).collect(), port)
 }
 
 /// Those of `all` whose address one of `askers` gets for this name.

@@ -1,38 +1,50 @@
-//! The clusters that seem to run on this host: containers and pods with the program and the peer
-//! port of a shipped adapter. No request is sent to any of them.
+//! The clusters that seem to run on this host: containers and pods with the program of a shipped
+//! adapter, and a peer port. No request is sent to any of them.
 
 use super::kubernetes::Pod;
 use super::names;
-use crate::kernel::net::container::{Container, Runtime};
-use crate::rules::locator::Deployment;
-use crate::rules::table::Place;
+use super::peer_ports::{self, Sockets};
+use crate::kernel::net::container::{self, Container, Runtime};
+use crate::packet::Endpoint;
+use crate::rules::locator::{Deployment, Located};
+use crate::rules::table::{Node, Place};
 use raftq_common::Error;
 use raftq_harness::adapter::{self, Adapter};
 use serde_json::{Map, Value, json};
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Programs whose name does not begin with that of their adapter.
-const PROGRAMS: [(&str, &str); 3] =
-    [("raftq", "embedded"), ("weed", "seaweedfs"), ("beam", "rabbitmq")];
+const PROGRAMS: [(&str, &str); 5] = [
+    ("raftq-hashicorp", "hashicorp"),
+    ("raftq-openraft", "openraft"),
+    ("raftq", "embedded"),
+    ("weed", "seaweedfs"),
+    ("beam", "rabbitmq"),
+];
 
 /// A cluster that was seen.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// The adapter that fits it.
     pub adapter: &'static str,
-    /// Its peer port.
-    pub port: u16,
     /// Its Compose project or `StatefulSet`, if it has one.
     pub deployment: Option<Deployment>,
     containers: Vec<Container>,
+    /// The peer port of each container.
+    pub ports: Vec<u16>,
+    /// Whether its deployment has further clusters.
+    has_neighbours: bool,
 }
 
-/// The shipped adapter for one of these programs or images.
-fn adapter_of<'a>(programs: impl IntoIterator<Item = &'a String>) -> Option<&'static str> {
-    let all: Vec<_> = adapter::shipped().map(|name| (name, name)).chain(PROGRAMS).collect();
-    let fits = |program: &String| all.iter().find(|(start, _)| program.starts_with(start));
-    programs.into_iter().find_map(fits).map(|(_, adapter)| *adapter)
+/// The shipped adapter for a program or an image.
+fn adapter_of(program: &str) -> Option<&'static str> {
+    let mut all = adapter::shipped().map(|name| (name, name)).chain(PROGRAMS);
+    all.find(|(start, _)| program.starts_with(start)).map(|(_, adapter)| adapter)
+}
+
+fn adapters_of(programs: &BTreeSet<String>) -> Vec<&'static str> {
+    Vec::from_iter(programs.iter().filter_map(|it| adapter_of(it)).collect::<BTreeSet<_>>())
 }
 
 fn deployment(one: &Container) -> Option<Deployment> {
@@ -64,27 +76,78 @@ pub fn etcd() -> Option<std::net::SocketAddr> {
 }
 
 fn among(containers: Vec<Container>) -> Vec<Seen> {
-    let port = |name| Adapter::load(name).ok().map(|adapter| adapter.ports()["peer"]);
-    let ports = adapter::shipped().map(|name| (name, LazyCell::new(move || port(name))));
-    let (ports, mut all) = (ports.collect::<BTreeMap<_, _>>(), Vec::<Seen>::new());
+    let ports = |name| Adapter::load(name).map(|it| it.ports()).unwrap_or_default();
+    let usual = adapter::shipped().map(|name| (name, LazyCell::new(move || ports(name))));
+    let usual: BTreeMap<_, _> = usual.collect();
+    let (mut groups, mut all) = (Vec::<(_, Vec<_>)>::new(), Vec::new());
     for one in containers.into_iter().filter(Container::has_own_network) {
-        let Some(adapter) = adapter_of(&one.programs()) else { continue };
-        let Some(port) = ports[adapter].filter(|port| one.ports().contains(port)) else { continue };
-        let deployment = deployment(&one);
-        match all.iter_mut().find(|it| (it.adapter, &it.deployment) == (adapter, &deployment)) {
-            Some(seen) => seen.containers.push(one),
-            None => all.push(Seen { adapter, port, deployment, containers: vec![one] }),
+        let adapters = adapters_of(&one.programs());
+        // A container may run several systems, such as Nomad and a Consul agent.
+        let taken = adapters.iter().flat_map(|it| usual[it].values().copied());
+        let taken: BTreeSet<u16> = taken.collect();
+        for adapter in adapters {
+            let Some(&peer) = usual[adapter].get("peer") else { continue };
+            let mut listening = one.ports();
+            listening.retain(|port| *port == peer || !taken.contains(port));
+            let accepted = one.accepted().into_iter().map(|(own, other)| (own.port(), other.ip()));
+            let sockets =
+                Sockets { addresses: one.addresses(), listening, accepted: accepted.collect() };
+            let (key, member) = ((adapter, peer, deployment(&one)), (one.clone(), sockets));
+            match groups.iter_mut().find(|it| it.0 == key) {
+                Some((_, members)) => members.push(member),
+                None => groups.push((key, vec![member])),
+            }
         }
     }
+    for ((adapter, peer, deployment), members) in groups {
+        let (containers, sockets): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let ports = containers.into_iter().zip(peer_ports::find(&sockets, peer));
+        let nodes = names::one_per_network(ports.filter_map(|it| Some((it.0, it.1?))).collect());
+        let (containers, ports) = nodes.into_iter().unzip();
+        all.push(Seen { adapter, deployment, containers, ports, has_neighbours: false });
+    }
+    // A single server beside a cluster is not what the user means.
+    let least = if all.iter().any(|it| it.containers.len() > 1) { 2 } else { 1 };
+    all.retain(|it| it.containers.len() >= least);
+    for i in 0..all.len() {
+        all[i].has_neighbours =
+            all.iter().filter(|it| it.deployment == all[i].deployment).count() > 1;
+    }
     all
+}
+
+/// The clusters of a Compose project.
+pub fn of_project(name: &str) -> Result<Vec<Seen>, Error> {
+    Ok(among(names::project(name)?))
 }
 
 /// The shipped adapter that fits a Compose project or some pods, if one does.
 pub fn adapter_for(deployment: &Deployment) -> Result<Option<&'static str>, Error> {
     Ok(match deployment {
-        Deployment::Compose(name) => among(names::project(name)?).first().map(|seen| seen.adapter),
-        _ => adapter_of(Pod::all(deployment)?.iter().flat_map(|pod| &pod.programs)),
+        Deployment::Compose(name) => of_project(name)?.first().map(|seen| seen.adapter),
+        _ => {
+            Pod::all(deployment)?.iter().flat_map(|pod| &pod.programs).find_map(|it| adapter_of(it))
+        }
     })
+}
+
+/// The shipped adapter that fits a node, if that is a container or a pod.
+#[must_use]
+pub fn adapter_of_node(node: &Node) -> Option<&'static str> {
+    let name = node.container()?;
+    let programs = match container::by_name(name).ok()? {
+        Some(one) => one.programs(),
+        None if name.contains('/') => Pod::named(name).ok()?.programs.into_iter().collect(),
+        None => return None,
+    };
+    let has_port = |name: &&str| {
+        let port = Adapter::load(name).ok().map(|adapter| adapter.ports()["peer"]);
+        node.endpoints.iter().any(|at| Some(at.port) == port)
+    };
+    match adapters_of(&programs)[..] {
+        [only] => Some(only),
+        ref several => several.iter().copied().find(has_port),
+    }
 }
 
 impl Seen {
@@ -94,17 +157,31 @@ impl Seen {
         let key =
             if self.containers[0].runtime == Runtime::Kubernetes { "pod" } else { "container" };
         let named = names::named_apart(&self.containers).into_iter();
-        let node = |place| match place {
-            Place::Container(name) => json!({ key: name, "at": self.port }),
+        let node = |place, port: u16| match place {
+            Place::Container(name) => json!({ key: name, "at": port }),
             _ => Value::Null,
         };
-        named.map(|one| (one.name, node(one.place))).collect()
+        named.zip(&self.ports).map(|(one, port)| (one.name, node(one.place, *port))).collect()
+    }
+
+    /// Its nodes, at their present addresses.
+    #[must_use]
+    pub fn located(&self) -> Vec<Node> {
+        let node = |(one, port): (Located, &u16)| Node {
+            endpoints: Endpoint::all(&one.addresses, [*port]),
+            name: one.name,
+            place: one.place,
+        };
+        names::named_apart(&self.containers).into_iter().zip(&self.ports).map(node).collect()
     }
 
     /// The options that name it on a command line.
     #[must_use]
     pub fn options(&self) -> String {
         match &self.deployment {
+            Some(Deployment::Compose(project)) if self.has_neighbours => {
+                format!("--compose {project} --adapter {}", self.adapter)
+            }
             Some(Deployment::Compose(project)) => format!("--compose {project}"),
             Some(Deployment::StatefulSet { name, namespace: Some(namespace) }) => {
                 format!("--statefulset {name} --namespace {namespace}")

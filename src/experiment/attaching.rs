@@ -3,6 +3,7 @@
 
 use super::{Experiment, PCAP, RunState, WIRE};
 use crate::attach::attached::Attached;
+use crate::attach::node_starts::NodeStarts;
 use crate::attach::tls::PeerSecrets;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
@@ -98,6 +99,9 @@ impl RunState<'_> {
             let at: Vec<_> = ports.map(|port| SocketAddr::new(address, *port)).collect();
             scenario = scenario.with_clients(&at, &netns.path());
         }
+        if scenario.group.is_none() && run.protocol().is_some() {
+            scenario.group = cluster.adapter().group_of_store();
+        }
         let found = run.running.as_ref().map(|running| running.found.cluster().text().to_owned());
         let cluster_yaml = found.unwrap_or_else(|| cluster.cluster_yaml());
         let mut table = scenario.compile(&cluster_yaml)?.table;
@@ -127,8 +131,9 @@ impl RunState<'_> {
         if let Some(secrets) = secrets.cloned() {
             // Each node is probed before the next one starts, and one end of a connection is
             // enough.
+            let starts = NodeStarts::new(secrets);
             cluster.on_spawn(move |pid, binary| {
-                if let Err(why) = secrets.probe(pid, Some(binary)) {
+                if let Err(why) = starts.probe(pid, binary) {
                     log::warn!("TLS between the nodes is not read: {why}");
                 }
             });

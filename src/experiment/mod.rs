@@ -293,7 +293,7 @@ impl RunState<'_> {
         let reads_tls = run.adapter.has_peer_tls() && fleet.is_none() && keys.is_none();
         let secrets = reads_tls.then(|| Arc::new(PeerSecrets::new(run.writes_tls_keys)));
         let cluster =
-            Arc::new(self.prepare_cluster(fleet.as_ref(), secrets.as_ref(), keys.as_ref())?);
+            Arc::new(self.prepare_cluster(fleet.as_ref(), secrets.as_ref(), keys.as_mut())?);
         raftq_harness::process::on_spawning_thread(sched::prefer_forks);
         let attachment = self.attach(&cluster, fleet.as_ref(), secrets.as_ref())?;
         let (program, host) =

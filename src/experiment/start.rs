@@ -76,11 +76,14 @@ impl Experiment {
             let why = format!("none of its faults is possible there: {}", left_out.join("; "));
             return Err(self.scenario.refuse_rule(&why, "let raftq start the cluster"));
         }
-        let allowed = running.reach().check(&table.faults);
-        allowed.map_err(|e| {
-            self.scenario.refuse_rule(&e.message, "pass --allow-process-faults to allow it")
-        })?;
-        running.check_reversible(&table).map_err(|e| self.scenario.refuse_rule(&e.message, &e.hint))
+        for fault in &table.faults {
+            running.reach().check(std::slice::from_ref(fault)).map_err(|e| {
+                let hint = "pass --allow-process-faults to allow it";
+                self.scenario.refuse_fault(Some(fault), &e.message, hint)
+            })?;
+        }
+        let reversible = running.check_reversible(&table);
+        reversible.map_err(|e| self.scenario.refuse_fault(None, &e.message, &e.hint))
     }
 }
 
@@ -100,13 +103,15 @@ impl RunState<'_> {
         &self,
         fleet: Option<&Fleet>,
         secrets: Option<&Arc<PeerSecrets>>,
-        keys: Option<&Keys>,
+        keys: Option<&mut Keys>,
     ) -> Result<Cluster, Error> {
         let (run, scenario) = (self.run, &self.run.scenario);
         if let Some((running, keys)) = run.running.as_ref().zip(keys) {
             let adapter = keys.adapter.clone().with_logs(&run.directory);
             let (cluster, host) = running.adopt(&adapter, fleet, &run.directory)?;
             self.foreign.replace(Some(host));
+            self.say(&running.announcement());
+            keys.set_up(running)?;
             return Ok(cluster);
         }
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
@@ -144,7 +149,6 @@ impl RunState<'_> {
         let adapter = &self.run.adapter;
         leader::follow_wire(cluster, attached);
         if let Some((running, keys)) = self.run.running.as_ref().zip(keys) {
-            self.say(&running.announcement());
             let mut table = self.run.scenario.rehearse(self.run.protocol())?.table;
             running.leave_out(&mut table);
             self.say(&pinned::plan(&table));

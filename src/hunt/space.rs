@@ -216,7 +216,9 @@ impl Space {
         self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
         (self.unread, self.is_quick) = (None, false);
         let allows_faults = wanted.allows.permission().is_some();
+        let stays_down = allows_faults.then(|| running.stays_down()).flatten();
         let is_possible = |fault: &Fault| match fault {
+            _ if fault.ends_process() && stays_down.is_some() => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
             _ if fault.ends_process() => allows_faults && running.can_restart(),
             _ => fault.needs() == Needs::Nothing,
@@ -236,7 +238,8 @@ impl Space {
         }
         let why = if allows_faults { "" } else { ", or without --allow-process-faults" };
         let others = fault::list(others);
-        Ok((running, format!("left out, as impossible there{why}: {others}")))
+        let down = stays_down.map_or(String::new(), |why| format!(". No node is ended: {why}"));
+        Ok((running, format!("left out, as impossible there{why}: {others}{down}")))
     }
 
     /// How the generated runs differ from what the user may expect.

@@ -1,5 +1,6 @@
 //! Which faults raftq may apply to a cluster's processes: this depends on what started them.
 
+use super::discovered::{Found, restarts};
 use super::foreign::Foreign;
 use super::job::ends_node;
 use super::permission::FaultFlags;
@@ -9,6 +10,7 @@ use crate::rules::host_faults::{HostFault, Needs};
 use crate::rules::table::{Fault, Node, ProcessAction};
 use crate::time::Nanos;
 use raftq_common::Error;
+use std::collections::BTreeSet;
 
 /// What raftq may do to the processes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,10 +59,10 @@ impl Reach {
 pub fn check_reversible(
     table: &Table,
     nodes: &[Node],
-    foreign: &Foreign,
+    (foreign, found): (&Foreign, Option<&Found>),
     allows: FaultFlags,
 ) -> Result<(), Error> {
-    let faults = table.faults.iter().enumerate();
+    let (faults, mut asked) = (table.faults.iter().enumerate(), BTreeSet::new());
     for (i, fault) in
         faults.filter(|(_, it)| may_end_node(it) && it.window.lasts != Some(Nanos::ZERO))
     {
@@ -71,7 +73,12 @@ pub fn check_reversible(
             (0..nodes.len()).filter(|it| !is_fixed || fault.nodes.contains(&NodeId::at(*it)))
         {
             // A disposable cluster is examined, too: its losses are not the system's fault.
-            if let Some(loss) = foreign.loss(nodes, node).filter(|_| !allows.is_disposable()) {
+            let loss = foreign.loss(nodes, node);
+            let stays_down =
+                || asked.insert(node).then(|| restarts::stays_down(found, nodes, node))?;
+            if let Some(loss) =
+                (!allows.is_disposable()).then(|| loss.or_else(stays_down)).flatten()
+            {
                 let (rule, node) = (&fault.name, &nodes[node].name);
                 return Err(Error::input_with_hint(
                     format!("`{rule}` may end {node}, which cannot be undone: {loss}"),

@@ -52,7 +52,7 @@ pub struct Host {
     /// Set once the clients of an experiment run.
     pub(crate) judge: OnceLock<Arc<dyn Judge>>,
     /// Knows the leader, if the cluster was found by asking it.
-    found: Option<Arc<Found>>,
+    pub(super) found: Option<Arc<Found>>,
     /// The nodes, if raftq did not start them.
     pub(super) foreign: Option<Arc<Foreign>>,
     pub(super) allows: FaultFlags,

@@ -113,7 +113,9 @@ impl Disturb<'_> {
                 format!("{node}: {why}")
             }
             (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
-            (Ok(Some(remark)), true) if job.host.is_some() => format!("{node} {undone}: {remark}"),
+            (Ok(Some(remark)), true) if job.host.is_some() || job.by_runtime => {
+                format!("{node} {undone}: {remark}")
+            }
             (Ok(_), true) => format!("{node} {undone}"),
             (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
             (Ok(None), false) => format!("{node} {} done", job.action.name()),

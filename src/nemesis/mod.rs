@@ -173,7 +173,8 @@ impl<'a> Disturb<'a> {
         if let Some(Hosted { host, .. }) = hosted
             && let Some(foreign) = &host.foreign
         {
-            allowed_faults::check_reversible(table, table.members(), foreign, host.allows)?;
+            let known = (&**foreign, host.found.as_deref());
+            allowed_faults::check_reversible(table, table.members(), known, host.allows)?;
         }
         let follows_client =
             table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));

@@ -494,6 +494,19 @@ impl Scenario {
         self.refuse(self.adapter_at, why, help)
     }
 
+    /// The same about a fault: at the first line with its name, or else with its action.
+    #[must_use]
+    pub fn refuse_fault(&self, fault: Option<&Fault>, why: &str, help: &str) -> Report {
+        let find = |words: String| {
+            let start = u32::try_from(self.source.text().find(&words)?).ok()?;
+            Some(Span { start, end: start + u32::try_from(words.len()).ok()?, ..self.adapter_at? })
+        };
+        let at = |it: &Fault| {
+            find(format!("name: {}", it.name)).or_else(|| find(format!("do: {}", it.action.name())))
+        };
+        self.refuse(fault.and_then(at), why, help)
+    }
+
     fn refuse(&self, at: Option<Span>, why: &str, help: &str) -> Report {
         let Some(span) = at else {
             let message = format!("{}: {why}", self.source.name());

@@ -38,6 +38,12 @@ const CONSUMERS_MAX: i32 = 100_000;
 /// An upper limit for all answers; calls have their own shorter limits.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
+/// Marks a bucket that this driver has created, and may delete.
+const DESCRIPTION: &str = "created by raftq for its tests";
+
+/// The `err_code` of NATS for a stream that does not exist.
+const NO_STREAM: u64 = 10_059;
+
 /// One bucket, accessed through one node.
 #[derive(Debug)]
 pub(crate) struct Bucket {
@@ -98,6 +104,8 @@ impl Bucket {
                 }
             }
             Request::Prepare => self.prepare().await,
+            Request::Status => self.status().await.unwrap_or_else(Outcome::not_done),
+            Request::Cleanup => self.cleanup().await.unwrap_or_else(Outcome::unknown),
             Request::Read { key } => self
                 .find(key)
                 .await
@@ -123,6 +131,7 @@ impl Bucket {
     async fn prepare(&self) -> Outcome {
         let config = Config {
             name: format!("KV_{}", self.name),
+            description: Some(DESCRIPTION.into()),
             subjects: vec![self.subject(">")],
             num_replicas: self.replicas,
             max_messages_per_subject: 1,
@@ -137,6 +146,37 @@ impl Bucket {
             Ok(_) => Outcome::Done,
             Err(error) => Outcome::unknown(chain(&error)),
         }
+    }
+
+    /// What the leader of the bucket reports of it; `None` if there is no such bucket.
+    async fn info(&self) -> Result<Option<Value>, String> {
+        let subject = format!("STREAM.INFO.KV_{}", self.name);
+        let info: Value = self.context.request(subject, &json!({})).await.map_err(|e| chain(&e))?;
+        match info.get("error") {
+            None => Ok(Some(info)),
+            Some(error) if error["err_code"] == NO_STREAM => Ok(None),
+            Some(error) => Err(error.to_string()),
+        }
+    }
+
+    /// The name of this node, the leader that it reaches, and since NATS 2.10 their Raft group.
+    async fn status(&self) -> Result<Outcome, String> {
+        let info = self.info().await?.ok_or("the bucket does not exist")?;
+        let text = |key: &str| info["cluster"][key].as_str().unwrap_or_default();
+        let name = self.context.client().server_info().server_name;
+        Ok(Outcome::Data(
+            json!({ "name": name, "leader": text("leader"), "group": text("raft_group") }),
+        ))
+    }
+
+    /// Deletes the bucket, if this driver has created it and it has no keys.
+    async fn cleanup(&self) -> Result<Outcome, String> {
+        let Some(info) = self.info().await? else { return Ok(Outcome::Done) };
+        if info["config"]["description"] != DESCRIPTION || !self.list("").await?.is_empty() {
+            return Ok(Outcome::Refused);
+        }
+        let deleted = self.context.delete_stream(format!("KV_{}", self.name)).await;
+        deleted.map(|_| Outcome::Done).map_err(|e| chain(&e))
     }
 
     async fn change_where(

@@ -45,6 +45,8 @@ pub(crate) struct Call {
 #[serde(tag = "op", rename_all = "lowercase")]
 pub(crate) enum Request {
     Prepare,
+    Status,
+    Cleanup,
     Read { key: String },
     Write { key: String, value: String },
     Cas { key: String, from: String, to: String },
@@ -59,6 +61,7 @@ pub(crate) enum Request {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
+    Refused,
     Value(Option<String>),
     Listing(Vec<(String, String)>),
     Data(Value),
@@ -79,6 +82,7 @@ impl Outcome {
     pub(crate) fn line(&self, id: u64) -> Value {
         match self {
             Self::Done => json!({ "id": id, "is": "done" }),
+            Self::Refused => json!({ "id": id, "is": "refused" }),
             Self::Value(value) => json!({ "id": id, "value": value }),
             Self::Listing(pairs) => {
                 let pairs = pairs.iter().map(|(key, value)| json!({ "key": key, "value": value }));

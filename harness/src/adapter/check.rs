@@ -355,7 +355,7 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &here("headers"), &ask.headers);
             let answers = path.iter().try_fold(tree, |tree, key| tree.get(key));
             let says = answers.is_some_and(|call| call.get("answers").is_some());
-            if !says && ask.driver.is_none() && !matches!(path[..], ["status" | "members"]) {
+            if !says && ask.driver.is_none() && !matches!(path[..], [.., "status" | "members"]) {
                 self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
             }
         }
@@ -363,7 +363,8 @@ impl<'t> Checker<'t> {
 
     /// A misspelled name would otherwise make a step wait for the whole time of the start.
     fn kept_values(&mut self, tree: &Tree, file: &AdapterFile) {
-        let known = file.steps.iter().flat_map(|step| step.keep.keys().map(String::as_str));
+        let steps = file.steps.iter().chain(&file.running.store.setup);
+        let known = steps.flat_map(|step| step.keep.keys().map(String::as_str));
         let known: Vec<&str> = known.collect();
         let mut open = vec![tree];
         while let Some(tree) = open.pop() {

@@ -63,6 +63,9 @@ pub(super) struct AdapterFile {
     pub(super) status: Option<StatusFields>,
     /// How to read the list of all members from any one of them.
     pub(super) members: Option<MembersFields>,
+    /// What differs in a cluster that raftq did not start.
+    #[serde(default)]
+    pub(super) running: RunningFields,
     /// The requests that clients can make.
     #[serde(default)]
     #[schemars(extend("propertyNames" = {
@@ -294,6 +297,42 @@ pub(super) struct MembersFields {
     pub(super) client: Expression,
 }
 
+/// What differs in a cluster that raftq did not start.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub(super) struct RunningFields {
+    /// Replaces `status`.
+    pub(super) status: Option<StatusFields>,
+    /// The Raft group that this status is about, if the system has several.
+    pub(super) group: Option<String>,
+    /// Where an experiment keeps its keys.
+    #[serde(default)]
+    pub(super) store: StoreFields,
+    /// For a system whose nodes may need their operator after a restart.
+    pub(super) stays_down: Option<StaysDown>,
+}
+
+/// Where an experiment keeps its keys, such as a bucket or a mount.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub(super) struct StoreFields {
+    /// Steps that find or create it. Each is made once, through any node, and has to be safe to
+    /// repeat. A value that is kept as `group` names its Raft group.
+    #[serde(default)]
+    pub(super) setup: Vec<Step>,
+    /// Replaces `status` during an experiment.
+    pub(super) status: Option<StatusFields>,
+    /// Deletes what `setup` has created. It has to be `refused` while any key is there.
+    pub(super) cleanup: Option<PlainRequest>,
+}
+
+/// Why a node does not come back by itself after a restart.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(super) struct StaysDown {
+    /// The reason, for the user.
+    pub(super) because: String,
+    /// A request that is `done` if this node does come back.
+    pub(super) unless: Option<PlainRequest>,
+}
+
 /// A request about the cluster itself. The system promises nothing for it.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 pub(super) struct AdminRequest {
@@ -379,7 +418,27 @@ impl AdapterFile {
         all.extend(self.prepare.iter().map(|prepare| (path(&["prepare"]), &prepare.ask)));
         let steps = self.steps.iter().zip(1_usize..);
         all.extend(steps.map(|(step, n)| (path(&["steps", &n.to_string()]), &step.request.ask)));
+        let RunningFields { status, store, stays_down, .. } = &self.running;
+        let unless = stays_down.as_ref().and_then(|it| it.unless.as_ref());
+        let single = [
+            (path(&["running", "status"]), status.as_ref().map(|it| &it.ask)),
+            (path(&["running", "store", "status"]), store.status.as_ref().map(|it| &it.ask)),
+            (path(&["running", "store", "cleanup"]), store.cleanup.as_ref().map(|it| &it.ask)),
+            (path(&["running", "stays_down", "unless"]), unless.map(|it| &it.ask)),
+        ];
+        all.extend(single.into_iter().filter_map(|(path, ask)| Some((path, ask?))));
+        for (step, n) in store.setup.iter().zip(1_usize..) {
+            all.push((path(&["running", "store", "setup", &n.to_string()]), &step.request.ask));
+        }
         all
+    }
+
+    /// How the state of a node is read: of one that raftq has started or not, and by the clients of
+    /// an experiment with a prefix or not.
+    pub(super) fn status_of(&self, is_ours: bool, has_prefix: bool) -> Option<&StatusFields> {
+        let of_store = self.running.store.status.as_ref().filter(|_| has_prefix);
+        let running = of_store.or(self.running.status.as_ref()).filter(|_| !is_ours);
+        running.or(self.status.as_ref())
     }
 }
 

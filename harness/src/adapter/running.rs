@@ -1,6 +1,8 @@
 //! An adapter for a cluster that raftq did not start: its clients follow nodes to new addresses,
 //! and keep to keys under a prefix, which are removed afterwards.
 
+mod store;
+
 use super::{Adapter, NodePlace, Watch};
 use crate::clock::{Deadline, interrupted, pause};
 use crate::system::{Extra, Failure, NodeStatus, Operation, Promise, Request, Response, Session};
@@ -28,8 +30,14 @@ const SPLIT_MAX: usize = 48;
 /// A prefix that no key has.
 const UNUSED: &str = "unused/";
 
+/// The longest name of a directory that is listed.
+const DIRECTORY_MAX: usize = 256;
+
 /// Whether to make no further request.
 type GivesUp<'a> = &'a (dyn Fn() -> bool + Sync);
+
+/// Whether a key may be removed, by its whole name.
+type IsOwn<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 
 impl Adapter {
     /// The same without calls that change the cluster itself, or data of others.
@@ -38,7 +46,8 @@ impl Adapter {
         if let Some(missing) = needed.iter().find(|it| !self.promises().contains_key(it)) {
             return Err(Error::input(format!(
                 "the adapter {} has no `{}`; in a running cluster raftq needs `write`, `list` and \
-                 `remove`, to remove its keys afterwards",
+                 `remove`, to remove its keys afterwards; `raftq cut` and `raftq --rules` \
+                 write none",
                 self.name(),
                 missing.word()
             )));
@@ -68,7 +77,7 @@ impl Adapter {
         let write = Request::Write { key: key.clone(), value: "1".into() };
         let mut caller = Caller::new(self, nodes, limit, &interrupted);
         caller.call(&write)?;
-        while !keys(caller.call(&list(""))?)?.contains(&key) {
+        while !caller.keys("", Caller::call)?.contains(&key) {
             if deadline.passed() {
                 let _ = caller.attempt(&Request::Remove { key });
                 return Err(Error::new(format!(
@@ -89,7 +98,7 @@ impl Adapter {
         nodes: &[NodePlace],
         timeout: Duration,
         gives_up: GivesUp<'_>,
-        is_own: fn(&str) -> bool,
+        is_own: IsOwn<'_>,
     ) -> Result<usize> {
         assert!(!self.prefix.is_empty(), "other keys are the user's");
         let mut caller = Caller { is_own, ..Caller::new(self, nodes, timeout, gives_up) };
@@ -97,8 +106,8 @@ impl Adapter {
         loop {
             // This finds a node that responds, so that a listing fails only because of its size.
             caller.call(&list(UNUSED))?;
-            let (count, why) = match caller.attempt(&list("")).map(keys) {
-                Ok(keys) => match caller.remove(&keys?)? {
+            let (count, why) = match caller.keys("", Caller::attempt) {
+                Ok(keys) => match caller.remove(&keys)? {
                     0 => return Ok(removed),
                     count => (count, format!("{count} keys stay after `remove`")),
                 },
@@ -120,8 +129,7 @@ struct Caller<'a> {
     /// How long a request is repeated.
     timeout: Duration,
     gives_up: GivesUp<'a>,
-    /// Whether a key may be removed, by its whole name.
-    is_own: fn(&str) -> bool,
+    is_own: IsOwn<'a>,
     node: usize,
     session: Option<Box<dyn Session>>,
 }
@@ -133,7 +141,7 @@ impl<'a> Caller<'a> {
         timeout: Duration,
         gives_up: GivesUp<'a>,
     ) -> Self {
-        Self { adapter, nodes, timeout, gives_up, is_own: |_| false, node: 0, session: None }
+        Self { adapter, nodes, timeout, gives_up, is_own: &|_| false, node: 0, session: None }
     }
 
     fn attempt(&mut self, request: &Request) -> Result<Response> {
@@ -152,14 +160,50 @@ impl<'a> Caller<'a> {
     }
 
     fn call(&mut self, request: &Request) -> Result<Response> {
+        self.repeat(|caller| caller.attempt(request))
+    }
+
+    /// Some systems fail to remove a key that is absent, and a stale listing may still have one.
+    fn remove_one(&mut self, key: &str) -> Result<()> {
+        self.repeat(|caller| {
+            caller.attempt(&Request::Remove { key: key.into() }).map(drop).or_else(|error| {
+                let read = caller.attempt(&Request::Read { key: key.into() });
+                if matches!(read, Ok(Response::Value(None))) { Ok(()) } else { Err(error) }
+            })
+        })
+    }
+
+    fn repeat<T>(&mut self, attempt: impl Fn(&mut Self) -> Result<T>) -> Result<T> {
         let deadline = Deadline::after(self.timeout);
         loop {
-            match self.attempt(request) {
+            match attempt(self) {
                 Err(error) if !error.is_interruption() && !deadline.passed() => pause(STEP),
                 result => return result,
             }
             self.node = (self.node + 1) % self.nodes.len();
         }
+    }
+
+    /// All keys with a prefix. Some systems list only one level, and end directories with a slash.
+    fn keys(
+        &mut self,
+        prefix: &str,
+        send: fn(&mut Self, &Request) -> Result<Response>,
+    ) -> Result<Vec<String>> {
+        let Response::Listing(pairs) = send(self, &list(prefix))? else {
+            return Err(Error::new("`list` did not return a listing"));
+        };
+        let mut all = Vec::new();
+        for (key, _) in pairs {
+            if key.ends_with('/') && (prefix.len() + 1..=DIRECTORY_MAX).contains(&key.len()) {
+                all.extend(self.keys(&key, send)?);
+            } else {
+                all.push(key);
+            }
+        }
+        all.sort();
+        all.dedup();
+        Ok(all)
     }
 
     /// Returns their number.
@@ -169,8 +213,7 @@ impl<'a> Caller<'a> {
         std::thread::scope(|scope| {
             let threads = keys.chunks(keys.len().div_ceil(AT_ONCE).max(1)).map(|part| {
                 let mut caller = Self { session: None, ..*self };
-                let remove = move |key| caller.call(&Request::Remove { key }).map(drop);
-                scope.spawn(move || part.iter().cloned().try_for_each(remove))
+                scope.spawn(move || part.iter().try_for_each(|key| caller.remove_one(key)))
             });
             let threads: Vec<_> = threads.collect();
             threads.into_iter().try_for_each(|one| one.join().expect("requests do not panic"))
@@ -184,8 +227,8 @@ impl<'a> Caller<'a> {
         self.call(&list(UNUSED))?;
         let mut count = 0;
         for longer in ALPHABET.chars().map(|next| format!("{prefix}{next}")) {
-            count += match self.attempt(&list(&longer)) {
-                Ok(listing) => self.remove(&keys(listing)?)?,
+            count += match self.keys(&longer, Self::attempt) {
+                Ok(keys) => self.remove(&keys)?,
                 Err(error) if longer.len() >= SPLIT_MAX => return Err(error),
                 Err(_) => self.remove_in_parts(&longer)?,
             };
@@ -196,13 +239,6 @@ impl<'a> Caller<'a> {
 
 fn list(prefix: &str) -> Request {
     Request::List { prefix: prefix.to_owned() }
-}
-
-fn keys(listing: Response) -> Result<Vec<String>> {
-    match listing {
-        Response::Listing(pairs) => Ok(pairs.into_iter().map(|(key, _)| key).collect()),
-        _ => Err(Error::new("`list` did not return a listing")),
-    }
 }
 
 /// Opens a connection to one of the nodes.

@@ -54,7 +54,9 @@ impl Adapter {
     /// How long it may take to find out whether a node leads.
     #[must_use]
     pub fn status_timeout(&self) -> Duration {
-        let own = self.inner.file.status.as_ref().map_or(Duration::ZERO, |it| it.timeout.0);
+        let file = &self.inner.file;
+        let all = [&file.status, &file.running.status, &file.running.store.status];
+        let own = all.into_iter().flatten().map(|it| it.timeout.0).max().unwrap_or_default();
         if self.leader_source() == Some(LeaderSource::Status) {
             own
         } else {

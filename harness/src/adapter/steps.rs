@@ -2,7 +2,7 @@
 //!
 //! The thread that queries a node's state does it, and the node has no state until it is done. So
 //! whatever waits for a leader also waits for the steps. A cluster that raftq did not start gets
-//! none.
+//! none of them, but an experiment there makes those of `running.store.setup`.
 
 use super::file::{Occasion, PlainRequest, Step};
 use super::session::NodeSession;
@@ -71,6 +71,7 @@ pub(super) struct StatusWatch {
     session: NodeSession,
     node: usize,
     is_ours: bool,
+    has_prefix: bool,
     is_prepared: bool,
     /// For each step, the starts of the node at which it was done last.
     done: Vec<Starts>,
@@ -82,14 +83,24 @@ impl StatusWatch {
             session: NodeSession::new(adapter, nodes, node)?,
             node,
             is_ours: nodes[node].is_ours(),
+            has_prefix: !adapter.prefix.is_empty(),
             is_prepared: false,
             done: vec![Starts::default(); adapter.inner.file.steps.len()],
         })
     }
 
+    /// Makes a request. Returns its meaning, and the fields of its response.
+    pub(super) fn request(
+        &mut self,
+        request: &PlainRequest,
+        limit: Duration,
+    ) -> Result<(Response, Value), Failure> {
+        self.session.asked("steps", &request.ask, &request.answers, &[], limit)
+    }
+
     /// Makes a request that has to be `done`. Returns the fields of its response.
     fn attempt(&mut self, request: &PlainRequest, limit: Duration) -> Result<Value, String> {
-        match self.session.asked("steps", &request.ask, &request.answers, &[], limit) {
+        match self.request(request, limit) {
             Ok((Response::Done, fields)) => Ok(fields),
             Ok((other, _)) => Err(format!(": it is not `done`, but {other:?}")),
             Err(Failure::NotDone(why) | Failure::Unknown(why)) => {
@@ -116,11 +127,20 @@ impl StatusWatch {
             }
             _ => {}
         }
+        self.perform(step, starts.joined)?;
+        self.done[n] = starts;
+        adapter.progress.state().done.insert(n);
+        Ok(())
+    }
+
+    /// Makes one attempt at a step, if its condition holds, and keeps its values.
+    pub(super) fn perform(&mut self, step: &Step, joined: bool) -> Result<(), String> {
+        let adapter = Arc::clone(&self.session.adapter);
         let evaluate = |text: &str, fields: &Value| {
             let value = adapter.templates.evaluate(text, fields);
             value.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| format!(": {why}"))
         };
-        let fields = minijinja::context! { joined => starts.joined, ..self.session.fields(&[]) };
+        let fields = minijinja::context! { joined, ..self.session.fields(&[]) };
         let holds = step.condition.as_ref().map(|it| evaluate(&it.0, &fields)).transpose()?;
         let mut kept = BTreeMap::new();
         if holds.is_none_or(|it| it.is_true()) {
@@ -135,9 +155,7 @@ impl StatusWatch {
                 kept.insert(name.clone(), value);
             }
         }
-        self.done[n] = starts;
         let mut state = adapter.progress.state();
-        state.done.insert(n);
         state.kept.extend(kept);
         state.as_value = Some(Value::from(state.kept.clone()));
         Ok(())
@@ -164,7 +182,7 @@ impl Watch for StatusWatch {
         let deadline = Deadline::after(limit);
         let done = if self.is_ours { self.catch_up(limit) } else { Ok(()) };
         let adapter = Arc::clone(&self.session.adapter);
-        let Some(fields) = &adapter.file.status else {
+        let Some(fields) = adapter.file.status_of(self.is_ours, self.has_prefix) else {
             return done.map(|()| NodeStatus::default()).map_err(Failure::Unknown);
         };
         let status = done.map_err(Failure::Unknown).and_then(|()| {

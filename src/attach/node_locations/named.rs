@@ -5,7 +5,7 @@
 //! node reach its peers again.
 
 use super::namespace::NodeNamespace;
-use super::{Absence, Arrival, Change};
+use super::{Absence, Arrival, Change, GRACE};
 use crate::kernel::net::container::{self, Container};
 use crate::kernel::net::links;
 use crate::kernel::net::netns::NetNs;
@@ -13,6 +13,7 @@ use crate::kernel::net::topology::ips;
 use crate::packet::NodeId;
 use crate::rules::table::Node;
 use crate::time::Nanos;
+use raftq_common::clock::now_ns;
 use raftq_common::process::Stat;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -41,6 +42,15 @@ struct Away {
     /// Whether another node was away, too. Nothing drops what two such nodes send each other.
     is_with_others: bool,
     is_lost: bool,
+    /// Since when it has some addresses, but fewer than before.
+    partial: Option<Nanos>,
+}
+
+impl Away {
+    /// Whether it has joined all its networks. A runtime adds and removes them one at a time.
+    fn is_complete(&mut self, present: &[IpAddr], before: &[IpAddr]) -> bool {
+        present.len() >= before.len() || now_ns() >= *self.partial.get_or_insert(now_ns()) + GRACE
+    }
 }
 
 fn start_time(container: &Container) -> u64 {
@@ -126,12 +136,16 @@ impl Named {
                 self.leave(since, changes);
             }
             Some(away) if exists && !away.is_lost && !present.is_empty() => {
+                if !away.is_complete(&present, &self.addresses) {
+                    return;
+                }
                 away.is_expected |= present.iter().all(|ip| self.addresses.contains(ip));
                 self.arrive(None, present, changes);
             }
             _ => {}
         }
         if !exists {
+            self.away.iter_mut().for_each(|away| away.partial = None);
             self.home = None;
             changes.push(Change::Gone(self.id));
         }
@@ -140,8 +154,8 @@ impl Named {
     fn leave(&mut self, since: Nanos, changes: &mut Vec<Change>) {
         let what = format!("left its address {}", self.addresses[0]);
         let absence = Absence { node: self.id, since, what, doubt: None, is_over: false };
-        self.away =
-            Some(Away { absence, is_expected: false, is_with_others: false, is_lost: false });
+        let (is_expected, is_with_others, is_lost) = (false, false, false);
+        self.away = Some(Away { absence, is_expected, is_with_others, is_lost, partial: None });
         changes.push(Change::Unlocated(self.id));
     }
 
@@ -160,6 +174,9 @@ impl Named {
         };
         if let Some(since) = self.stopped.filter(|_| self.away.is_none()) {
             self.leave(since, changes);
+        }
+        if self.away.as_mut().is_some_and(|away| !away.is_complete(&addresses, &self.addresses)) {
+            return;
         }
         let ns = home.ns.clone();
         (self.container, self.started) = (container.clone(), start_time(container));

@@ -6,7 +6,7 @@ use super::AttachArgs;
 use crate::cli::{bad_input, failed};
 use crate::control::status;
 use crate::discover::names::Names;
-use crate::discover::survey::Seen;
+use crate::discover::survey::{self, Seen};
 use crate::nemesis::discovered::Found;
 use crate::nemesis::discovered::target::Target;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
@@ -35,7 +35,10 @@ pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
     let discovered = match &args.target.adapter {
         _ if target.is_named() => by_name(args, &target, only_files).map_err(|e| failed(&e))?,
         Some(name) => return by_adapter(args, name, only_files),
-        None => only_files,
+        None => match adapter_for_leader(args, &only_files) {
+            Some(name) => return by_adapter(args, name, only_files),
+            None => only_files,
+        },
     };
     discovered.found.iter().for_each(|found| announce(args, found));
     Ok(discovered)
@@ -47,21 +50,48 @@ fn announce(args: &AttachArgs, found: &Found) {
     }
 }
 
-/// With `--port` alone, the user wants no adapter.
+/// The shipped adapter for the program of the nodes, if the rules need a leader that nothing shows.
+fn adapter_for_leader(args: &AttachArgs, known: &Discovered) -> Option<&'static str> {
+    // A pipe can be read only once.
+    let is_file = [&args.rules, &args.target.cluster].into_iter().flatten().all(|it| it.is_file());
+    let inputs = is_file.then(|| read(args, known).ok())??;
+    inputs.clone().compile().err()?;
+    let table = Inputs { knows_leader: true, ..inputs }.compile().ok()?.table;
+    survey::adapter_of_node(table.nodes.first()?)
+}
+
+/// With `--port` alone, an adapter is used only for the leader.
 fn by_name(args: &AttachArgs, target: &Target, known: Discovered) -> Result<Discovered, Error> {
     let name = match (&args.target.adapter, &args.target.seen, target.port) {
         (Some(name), ..) => Some(name.as_str()),
         (_, Some(seen), _) => Some(seen.adapter),
         (.., None) => target.adapter()?,
-        _ => None,
+        _ => {
+            let (names, cluster) = (Arc::clone(&known.names), Some(target.cluster(None)?));
+            adapter_for_leader(args, &Discovered { names, found: None, cluster })
+        }
     };
     let Some(name) = name else {
         return Ok(Discovered { cluster: Some(target.cluster(None)?), ..known });
     };
     let adapter = Adapter::load(name).map_err(|e| Error::input(e.to_string()))?;
-    let found = target.find(&adapter, &known.names)?;
+    let mut found = target.find(&adapter, &known.names)?;
+    if args.target.tls.read_tls {
+        found.read_through_tls();
+    }
     let own = found.cluster();
-    let cluster = Source::new(own.name(), aliases(&found.node_names()) + own.text());
+    let text = aliases(&found.node_names()) + own.text() + &found.group_line();
+    let cluster = Source::new(own.name(), text);
+    // A program of this name need not be set up as the shipped adapter expects.
+    if let Some(Err(why)) = args.target.adapter.is_none().then(|| found.await_status()) {
+        announce(args, &found);
+        let shown_by = if found.protocol().is_some() { "only their messages" } else { "nothing" };
+        status::put(&format!(
+            "raftq: warning: the nodes report no status to the adapter {name} ({why}), so \
+             {shown_by} can show the leader\n"
+        ));
+        return Ok(Discovered { cluster: Some(cluster), ..known });
+    }
     Ok(Discovered { found: Some(Arc::new(found)), cluster: Some(cluster), ..known })
 }
 

@@ -3,6 +3,9 @@
 //! Each run has a prefix of its own below [`PREFIX`], so that a late write of an earlier run cannot
 //! change its keys. It removes them when it ends. If it is killed, `raftq clean` does that by a
 //! record, and so does the next run in that cluster.
+//!
+//! A system may need a place for them, such as a bucket. All runs share it, and the last one
+//! deletes it: the adapter's `cleanup` is refused while any key is there.
 
 use super::budget::WriteBudget;
 use super::clients::Hurry;
@@ -28,6 +31,9 @@ pub const ARE_LEFT: &str = "are left in the cluster";
 
 /// How long the cluster may leave a request without a response. It may still elect a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
+
+/// How long the first requests are repeated. The cluster has a leader by then.
+const FIRST_MAX: Duration = Duration::from_secs(20);
 
 /// How long removing them may take in all, once raftq has to end.
 const ENDING_MAX: Duration = Duration::from_secs(10);
@@ -64,13 +70,21 @@ impl Left {
                 found => break found?,
             }
         };
-        running.adapter.with_prefix(&self.prefix).remove_keys(
-            &running.places,
-            PATIENCE,
-            &|| false,
-            is_of_a_run,
-        )
+        let adapter = running.adapter.with_prefix(&self.prefix);
+        adapter.set_up_store(&running.places)?;
+        remove_all(&adapter, &running.places, PATIENCE, &|| false)
     }
+}
+
+/// Removes the keys under the adapter's prefix and their place, and returns how many there were.
+fn remove_all(
+    adapter: &Adapter,
+    places: &[NodePlace],
+    timeout: Duration,
+    gives_up: &(dyn Fn() -> bool + Sync),
+) -> Result<usize, Error> {
+    let count = adapter.remove_keys(places, timeout, gives_up, &is_of_a_run)?;
+    adapter.clean_up_store(places, timeout, gives_up).map(|()| count)
 }
 
 /// Whether a key is below the prefix of some run. Any other key below [`PREFIX`] is the user's.
@@ -103,12 +117,32 @@ impl Keys {
         }
     }
 
+    /// Finds or creates their place. This comes before attaching, which needs its Raft group.
+    pub(in crate::experiment) fn set_up(&mut self, running: &Running) -> Result<(), Error> {
+        if let Err(error) = self.adapter.set_up_store(&self.places) {
+            // An earlier step may have created it.
+            let _ = self.adapter.clean_up_store(&self.places, Duration::ZERO, &|| false);
+            return Err(error);
+        }
+        // With a key in it, the cleanup of another run leaves it alone.
+        if self.adapter.creates_store() { self.write_first(running) } else { Ok(()) }
+    }
+
     /// Removes the keys of earlier runs, and writes the first one. raftq has to be attached, since
     /// only that shows that no other run is under way.
     pub(in crate::experiment) fn begin(&mut self, running: &Running) -> Result<usize, Error> {
         let all = running.adapter.clone().with_prefix(PREFIX);
-        let earlier = all.remove_keys(&self.places, all.start_within(), &interrupted, is_of_a_run);
+        let is_earlier = |key: &str| is_of_a_run(key) && !key.starts_with(&self.prefix);
+        let timeout = FIRST_MAX.min(all.start_within());
+        let earlier = all.remove_keys(&self.places, timeout, &interrupted, &is_earlier);
         let earlier = earlier.context(|| format!("cannot use keys under `{PREFIX}`"))?;
+        if self.record.is_none() {
+            self.write_first(running)?;
+        }
+        Ok(earlier)
+    }
+
+    fn write_first(&mut self, running: &Running) -> Result<(), Error> {
         let (target, prefix) = (running.wanted.target.clone(), self.prefix.clone());
         let left = Left {
             target,
@@ -120,7 +154,7 @@ impl Keys {
         let words = vec!["/proc/self/exe".into(), "remove-keys".into(), left];
         // Without root there is no record.
         self.record = Some(Recorded::until_run("keys", words, CLEANING_MAX));
-        self.adapter.check_prefix(&self.places, all.start_within()).map(|()| earlier)
+        self.adapter.check_prefix(&self.places, FIRST_MAX.min(self.adapter.start_within()))
     }
 
     /// Returns how many there were.
@@ -130,7 +164,7 @@ impl Keys {
         let end = OnceLock::new();
         let gives_up =
             || self.hurry.has_begun() && end.get_or_init(|| Deadline::after(ENDING_MAX)).passed();
-        self.adapter.remove_keys(&self.places, patience, &gives_up, is_of_a_run).map_err(|error| {
+        remove_all(&self.adapter, &self.places, patience, &gives_up).map_err(|error| {
             record.into_iter().for_each(Recorded::leave);
             Error::with_hint(
                 format!("keys under `{}` {ARE_LEFT}: {error}", self.prefix),

@@ -17,8 +17,8 @@ use crate::discover::{member_states, pinned};
 use crate::fleet::controller::Fleet;
 use crate::nemesis::allowed_faults::{Reach, check_reversible};
 use crate::nemesis::cluster_host::leave_out_if;
-use crate::nemesis::discovered::Found;
 use crate::nemesis::discovered::target::Target;
+use crate::nemesis::discovered::{Found, restarts};
 use crate::nemesis::foreign::Foreign;
 use crate::nemesis::host::Host;
 use crate::nemesis::permission::FaultFlags;
@@ -99,11 +99,16 @@ impl Running {
     pub fn announcement(&self) -> String {
         format!(
             "writing at most {} to the running cluster{}: {}. Only keys under `{}` are used, and \
-             they are removed afterwards",
+             they are removed afterwards{}",
             self.wanted.budget,
             pinned::place(),
             self.found.names(),
-            keys::PREFIX
+            keys::PREFIX,
+            if self.adapter.creates_store() {
+                ", with the store that is made for them"
+            } else {
+                ""
+            }
         )
     }
 
@@ -164,7 +169,7 @@ impl Running {
     /// Refuses faults that cannot be undone. The agents of a fleet are asked later, when attached.
     pub fn check_reversible(&self, table: &Table) -> Result<(), Error> {
         let nodes = self.found.nodes().unwrap_or_default();
-        check_reversible(table, nodes, &self.unattached(), self.wanted.allows)
+        check_reversible(table, nodes, (&self.unattached(), Some(&self.found)), self.wanted.allows)
     }
 
     /// The first node whose end cannot be undone, and why.
@@ -172,6 +177,13 @@ impl Running {
     pub fn first_loss(&self) -> Option<(&str, String)> {
         let (nodes, foreign) = (self.found.nodes()?, self.unattached());
         (0..nodes.len()).find_map(|i| Some((nodes[i].name.as_str(), foreign.loss(nodes, i)?)))
+    }
+
+    /// Why a node that was ended would stay down, unless the user accepts that.
+    #[must_use]
+    pub fn stays_down(&self) -> Option<String> {
+        let nodes = self.found.nodes().filter(|_| !self.wanted.allows.is_disposable())?;
+        (0..nodes.len()).find_map(|i| restarts::stays_down(Some(&self.found), nodes, i))
     }
 
     fn unattached(&self) -> Foreign {

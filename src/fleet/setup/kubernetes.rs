@@ -117,6 +117,7 @@ fn await_agents() -> Result<usize, Error> {
         let wanted =
             request("get", &path)?["status"]["desiredNumberScheduled"].as_u64().unwrap_or(0);
         let pods = pods["items"].as_array().into_iter().flatten();
+        let wanted = wanted.saturating_sub(on_absent_nodes(pods.clone()));
         let states: Vec<_> = pods.map(|pod| &pod["status"]["containerStatuses"][0]).collect();
         let ready = states.iter().filter(|state| state["ready"] == true).count();
         if wanted > 0 && ready as u64 > wanted {
@@ -152,6 +153,19 @@ fn await_agents() -> Result<usize, Error> {
         }
         pause(Duration::from_millis(200));
     }
+}
+
+/// How many of these pods are agents on nodes that are not ready. They never start.
+fn on_absent_nodes<'a>(pods: impl Iterator<Item = &'a serde_json::Value>) -> u64 {
+    let nodes = request("get", "/api/v1/nodes").unwrap_or_default();
+    let is_absent = |node: &&serde_json::Value| {
+        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.any(|it| it["type"] == "Ready" && it["status"] != "True")
+    };
+    let absent = nodes["items"].as_array().into_iter().flatten().filter(is_absent);
+    let absent: Vec<_> = absent.map(|node| &node["metadata"]["name"]).collect();
+    let agents = pods.filter(|pod| pod["metadata"]["ownerReferences"][0]["kind"] == "DaemonSet");
+    agents.filter(|pod| absent.contains(&&pod["spec"]["nodeName"])).count() as u64
 }
 
 /// Deletes what [`up`] has created, and nothing else.

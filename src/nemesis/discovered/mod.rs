@@ -11,17 +11,21 @@
 
 mod claims;
 mod listed;
+pub mod restarts;
 pub mod target;
 
 use crate::attach::attached::Attached;
 use crate::discover::names::Names;
 use crate::discover::{member_states, pinned};
 use crate::kernel::net::topology::ips;
+use crate::kernel::net::translations::{self, Translations};
+use crate::packet::{Endpoint, mapped};
 use crate::rules::table::Node;
 use crate::rules::{Source, Table};
 use crate::wire::Protocol;
 use claims::{Claim, Claims};
 use raftq_common::Error;
+use raftq_common::clock::wait_for;
 use raftq_harness::adapter::{
     Adapter, Member, NodePlace, NotFound, gives_up_tls, is_same_place, place_at,
 };
@@ -35,6 +39,7 @@ use std::time::Duration;
 
 /// How long a member may take to list the others.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
+const STEP: Duration = Duration::from_millis(10);
 
 /// A cluster that was found.
 #[derive(Debug)]
@@ -110,7 +115,8 @@ impl Found {
                 members.iter().enumerate().filter_map(is_first).collect();
             // A URL of this host may be the only way to a container: it is a published port.
             let is_published = named_by.len() == 1 && listed::is_of_this_host(&member.url);
-            let ports: Vec<u16> = member.client_port().into_iter().chain(client).collect();
+            let advertised = member.client_port().filter(|port| *port != member.peer.port());
+            let ports: Vec<u16> = advertised.into_iter().chain(client).collect();
             let node = listed.as_ref().map(|nodes| &nodes[i]).filter(|_| !is_published);
             let own = node.map(|node| names.client_address(node, &ports)).transpose()?.flatten();
             if own.is_some() {
@@ -208,10 +214,17 @@ impl Found {
         )
     }
 
-    /// The same without the addresses of containers, for a file that outlasts them.
+    /// The line of that section with the Raft group that the nodes report, if there are several.
+    #[must_use]
+    pub fn group_line(&self) -> String {
+        let group = self.adapter.running_group().filter(|_| self.protocol.is_some());
+        group.map_or(String::new(), |group| format!("  group: {}\n", scalar(group)))
+    }
+
+    /// Both without the addresses of containers, for a file that outlasts them.
     #[must_use]
     pub fn lasting_cluster(&self) -> String {
-        self.yaml(|node| match node.container() {
+        let yaml = self.yaml(|node| match node.container() {
             Some(name) => {
                 let key = if name.contains('/') { "pod" } else { "container" };
                 let mut ports: Vec<u16> = node.endpoints.iter().map(|at| at.port).collect();
@@ -220,7 +233,8 @@ impl Found {
                 format!("{{ {key}: {}, at: {at} }}", scalar(name))
             }
             None => listed::written(node).to_string(),
-        })
+        });
+        yaml + &self.group_line()
     }
 
     fn yaml(&self, written: impl Fn(&Node) -> String) -> String {
@@ -259,7 +273,25 @@ impl Found {
     /// A line with the state of each member. This takes up to two seconds.
     #[must_use]
     pub fn states(&self) -> String {
-        member_states::reported(&self.node_names(), |i| self.view(i))
+        // An experiment may have had another way to ask them.
+        let is_mute = self.adapter.creates_store() && !self.has_status();
+        let running = self.nodes().filter(|_| is_mute).and_then(member_states::of_containers);
+        running.unwrap_or_else(|| member_states::reported(&self.node_names(), |i| self.view(i)))
+    }
+
+    fn has_status(&self) -> bool {
+        (0..self.asked.len()).any(|url| self.roles.view(url).status.is_some())
+    }
+
+    /// Waits a moment until any member reports its status. The error is that of the first one.
+    pub fn await_status(&self) -> Result<(), String> {
+        let waited = wait_for("a status", ANSWER_MAX, STEP, || self.has_status().then_some(()));
+        waited.map_err(|_| shown(&self.view(0).why).into_owned())
+    }
+
+    /// Keeps the protocol also if the peers use TLS, which is then decrypted.
+    pub fn read_through_tls(&mut self) {
+        self.protocol = self.protocol.or(self.adapter.protocol());
     }
 
     /// Describes the members, for people.
@@ -275,7 +307,7 @@ impl Found {
             said += "; they share an address, so raftq cannot know their `node.peer_ports`, and \
                      rules apply only to the ports that are named";
         }
-        if self.members.iter().any(|member| member.is_peer_tls) {
+        if self.protocol.is_none() && self.members.iter().any(|member| member.is_peer_tls) {
             said += "; they use TLS between each other, so their messages cannot be read";
         }
         if self.members.iter().any(|member| gives_up_tls(&self.by, &member.url)) {
@@ -352,7 +384,13 @@ fn ask_members<'u>(
         let asked = place_at(url, url, None).map(|it| (it.address, it.ports["client"]).into());
         let resolve = |name: &str, port| names.resolve(asked.clone().ok()?, nodes, name, port);
         match adapter.members_by(url, ANSWER_MAX, &resolve) {
-            Ok(members) => return Ok((members, url)),
+            Ok(mut members) => {
+                let known = Translations::new(&translations::find(nodes), nodes);
+                for member in &mut members {
+                    member.peer = known.real(Endpoint::new(member.peer)).socket_addr();
+                }
+                return Ok((members, url));
+            }
             Err(e) => silent.push(e.to_string()),
         }
     }
@@ -388,7 +426,10 @@ impl Found {
     /// Follows the members to their present addresses.
     pub fn attached(&self, to: &Attached) {
         for (i, node) in self.followed.iter().filter_map(|&i| Some((i, to.nodes().get(i)?))) {
-            let address = ips(node).next().filter(|_| node.is_located());
+            // Of several networks, clients stay in theirs.
+            let first = self.places[i].as_ref().map_or(0, |place| mapped(place.address));
+            let address = ips(node).min_by_key(|ip| mapped(*ip) ^ first);
+            let address = address.filter(|_| node.is_located());
             self.adapter.move_node(&self.members[i].name, address);
         }
     }

@@ -1,14 +1,15 @@
 //! A running cluster as a command line names it.
 
 use super::Found;
-use crate::discover::names::Names;
-use crate::discover::survey;
+use crate::discover::names::{Names, only_other_port};
+use crate::discover::survey::{self, Seen};
 use crate::rules::locator::Deployment;
 use crate::rules::{Inputs, Source, Table};
 use raftq_common::Error;
-use raftq_harness::adapter::Adapter;
+use raftq_harness::adapter::{Adapter, place_at, shipped};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// How its nodes are found.
@@ -60,19 +61,55 @@ impl Target {
         Ok(Source::new("the command line", json!({ "cluster": cluster }).to_string()))
     }
 
+    /// The same with a list of nodes, if they are not simply those with the adapter's peer port.
+    fn with_nodes(&self, adapter: &Adapter) -> Result<Self, Error> {
+        let usual = adapter.ports()["peer"];
+        let listing = |nodes| Ok(Self { deployment: None, nodes, ..self.clone() });
+        if !self.is_named() && self.urls.len() > 1 && adapter.check_members(&[]).is_err() {
+            let node = |(url, n): (&String, usize)| {
+                let at = SocketAddr::new(place_at(url, url, None)?.address, usual);
+                Ok((format!("n{n}"), at.to_string().into()))
+            };
+            return listing(self.urls.iter().zip(1..).map(node).collect::<Result<_, Error>>()?);
+        }
+        let name = adapter.name().split(':').next().filter(|it| shipped().any(|own| own == *it));
+        let (Some(Deployment::Compose(project)), None, Some(name)) =
+            (&self.deployment, self.port, name)
+        else {
+            return Ok(self.clone());
+        };
+        let all = survey::of_project(project)?;
+        let has_port = |seen: &&Seen| seen.ports.contains(&usual);
+        match (all.iter().find(|seen| seen.adapter == name), all.iter().find(has_port)) {
+            (Some(seen), _) if seen.ports.iter().any(|port| *port != usual) => {
+                listing(seen.nodes())
+            }
+            (None, Some(other)) => Err(Error::input_with_hint(
+                format!("the adapter {name} does not fit: there are {other}"),
+                format!("use the adapter {}", other.adapter),
+            )),
+            _ => Ok(self.clone()),
+        }
+    }
+
     /// Finds the nodes, and begins to ask them who leads.
     pub fn find(&self, adapter: &Adapter, names: &Arc<Names>) -> Result<Found, Error> {
-        if !self.is_named() {
+        let target = self.with_nodes(adapter)?;
+        if !target.is_named() {
+            adapter.check_members(&[]).map_err(|e| {
+                let hint = "give --attach once for each node, or name them with --compose";
+                Error::input_with_hint(e.to_string(), hint)
+            })?;
             adapter.check_members(&self.urls).map_err(|e| Error::input(e.to_string()))?;
             return Found::ask(adapter, &self.urls, None, names);
         }
-        let table = self.table(adapter, names)?;
-        let client = [adapter.ports()["client"]];
+        let table = target.table(adapter, names)?;
         let mut urls = self.urls.clone();
         // The members show whether the peers use TLS, and whether one of them was not found.
         if urls.is_empty() && adapter.check_members(&[]).is_ok() {
             for node in &table.nodes {
-                let at = names.client_address(node, &client)?;
+                let client = [adapter.ports()["client"]].into_iter().chain(only_other_port(node));
+                let at = names.client_address(node, &client.collect::<Vec<_>>())?;
                 urls.extend(at.map(|at| format!("{}://{at}", adapter.scheme())));
             }
             super::ask_members(adapter, &urls, &table.nodes, names).map_err(|error| {

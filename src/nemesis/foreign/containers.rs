@@ -22,6 +22,8 @@ const CALL_MAX: Duration = Duration::from_secs(30);
 /// How long one attempt waits for a node to listen again, and how long all attempts do.
 const ATTEMPT: Duration = Duration::from_secs(2);
 const BACK_WITHIN: Duration = Duration::from_secs(60);
+/// The longest that the kubelet waits before it starts a container again.
+const BACK_OFF_MAX: Duration = Duration::from_secs(300);
 const STEP: Duration = Duration::from_millis(50);
 
 /// The error of an attempt after which another one follows.
@@ -117,13 +119,20 @@ pub(super) fn until_back(
     attempt: impl Fn() -> Done,
     gives_up: impl Fn() -> bool,
 ) -> Done {
-    let (deadline, mut remark) = (Deadline::after(BACK_WITHIN), None);
+    let is_pod = node.and_then(Node::container).is_some_and(|name| name.contains('/'));
+    let within = if is_pod { BACK_OFF_MAX + BACK_WITHIN } else { BACK_WITHIN };
+    let (deadline, mut remark, mut is_repeated) = (Deadline::after(within), None, false);
     loop {
         match attempt() {
             Err(why) if why.contains(NOT_BACK) && !deadline.passed() && !gives_up() => {}
-            Ok(own) => return Ok(own.or(remark)),
+            Ok(own) => {
+                let waited = within.saturating_sub(deadline.left());
+                let late = is_repeated.then(|| format!("{:.1} s late", waited.as_secs_f64()));
+                return Ok(own.or(remark).or(late));
+            }
             failed => return failed,
         }
+        is_repeated = true;
         if remark.is_none() && node.and_then(Node::container).is_some_and(kubernetes::end_back_off)
         {
             remark = Some("its pod was deleted, to end the kubelet's back-off".to_owned());

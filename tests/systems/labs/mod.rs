@@ -5,6 +5,7 @@
 
 mod docker;
 mod kubernetes;
+mod systems;
 
 use raftq_harness::clock::{self, wait_for};
 use raftq_harness::owner::Scratch;

@@ -12,9 +12,11 @@ use crate::net::listeners::Sockets;
 use crate::net::netns::{self, NetNs};
 use raftq_common::input;
 use raftq_common::process::Stat;
+use raftq_core::packet::Endpoint;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -126,8 +128,38 @@ impl Container {
     /// The TCP ports at which it listens for others.
     #[must_use]
     pub fn ports(&self) -> BTreeSet<u16> {
-        let sockets = self.network().and_then(|network| Sockets::open(&network).ok());
-        sockets.and_then(|mut sockets| sockets.public_ports().ok()).unwrap_or_default()
+        self.sockets().and_then(|mut sockets| sockets.public_ports().ok()).unwrap_or_default()
+    }
+
+    /// The own and the other end of each TCP connection that it has accepted.
+    #[must_use]
+    pub fn accepted(&self) -> Vec<(SocketAddr, SocketAddr)> {
+        self.sockets().and_then(|mut sockets| sockets.accepted().ok()).unwrap_or_default()
+    }
+
+    /// Whether a socket of its network listens at this address.
+    #[must_use]
+    pub fn listens_at(&self, at: SocketAddr) -> bool {
+        !self.listeners(&[Endpoint::new(at)]).is_empty()
+    }
+
+    /// Whether the process that listens at a port is its own. Other containers may be in the same
+    /// network.
+    #[must_use]
+    pub fn owns_port(&self, port: u16) -> bool {
+        let inodes = self.listeners(&Endpoint::all(&self.addresses(), [port]));
+        let names: Vec<PathBuf> = inodes.iter().map(|it| format!("socket:[{it}]").into()).collect();
+        let own = cgroups::members().into_iter().filter(|member| member.id == self.id);
+        let fds = own.flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.pid))).flatten();
+        fds.flatten().any(|fd| fs::read_link(fd.path()).is_ok_and(|to| names.contains(&to)))
+    }
+
+    fn listeners(&self, ends: &[Endpoint]) -> BTreeSet<u32> {
+        self.sockets().and_then(|mut sockets| sockets.listening_at(ends).ok()).unwrap_or_default()
+    }
+
+    fn sockets(&self) -> Option<Sockets> {
+        Sockets::open(&self.network()?).ok()
     }
 
     /// The names of the programs in its network namespace.

@@ -1,0 +1,176 @@
+//! A user's Compose projects of NATS, Consul, Vault and Nomad (`projects/`). raftq gets nothing but
+//! the credentials, and leaves the user's data as it was.
+
+use super::{RAFTQ, ROOT, Scratch, sh, until};
+use serde_json::{Value, json};
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
+const NODES: [&str; 3] = ["node1", "node2", "node3"];
+
+/// The project `shop`, which runs.
+struct Project {
+    system: &'static str,
+    directory: Scratch,
+    /// The variables of all commands.
+    env: String,
+}
+
+impl Project {
+    fn up(system: &'static str) -> Self {
+        let directory = Scratch::new("rqlab").expect("a directory");
+        let said = sh(&format!("{RAFTQ} get {system} 2>&1"));
+        let binary = said.rsplit(' ').next().expect("its path");
+        let env = format!("SYSTEM={system} BINARY=$(readlink -f {binary})");
+        let project = Self { system, directory, env };
+        project.sh(&format!(
+            "cp {ROOT}/tests/systems/labs/projects/* .; mv {system}.yml compose.yml
+             docker compose --project-name shop up --detach"
+        ));
+        project
+    }
+
+    fn sh(&self, line: &str) -> String {
+        sh(&format!("export {}; cd {}; {line}", self.env, self.directory.path().display()))
+    }
+
+    /// What raftq says. It has to exit with this code.
+    fn raftq(&self, words: &str, code: u8) -> String {
+        let said = self.sh(&format!("set +e; {RAFTQ} {words} 2>&1; echo code $?"));
+        assert!(said.ends_with(&format!("code {code}")), "raftq {words}\n{said}");
+        said
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.directory.path().join(file)).expect("the file")
+    }
+
+    /// Returns the response to an HTTP request, or null if it is no JSON.
+    fn http(&self, service: &str, port: u16, request: &str, body: &str) -> Value {
+        let (method, path) = request.split_once(' ').expect("a method and a path");
+        let line = format!(
+            "curl -s -m 30 -X {method} -H \"X-Vault-Token: $VAULT_TOKEN\" -d '{body}' \
+             'http://{}:{port}/v1/{path}' || true",
+            address(service)
+        );
+        serde_json::from_str(&self.sh(&line)).unwrap_or_default()
+    }
+
+    /// Uses each command once. `data` returns all the user's data, or null if it cannot now.
+    fn test(&self, cut_for: &str, fault: &str, data: impl Fn() -> Value) {
+        until("the user's data", || !data().is_null());
+        let before = data();
+        let said = self.raftq("cut --for 1s", 0);
+        let found = format!("3 nodes of {}", self.system);
+        assert!(said.contains(&found) && said.contains("bound: node"), "{said}");
+        self.raftq("new rules", 0);
+        self.raftq("lint rules.yaml", 0);
+        let rules = self.read("rules.yaml");
+        assert!(NODES.iter().all(|node| rules.contains(&format!("shop-{node}-1"))), "{rules}");
+
+        self.raftq("new scenario", 0);
+        let scenario = self.read("scenario.yaml");
+        assert!(scenario.contains(&format!("do: {fault},")), "{scenario}");
+        let quick = scenario.replace("at: 2s, for: 20s", &format!("for: {cut_for}"));
+        let quick = quick.replace("at: 30s, for: 2s", &format!("at: {cut_for}, for: 1s"));
+        fs::write(self.directory.path().join("scenario.yaml"), quick).expect("a file");
+        let said = self.raftq("run scenario.yaml --compose . --allow-process-faults", 0);
+        assert!(said.contains(&format!("{fault} done")) && said.contains("removed its"), "{said}");
+
+        self.raftq(
+            &format!("hunt {} --compose . --for 2s --moves 'cut off the leader'", self.system),
+            0,
+        );
+        until("the user's data", || !data().is_null());
+        assert_eq!(data(), before);
+    }
+}
+
+/// An address of a service.
+fn address(service: &str) -> String {
+    let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}";
+    let all = sh(&format!("docker inspect -f '{format}' shop-{service}-1"));
+    all.split(' ').next().expect("an address").to_owned()
+}
+
+/// The response to a request in the protocol of NATS, or null if none comes.
+fn nats(subject: &str, body: &str) -> Value {
+    let ask = || {
+        let mut stream = TcpStream::connect((address("node1"), 4222)).ok()?;
+        stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
+        let request = format!("PUB {subject} reply {}\r\n{body}\r\n", body.len());
+        write!(stream, "CONNECT {{\"verbose\":false}}\r\nSUB reply 1\r\n{request}").ok()?;
+        let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+        serde_json::from_str(&lines.find(|line| line.starts_with('{'))?).ok()
+    };
+    ask().unwrap_or_default()
+}
+
+#[test]
+fn nats_gets_and_loses_a_bucket() {
+    let project = Project::up("nats");
+    let stream = r#"{"name": "ORDERS", "subjects": ["orders"], "num_replicas": 3}"#;
+    until("a stream", || nats("$JS.API.STREAM.CREATE.ORDERS", stream)["created"].is_string());
+    until("a message", || nats("orders", "one")["seq"].is_number());
+    project.test("1s", "kill", || {
+        let names = nats("$JS.API.STREAM.NAMES", "")["streams"].take();
+        let count = nats("$JS.API.STREAM.INFO.ORDERS", "")["state"]["messages"].take();
+        if names.is_null() || count.is_null() { Value::Null } else { json!([names, count]) }
+    });
+    assert!(project.read("rules.yaml").contains("group: \"_meta_\""));
+}
+
+#[test]
+fn the_servers_of_consul_are_tested_without_its_agent() {
+    let project = Project::up("consul");
+    until("a write", || project.http("agent", 8500, "PUT kv/raftq-test/mine", "12") == true);
+    project.test("4s", "kill", || project.http("node1", 8500, "GET kv/?recurse", ""));
+}
+
+#[test]
+fn nomad_is_killed_and_not_the_holder_of_its_network() {
+    let project = Project::up("nomad");
+    let item = r#"{"Items": {"price": "12"}}"#;
+    until("a write", || project.http("net1", 4646, "PUT var/shop", item)["Path"] == "shop");
+    let holders = || sh("docker inspect -f '{{.State.Pid}}' shop-net1-1 shop-net2-1 shop-net3-1");
+    let before = holders();
+    project.test("4s", "kill", || project.http("net1", 4646, "GET vars", ""));
+    assert_eq!(holders(), before);
+}
+
+#[test]
+fn vault_is_tested_in_kv_version_2_and_no_node_is_left_sealed() {
+    let mut project = Project::up("vault");
+    until("its start", || project.http("node1", 8200, "GET sys/seal-status", "")["sealed"] == true);
+    let shares = r#"{"secret_shares": 1, "secret_threshold": 1}"#;
+    let secrets = project.http("node1", 8200, "PUT sys/init", shares);
+    project.env = format!("{} VAULT_TOKEN={}", project.env, secrets["root_token"]);
+    let call = |node, request, body: &str| project.http(node, 8200, request, body);
+    let is_unsealed = |node| call(node, "GET sys/seal-status", "")["sealed"] == false;
+    let key = json!({ "key": secrets["keys"][0] }).to_string();
+    for node in NODES {
+        until("its join", || call(node, "GET sys/seal-status", "")["initialized"] == true);
+        call(node, "PUT sys/unseal", &key);
+        until("its unsealing", || is_unsealed(node));
+    }
+    let sooner = r#"{"server_stabilization_time": "1s"}"#;
+    call("node1", "POST sys/storage/raft/autopilot/configuration", sooner);
+    call("node1", "POST sys/mounts/shop", r#"{"type": "kv-v2"}"#);
+    until("three voters", || {
+        let members = call("node1", "GET sys/storage/raft/configuration", "").to_string();
+        members.matches(r#""voter":true"#).count() == 3
+    });
+    let secret = r#"{"data": {"price": "12"}}"#;
+    until("a write", || call("node1", "POST shop/data/mine", secret)["data"].is_object());
+
+    let kill =
+        "{ cluster: { compose: ., port: 8201 }, rules: [{ node: node3, do: kill, for: 1s }] }";
+    fs::write(project.directory.path().join("kill.yaml"), kill).expect("a file");
+    let said = project.raftq("--rules kill.yaml --allow-process-faults", 5);
+    assert!(said.contains("may end node3") && said.contains("stays sealed"), "{said}");
+    project
+        .test("4s", "pause", || call("node1", "GET shop/metadata/?list=true", "")["data"].take());
+    assert!(NODES.into_iter().all(is_unsealed));
+}
