@@ -7,6 +7,7 @@
 //! forward.rs        a port of a pod, on the loopback address of a laptop
 //! logs.rs           what a container, a pod or a systemd service has logged
 //! survey.rs         the clusters that seem to run on this host
+//! peer_ports.rs     their peer ports, by their connections
 //! pinned.rs         the project, context and members that raftq works on
 //! member_states.rs  how the members are when raftq ends
 //! ```
@@ -17,5 +18,6 @@ pub mod logs;
 pub mod member_states;
 pub mod names;
 pub mod offline;
+mod peer_ports;
 pub mod pinned;
 pub mod survey;
