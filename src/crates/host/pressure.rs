@@ -95,7 +95,6 @@ impl Pressure {
         let hierarchy = Hierarchy::of(controller)?;
         if !self.groups.contains_key(&hierarchy) {
             let groups = Group::all(&hierarchy, processes)?;
-            self.counted += groups.iter().map(Group::oom_kills).sum::<u64>();
             self.groups.insert(hierarchy.clone(), groups);
         }
         Ok(self.groups.entry(hierarchy).or_default())

@@ -3,13 +3,13 @@
 use crate::{cgroup, clock, command, pressure};
 use raftq_common::error::{Context, Result};
 use raftq_kernel::recovery::undo::{Change, put_back};
+use std::path::Path;
 
 /// Returns what was done, if anything was left to do.
 pub(crate) fn undo(change: Change) -> Result<Option<String>> {
     Ok(match change {
-        Change::Cgroup(path) => {
-            cgroup::remove(&path)?.then(|| format!("removed the cgroup {}", path.display()))
-        }
+        Change::Cgroup(path) => remove(&path, path.parent().unwrap_or(&path))?,
+        Change::CgroupOutside(path, home) => remove(&path, &home)?,
         Change::Controller(group, name) => cgroup::release(&group, &name)?
             .then(|| format!("disabled the controller `{name}` below {}", group.display())),
         Change::Setting { path, inode, former } => put_back(&path, inode, &former)
@@ -23,4 +23,8 @@ pub(crate) fn undo(change: Change) -> Result<Option<String>> {
         },
         Change::Command(undo) => command::finish(&undo)?,
     })
+}
+
+fn remove(group: &Path, home: &Path) -> Result<Option<String>> {
+    Ok(cgroup::remove(group, home)?.then(|| format!("removed the cgroup {}", group.display())))
 }

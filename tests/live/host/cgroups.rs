@@ -20,7 +20,8 @@ struct Slice {
 }
 
 impl Slice {
-    fn new() -> Self {
+    /// The names of the slice and of the container end with these.
+    fn new([outer, inner]: [&str; 2]) -> Self {
         let mounts = read("/proc/self/mounts".as_ref());
         let line = mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("version 2");
         let root = PathBuf::from(line.split(' ').nth(1).expect("its mount point"));
@@ -29,7 +30,8 @@ impl Slice {
             .into_iter()
             .find(|(controller, _)| available.contains(controller))
             .expect("version 2 has a controller");
-        let container = root.join(format!("{}-{}", unique("rqunit"), fastrand::u32(..))).join("c");
+        let container =
+            root.join(format!("{}-{}{outer}/c{inner}", unique("rqunit"), fastrand::u32(..)));
         fs::create_dir_all(&container).expect("cgroups");
         Self { root, container, controller, file, processes: Vec::new() }
     }
@@ -79,8 +81,26 @@ fn read(path: &Path) -> String {
 
 /// One test, because all of it changes the root.
 #[test]
-fn a_node_stays_in_its_container_and_everything_is_put_back() {
-    let mut slice = Slice::new();
+fn a_node_is_limited_in_the_right_place_and_everything_is_put_back() {
+    stays_in_its_container();
+    leaves_the_scope_of_a_terminal();
+}
+
+/// systemd would stop the scope after an OOM kill below it.
+fn leaves_the_scope_of_a_terminal() {
+    let mut slice = Slice::new([".slice", ".scope"]);
+    let (node, shell) = (slice.spawn(), slice.spawn());
+    let before = slice.state();
+    let group = slice.limit(node, LOW);
+    assert_eq!(group.path.parent(), slice.container.parent());
+    assert_eq!([node, shell].map(|pid| slice.group_of(pid)), [&*group.path, &*slice.container]);
+    assert_eq!(read(&group.path.join(slice.file)), LOW);
+    drop(group);
+    assert_eq!(slice.state(), before);
+}
+
+fn stays_in_its_container() {
+    let mut slice = Slice::new(["", ""]);
     let one = slice.spawn();
     let before = slice.state();
     // Alone in its container, it stays there. A second limit never raises the first.

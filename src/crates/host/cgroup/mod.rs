@@ -2,6 +2,8 @@
 //!
 //! It is made below their present group, whose limits stay in force. If they are alone in a group
 //! of version 2, as in a container or a service, its limits are lowered for the time instead.
+//! systemd stops a whole unit after an OOM kill anywhere below it (`OOMPolicy=`). So for processes
+//! in a unit that is not theirs, such as a terminal or a CI job, the group is made in its slice.
 //! `tree.rs` makes and removes what several nodes share.
 
 mod tree;
@@ -10,6 +12,7 @@ pub(crate) use tree::{release, remove};
 
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::process::Stat;
+use raftq_kernel::net::container;
 use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded, put_back};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -57,6 +60,16 @@ impl Hierarchy {
             controllers.split(',').any(|it| it == self.controller).then(|| self.mount.join(path))
         })
     }
+
+    /// The slice to which a process has to be moved from its `home`, if that is in a unit of
+    /// systemd with other purposes: a scope that is no container, or the service that runs raftq.
+    fn refuge<'h>(&self, home: &'h Path, pid: u32) -> Option<&'h Path> {
+        let is = |group: &Path, kind: &str| group.extension().is_some_and(|it| it == kind);
+        let unit = home.ancestors().find(|it| is(it, "scope") || is(it, "service"))?;
+        let is_callers = self.group_of(std::process::id()).is_some_and(|it| it.starts_with(unit));
+        let is_shared = container::id_of(pid).is_none() && (is_callers || is(unit, "scope"));
+        unit.ancestors().find(|it| is(it, "slice")).filter(|_| self.is_v2() && is_shared)
+    }
 }
 
 /// Dropping it puts the processes, the limits and the controllers back.
@@ -69,8 +82,10 @@ pub struct Group {
     pub(crate) processes: Vec<ProcessId>,
     inode: u64,
     hierarchy: Hierarchy,
-    /// The record of the group, if raftq has made it.
-    made: Option<Recorded>,
+    /// If raftq has made it: where its processes come from, and its record.
+    made: Option<(PathBuf, Recorded)>,
+    /// The OOM kills that it had before, and those of the whole host.
+    earlier_kills: [u64; 2],
     settings: BTreeMap<PathBuf, Setting>,
     /// The groups above in which it needs a controller, from the root down.
     needs: Vec<(PathBuf, String, Option<File>, Recorded)>,
@@ -108,8 +123,13 @@ impl Group {
             let (mut path, mut made) = (home.clone(), None);
             let failed = || format!("this needs root and {}", home.display());
             if !is_alone {
-                path.push(format!("raftq-{:08x}", fastrand::u32(..)));
-                made = Some(crate::record(&Change::Cgroup(path.clone()))?);
+                let (slice, id) = (hierarchy.refuge(&home, pids[0]), fastrand::u32(..));
+                path = slice.unwrap_or(&home).join(format!("raftq-{id:08x}"));
+                let change = match slice {
+                    Some(_) => Change::CgroupOutside(path.clone(), home.clone()),
+                    None => Change::Cgroup(path.clone()),
+                };
+                made = Some((home.clone(), crate::record(&change)?));
                 fs::create_dir(&path).context(failed)?;
             }
             all.push(Self {
@@ -119,6 +139,7 @@ impl Group {
                 processes: pids.iter().filter_map(|pid| ProcessId::of(*pid)).collect(),
                 hierarchy: hierarchy.clone(),
                 made,
+                earlier_kills: [oom_kills(&path, hierarchy.is_v2()), oom_kills_of_host()],
                 settings: BTreeMap::new(),
                 needs: Vec::new(),
             });
@@ -220,11 +241,15 @@ impl Group {
         Ok(())
     }
 
-    /// How many of its processes the OOM killer has ended.
+    /// How many of its processes the OOM killer has ended. A runtime removes the group of a node
+    /// that has ended, with its count. Then a kill on the host counts as the effect of its limit.
     pub(crate) fn oom_kills(&self) -> u64 {
-        let file = if self.is_v2 { "memory.events" } else { "memory.oom_control" };
-        let text = fs::read_to_string(self.path.join(file)).unwrap_or_default();
-        crate::number_after(&text, "oom_kill").unwrap_or(0)
+        let ([own, of_host], now) = (self.earlier_kills, oom_kills(&self.path, self.is_v2));
+        if self.path.metadata().is_ok_and(|it| it.ino() == self.inode) {
+            return now.saturating_sub(own);
+        }
+        let is_limited = self.settings.keys().any(|it| it.file_stem() == Some("memory".as_ref()));
+        u64::from(is_limited && oom_kills_of_host() > of_host)
     }
 }
 
@@ -243,7 +268,7 @@ impl Drop for Group {
                 log::warn!("{} was not set back ({e})", path.display());
             }
         }
-        if let Some(Err(e)) = self.made.take().map(|_record| remove(&self.path)) {
+        if let Some(Err(e)) = self.made.take().map(|(home, _record)| remove(&self.path, &home)) {
             log::warn!("a cgroup was not removed: {e}");
         }
         while let Some((above, controller, held, _record)) = self.needs.pop() {
@@ -253,6 +278,17 @@ impl Drop for Group {
             }
         }
     }
+}
+
+fn oom_kills(group: &Path, is_v2: bool) -> u64 {
+    let file = if is_v2 { "memory.events" } else { "memory.oom_control" };
+    let text = fs::read_to_string(group.join(file)).unwrap_or_default();
+    crate::number_after(&text, "oom_kill").unwrap_or(0)
+}
+
+fn oom_kills_of_host() -> u64 {
+    let text = fs::read_to_string("/proc/vmstat").unwrap_or_default();
+    crate::number_after(&text, "oom_kill").unwrap_or(0)
 }
 
 /// The number of a limit, divided by its period if it has one. `None` for no limit: `max`, or -1.

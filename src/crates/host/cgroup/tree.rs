@@ -89,9 +89,14 @@ pub(crate) fn release(group: &Path, controller: &str) -> Result<bool> {
     Ok(is_disabled)
 }
 
-/// Removes a group that raftq has made, and moves its processes back. Returns whether it existed.
-pub(crate) fn remove(group: &Path) -> Result<bool> {
-    let (_lock, home) = (lock(group), group.parent().unwrap_or(group));
+/// Removes a group that raftq has made, and moves its processes back to their `home`, unless that
+/// has ended. Returns whether the group existed.
+pub(crate) fn remove(group: &Path, home: &Path) -> Result<bool> {
+    let _lock = lock(group);
+    if fs::remove_dir(group).is_ok() {
+        return Ok(true);
+    }
+    let home = if home.exists() { home } else { group.parent().unwrap_or(group) };
     let others = home.join(OTHERS);
     if has_controllers(home) && home.join("cgroup.type").exists() && group.exists() {
         let _ = fs::create_dir(&others);

@@ -50,6 +50,8 @@ const RECORDED: [&str; 11] = [
 pub enum Change {
     /// A cgroup was made at this path, for processes of its parent.
     Cgroup(PathBuf),
+    /// A cgroup was made at the first path, for processes of the second.
+    CgroupOutside(PathBuf, PathBuf),
     /// A controller is needed below a cgroup of version 2.
     Controller(PathBuf, String),
     /// A file of a cgroup was changed.
