@@ -410,8 +410,10 @@ fn gaps(
         (n > 0).then(|| Gap::new(missing, format!("{n} {what}"), run.growth.span(counter)))
     };
     let broken = run.broken.then(|| "the verdict loop ended early".to_owned());
-    let failures = detached.errors.iter().cloned().chain(run.stuck.clone().or(broken));
+    let failures = detached.errors.iter().cloned().chain(broken.filter(|_| run.stuck.is_none()));
     let mut gaps: Vec<Gap> = failures.map(whole_run(Missing::Control)).collect();
+    // A loop that does not continue after its stall is among the errors.
+    gaps.extend(run.stuck.clone().map(whole_run(Missing::Packets)));
     // The main thread knows the time of a loss, unless the host was lost after the rules.
     let is_new = |cause: &String| run.gaps.iter().all(|gap| gap.cause != *cause);
     let hosts = detached.ended.elsewhere.hosts.iter().filter_map(|host| host.lost.clone());

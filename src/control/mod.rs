@@ -438,7 +438,7 @@ impl Control<'_> {
             self.end.broken = true;
             if self.attached.was_taken_away() {
                 self.warn(
-                    "the verdict loop hung, and the guardian removed the rules: nothing was \
+                    "the verdict loop stalled, and the guardian removed the rules: nothing was \
                      disturbed from then on"
                         .into(),
                 );

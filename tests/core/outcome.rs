@@ -187,8 +187,8 @@ fn a_guardian_that_stepped_in_is_named_with_what_kept_the_loop_and_what_was_lost
         detached.ended.faults.refused = 4;
         run.counters.totals.held.set(5);
     });
-    must_say(&outcome, ENVIRONMENT, "no thread ran for 3.0 s");
-    must_say(&outcome, ENVIRONMENT, "9 packets that raftq held were dropped by the kernel");
+    must_say(&outcome, UNDECIDED, "no thread ran for 3.0 s");
+    must_say(&outcome, UNDECIDED, "9 packets that raftq held were dropped by the kernel");
     assert_eq!(outcome.totals.lost, 9);
     assert!(outcome.why.is_some_and(|why| why.contains("no thread ran")));
 }

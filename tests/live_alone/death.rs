@@ -156,7 +156,7 @@ fn stopped() {
         lab.await_firewall_as_before();
         assert_eq!(state(raftq.process.pid()), Some('T'), "the guardian did it");
         raftq.signal(Signal::SIGCONT);
-        assert_eq!(raftq.exit_code(), Some(5));
+        assert_eq!(raftq.exit_code(), Some(2));
         let said = raftq.process.stderr();
         assert!(said.contains("the guardian removed the rules"), "{said}");
         lab.await_nothing_left();

@@ -81,7 +81,7 @@ fn a_starved_loop_is_distinguished_from_one_that_hangs() {
     let lab = Lab::new(2);
     let (mut raftq, cpu) = on_one_cpu(&lab);
     let mut burner = Burner::start(&cpu);
-    assert_eq!(raftq.exit_code(), Some(5), "{}", raftq.process.log_tail());
+    assert_eq!(raftq.exit_code(), Some(2), "{}", raftq.process.log_tail());
     assert!(burner.runs(), "it waited for the CPU");
     let said = raftq.process.stderr();
     assert!(said.contains("the guardian removed the rules"), "{said}");
@@ -100,7 +100,7 @@ fn a_raftq_that_stood_still_ends_at_once_and_says_for_how_long() {
     raftq.signal(Signal::SIGTERM);
     let since = now();
     raftq.signal(Signal::SIGCONT);
-    assert_eq!(raftq.exit_code(), Some(5));
+    assert_eq!(raftq.exit_code(), Some(2));
     assert!(now().saturating_sub(since) < END_MAX);
     let said = raftq.process.stderr();
     assert!(said.contains("raftq did not run for") && !said.contains("bug"), "{said}");

@@ -107,7 +107,7 @@ fn stopped_while_the_rules_go_in() {
     gate.open();
     raftq.await_line("rules were added although", 1);
     lab.await_firewall_as_before();
-    raftq.end_by(Signal::SIGCONT, Some(5), &lab);
+    raftq.end_by(Signal::SIGCONT, Some(2), &lab);
 }
 
 #[test]

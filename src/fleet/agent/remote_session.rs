@@ -29,6 +29,7 @@ use crate::nemesis::foreign::Foreign;
 use crate::nemesis::host::Host;
 use crate::nemesis::permission::FaultFlags;
 use crate::packet::NodeId;
+use crate::results::gap::{Gap, Missing};
 use crate::rules::{Report as RuleReport, Table};
 use crate::time::Nanos;
 use raftq_bus::Reply;
@@ -253,6 +254,7 @@ impl Controller for AgentSession<'_> {
             self.warn(warning);
         }
         let broken = run.broken.then(|| "the verdict loop ended early".to_owned());
+        let stall = run.stuck.clone().map(|why| Gap::new(Missing::Packets, why, run.attached_s));
         let ended = &detached.ended;
         let there = EndedThere {
             captured: detached.captured.clone(),
@@ -262,12 +264,12 @@ impl Controller for AgentSession<'_> {
             not_injected: ended.injected.failed,
             device_gone: detached.device_gone,
             rules_removed: detached.rules_removed,
-            gaps: run.gaps.clone(),
+            gaps: run.gaps.iter().cloned().chain(stall).collect(),
             errors: detached
                 .errors
                 .iter()
                 .cloned()
-                .chain(run.stuck.clone().or(broken))
+                .chain(broken.filter(|_| run.stuck.is_none()))
                 .chain(self.uplink.refusal.get().map(Error::to_string))
                 .collect(),
             lateness: ended.engine.lateness().recorded(),

@@ -3,8 +3,11 @@
 //! ```text
 //! it was ready to run and did not     no CPU: tasks of higher priority, or too much load
 //! it slept, though a timer wakes it   raftq was stopped, or the machine was frozen
-//! otherwise                           a bug in raftq
+//! otherwise                           not known
 //! ```
+//!
+//! In a virtual machine, time in which the host does not run the CPU can count as running or as
+//! sleeping. So no statistics prove that raftq was at fault.
 
 use super::priority;
 use super::schedstat::{Account, Times};
@@ -117,8 +120,8 @@ impl Standstill {
             );
         }
         format!(
-            "in {all} the verdict loop ran for {}, and waited for a CPU for {}: it was busy \
-             or blocked, which is a bug in raftq",
+            "in {all} the verdict loop ran for {}, and waited for a CPU for {}: this \
+             machine may be too slow, or its host did not run it",
             seconds(ran),
             seconds(waited)
         )
@@ -130,18 +133,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_loop_that_could_have_beaten_is_called_a_bug() {
+    fn each_standstill_has_its_cause_and_none_is_called_a_bug() {
         let (none, all) = (Nanos::ZERO, Nanos::from_secs(4));
         for (slept, ran, waited, cause) in [
             (none, none, all, "got no CPU for 4.0 s of 4.0 s"),
             (all, none, all, "got no CPU for 4.0 s of 4.0 s"),
             (all, none, none, "raftq did not run for 4.0 s"),
-            (none, all, none, "a bug in raftq"),
-            (none, none, none, "a bug in raftq"),
+            (none, all, none, "may be too slow"),
+            (none, none, none, "may be too slow"),
         ] {
             let why = Standstill { lasted: all, slept, ran, waited }.explain();
-            assert!(why.contains(cause), "{why}");
-            assert_eq!(why.contains("bug"), cause.contains("bug"), "{why}");
+            assert!(why.contains(cause) && !why.contains("bug"), "{why}");
         }
     }
 
