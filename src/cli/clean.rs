@@ -37,7 +37,7 @@ pub(super) fn run(args: &CleanArgs) -> ExitCode {
     }
     if args.json {
         put(&format!("{:#}\n", serde_json::json!(report)));
-    } else {
+    } else if left.is_empty() || !report.is_empty() {
         put(&report.to_string());
     }
     ExitCode::from(if report.clean() { 0 } else { ENVIRONMENT })

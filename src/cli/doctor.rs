@@ -10,7 +10,7 @@ use crate::kernel::firewall::iptables::Flavour;
 use crate::kernel::net::container::Proxy;
 use crate::kernel::net::owners::Owners;
 use crate::kernel::net::topology::{self, Site};
-use crate::kernel::process::sched;
+use crate::kernel::process::{apparmor, sched};
 use crate::packet::NodeId;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::rules::table::Node;
@@ -19,6 +19,8 @@ use serde_json::json;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+const NOT_YET: &str = "raftq cannot work here yet";
 
 /// Show what is missing on this host, and how to fix it.
 #[derive(clap::Args, Debug)]
@@ -35,11 +37,23 @@ pub(super) struct DoctorArgs {
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
+    #[arg(long, exclusive = true)]
+    #[arg(help = "Install the AppArmor profile that raftq needs without root on Ubuntu")]
+    allow_user_namespaces: bool,
 }
 
 /// Runs the checks. Returns 0 if raftq can work on this host, else 5.
 #[must_use]
 pub(super) fn run(args: &DoctorArgs) -> ExitCode {
+    if args.allow_user_namespaces {
+        return apparmor::install().map_or_else(
+            |e| super::failed(&e),
+            |file| {
+                put(&format!("raftq may create user namespaces: loaded {}\n", file.display()));
+                ExitCode::SUCCESS
+            },
+        );
+    }
     let nodes = match args.rules.as_deref().map(|rules| nodes(rules, args)).transpose() {
         Ok(nodes) => nodes,
         Err(report) => {
@@ -52,8 +66,10 @@ pub(super) fn run(args: &DoctorArgs) -> ExitCode {
     let fit = !findings.iter().any(Finding::is_blocking);
     if args.json {
         put(&format!("{:#}\n", json!({ "fit": fit, "findings": findings })));
+    } else if doctor::is_ordinary_user() && nodes.is_none() {
+        put(&for_ordinary_user(findings));
     } else {
-        put(&text(&findings, fit));
+        put(&text(&findings, if fit { "raftq can work here" } else { NOT_YET }));
     }
     ExitCode::from(if fit { 0 } else { ENVIRONMENT })
 }
@@ -108,7 +124,15 @@ fn published(site: &Site, nodes: &[Node]) -> Vec<Finding> {
     found.nodes.into_iter().filter_map(finding).collect()
 }
 
-fn text(findings: &[Finding], fit: bool) -> String {
+/// Only what experiments and tests need: everything else depends on root.
+fn for_ordinary_user(mut findings: Vec<Finding>) -> String {
+    findings.retain(|it| [doctor::WITHOUT_ROOT, "iptables", "ip"].contains(&it.what.as_str()));
+    let works = findings.iter().all(|it| it.state == State::Ok);
+    let summary = if works { "raftq demo, run and exec need no root here" } else { NOT_YET };
+    text(&findings, summary) + "attaching to a running cluster needs root: sudo raftq doctor\n"
+}
+
+fn text(findings: &[Finding], summary: &str) -> String {
     let mut text = String::new();
     for finding in findings {
         let state = match (finding.state, finding.needed) {
@@ -122,6 +146,5 @@ fn text(findings: &[Finding], fit: bool) -> String {
             let _ = writeln!(text, "         -> {mend}");
         }
     }
-    let summary = if fit { "raftq can work here" } else { "raftq cannot work here yet" };
     text + summary + "\n"
 }

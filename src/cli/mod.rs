@@ -137,6 +137,7 @@ pub fn main() -> ExitCode {
         // It warns of each operation that a file system leaves to the kernel.
         .filter_module("fuser", LevelFilter::Off)
         .init();
+    crate::kernel::process::apparmor::leave_own_profile();
     let code = dispatch();
     for warning in ownership::hand_over() {
         status::put(&format!("raftq: warning: {warning}\n"));

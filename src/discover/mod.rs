@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! names.rs          containers, Compose services, pods and host names, for the compiler of rules
+//! units.rs          services of systemd
 //! offline.rs        the same without a cluster
 //! kubernetes.rs     the API of Kubernetes, by kubectl or from inside a pod
 //! forward.rs        a port of a pod, on the loopback address of a laptop
@@ -17,3 +18,4 @@ pub mod names;
 pub mod offline;
 pub mod pinned;
 pub mod survey;
+mod units;

@@ -40,6 +40,7 @@ impl Locator for Names {
         let found = match wanted {
             Wanted::Container(name) if self.is_remote => vec![self.of_pod(Pod::named(name)?)?],
             Wanted::Container(name) => vec![of_name(name)?],
+            Wanted::Unit(name, port) => vec![super::units::locate(name, *port, self.is_remote)?],
             Wanted::Host(name, port) => vec![self.of_host(name, *port)?],
             Wanted::All(Deployment::Compose(project), port) => of_project(project, *port)?,
             Wanted::All(deployment, _) => {
@@ -136,6 +137,12 @@ impl Names {
         })
     }
 
+    /// The same for a service of systemd.
+    #[must_use]
+    pub fn unit_at(&self, name: &str, at: SocketAddr) -> Option<Node> {
+        if self.is_remote { None } else { super::units::node_at(name, at) }
+    }
+
     /// Whether pods are reached through ports of this host, since their addresses cannot be.
     #[must_use]
     pub fn forwards(&self) -> bool {
@@ -170,7 +177,9 @@ impl Names {
 /// A hint, after the one that an ordinary user needs first.
 pub(super) fn as_root(hint: &str) -> String {
     let is_root = nix::unistd::geteuid().is_root();
-    if is_root {
+    if let Err(denial) = crate::kernel::process::apparmor::sees_host() {
+        denial.to_string()
+    } else if is_root {
         hint.to_owned()
     } else {
         format!("only root sees the names of containers, so run this with sudo; or {hint}")

@@ -61,6 +61,7 @@ impl Locator for Offline {
             }
             Wanted::All(Deployment::Selector { .. }, _) => pods(None).collect(),
             Wanted::Container(name) => vec![container(name)],
+            Wanted::Unit(name, _) => vec![node(name, Place::Unit(name.clone()))],
             Wanted::Host(name, _) => vec![node(name, Place::Unsaid)],
         })
     }

@@ -198,6 +198,7 @@ fn place(place: &Place) -> Valid {
             let is_option = name.trim_start_matches('/').starts_with('-');
             must(is_text(name) && !is_option, "the container")
         }
+        Place::Unit(name) => must(crate::kernel::systemd::is_name(name), "the unit"),
         // Opening a pipe would wait, and opening a device can have effects.
         Place::Netns(name) => {
             let is_special =

@@ -17,7 +17,7 @@ pub enum Reach {
     Nothing,
     /// Signals only: raftq did not start them, and cannot start them again.
     Signals,
-    /// Signals, and since all nodes are containers or pods, those that were ended can come back.
+    /// Signals, and since all nodes are containers, pods or units, ended ones can come back.
     Containers,
     /// Everything: raftq started them.
     Everything,
@@ -27,11 +27,7 @@ impl Reach {
     /// What `--allow-process-faults` allows for these nodes.
     #[must_use]
     pub fn of_foreign(nodes: &[Node]) -> Self {
-        if nodes.iter().all(|it| it.container().is_some()) {
-            Self::Containers
-        } else {
-            Self::Signals
-        }
+        if nodes.iter().all(Node::has_runtime) { Self::Containers } else { Self::Signals }
     }
 
     /// Returns an error for the first fault that is not allowed.
@@ -121,7 +117,7 @@ fn by_signal(fault: &Fault, can_start: bool) -> Result<(), Error> {
                 "the rule `{name}` has `for`, but raftq cannot start the process again after \
                  `{action}`, since it did not start it"
             ),
-            "leave `for` out, and start it yourself, or give all nodes by their containers",
+            "leave `for` out, and start it yourself, or give each node its `container` or `unit`",
         ),
         _ => refuse(
             format!("the rule `{name}` needs `{action}` for a process that raftq did not start"),

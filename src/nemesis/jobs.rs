@@ -138,7 +138,11 @@ impl Disturb<'_> {
         let halts = matches!(result, Err(Failure::Left(_)));
         self.is_halted |= halts;
         if let Err(Failure::Failed(why) | Failure::Left(why)) = result {
-            let how = if job.host.is_some() { "failed on" } else { "was not done to" };
+            let how = match (&job.host, job.undo) {
+                (Some(_), _) => "failed on",
+                (None, true) => "was not undone on",
+                (None, false) => "was not done to",
+            };
             // A clock fault also fails if it has left a wait of the program uncorrected, and a disk
             // fault fails at its end if it has met no operation.
             let is_left = match job.action {

@@ -36,7 +36,7 @@ pub const ONLY_MINORITY: &str = "--only-minority";
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct FaultFlags {
     /// Allow rules to kill, crash, stop, pause and resume the nodes' processes, to change their
-    /// clocks and limits, and to run commands. Of ended nodes, raftq starts only containers again
+    /// clocks and limits, and to run commands. raftq starts only containers and services again
     #[arg(long)]
     allow_process_faults: bool,
     /// The cluster and its data may be lost: allow faults that cannot be undone, and let a hunt end

@@ -73,7 +73,9 @@ impl Disturb<'_> {
                 self.began(t, i, false);
             }
             if is_ordered || !self.schedule.has_started(what) {
-                self.observe(what, Err("was never done: its time did not come".into()));
+                let is_waiting = self.waiting.contains(&what);
+                let why = if is_waiting { "no leader was known" } else { "its time did not come" };
+                self.observe(what, Err(format!("was never done: {why}")));
             }
         }
         self.failures

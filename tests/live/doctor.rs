@@ -102,3 +102,35 @@ fn root_of_a_user_namespace_can_attach_to_nodes_in_its_network() {
     assert!(output.status.success(), "{}\n{log}", String::from_utf8_lossy(&output.stdout));
     assert!(log.contains("attached to 2 nodes"), "{log}");
 }
+
+/// The setting is played, and so is its effect: a user without an id may not create a namespace.
+#[test]
+fn where_user_namespaces_need_a_profile_doctor_and_the_error_name_one_command() {
+    let lab = Lab::new();
+    let script = "mount -t tmpfs tmpfs /proc/sys/kernel &&
+        echo 1 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns &&
+        exec unshare --user \"$@\" 2>&1";
+    let command = format!("sudo {} doctor --allow-user-namespaces\n", lab.file("raftq").display());
+    for args in [&["doctor"][..], &["exec", "--", "true"]] {
+        let output = lab.run(&["unshare", "--mount", "sh", "-c", script, "-"], args);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.code() == Some(5) && said.contains(&command), "{said}");
+        assert!(!said.contains("sudo raftq ...") && !said.contains("sysctl"), "{said}");
+    }
+}
+
+#[test]
+fn the_command_of_sudo_raftq_exec_runs_as_the_caller() {
+    let lab = Lab::new();
+    let sudo = lab.file("sudo").display().to_string();
+    fs::copy("/bin/sh", &sudo).expect("a copy");
+    for (typed, expected) in [("/usr/bin/raftq exec", "4321 4322 kept\n"), ("make", "0 0\n")] {
+        let script = format!(
+            "env -u MINE SUDO_UID=4321 SUDO_GID=4322 SUDO_COMMAND='{typed}' \"$@\"; exit $?"
+        );
+        let args = ["exec", "--", "sh", "-c", "echo $(id -u) $(id -g) $MINE"];
+        let output = lab.run(&["env", "MINE=kept", &sudo, "-c", &script, "-"], &args);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(said, expected, "{output:?}");
+    }
+}

@@ -114,7 +114,7 @@ pub(crate) fn may_move(nodes: &[Node], site: &Site) -> bool {
     let alone = site.hook == Hook::Input && !site.shared && !site.ns.is_current();
     let of_process = site.ns.reference().path.as_deref().is_some_and(|p| p.starts_with("/proc"));
     let place = |id: &NodeId| &nodes[usize::from(id.0)].place;
-    let is_free = |id| matches!(place(id), Place::Container(_) | Place::Unsaid);
+    let is_free = |id| matches!(place(id), Place::Container(_) | Place::Unit(_) | Place::Unsaid);
     alone && of_process && site.local.iter().all(is_free)
 }
 

@@ -40,6 +40,9 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, fleet }: CutArgs) -> 
         return crate::cli::failed(&error);
     }
     if !target.is_given() {
+        if let Err(denial) = crate::kernel::process::apparmor::sees_host() {
+            return crate::cli::failed(&denial);
+        }
         match (&survey::all()[..], survey::etcd()) {
             ([only], _) => target.seen = Some(only.clone()),
             ([], Some(at)) => {

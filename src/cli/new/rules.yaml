@@ -3,7 +3,7 @@
 #   raftq lint THIS_FILE            errors, or the rules as a table of links
 #   sudo raftq --rules THIS_FILE    attach; ends with the last rule, or with Ctrl-C
 
-# Each node by its container or pod, or by the address at which it listens for the others.
+# Each node by its container, pod or unit, or by the address at which it listens for the others.
 cluster:
   protocol: etcd                 # or hashicorp, nats, embedded; leave it out for other systems
   nodes:

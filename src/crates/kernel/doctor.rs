@@ -8,13 +8,14 @@ mod kernel;
 mod modules;
 mod privileges;
 
-pub use privileges::privileged;
+pub use privileges::{WITHOUT_ROOT, is_ordinary_user, privileged};
 
 use super::distribution::{Distribution, Package};
 use super::firewall::iptables::Flavour;
 use super::firewall::restore::which;
 use super::net::netns::NetNs;
 use super::net::topology::Family;
+use super::process::apparmor;
 use super::process::capabilities::Capability;
 use super::recovery::record;
 use serde::Serialize;
@@ -175,6 +176,9 @@ fn surroundings() -> Vec<Finding> {
         let detail = "a seccomp filter blocks setns or unshare";
         let mend = "start the container with --security-opt seccomp=unconfined";
         all.push(Finding::missing("seccomp", detail, mend));
+    }
+    if let Err(denial) = apparmor::sees_host() {
+        all.push(Finding::missing("AppArmor", denial.message, &denial.hint));
     }
     if let Some(directory) = unwritable_directory() {
         let detail = format!("cannot write to {directory}");

@@ -10,6 +10,7 @@
 //! control_socket/  the transport of the API
 //! bpf/             maps and programs, for copies of packets and for secrets of TLS
 //! doctor           what this host is missing; distribution: how to install it
+//! systemd          its services
 //! poll, terminal, loop_device, state_directory
 //! ```
 
@@ -31,4 +32,5 @@ pub mod process;
 pub mod queue;
 pub mod recovery;
 pub mod state_directory;
+pub mod systemd;
 pub mod terminal;

@@ -154,7 +154,7 @@ impl Running {
                 (_, Some(Needs::Nothing)) | (Pause | Resume, _) => return None,
                 (_, Some(_)) => "needs a disk that raftq has made",
                 (Kill | Crash | Stop | Start | Restart, _) if self.can_restart() => return None,
-                (Kill | Crash | Stop | Start | Restart, _) => "needs nodes in containers or pods",
+                (Kill | Crash | Stop | Start | Restart, _) => "needs containers, pods or units",
                 _ => "needs a cluster that raftq has started",
             };
             Some(format!("`{}` {why}", fault.action.name()))

@@ -79,5 +79,6 @@ pub(super) fn written(node: &Node) -> Value {
         Place::Netns(name) => json!({ "at": at, "netns": name }),
         Place::Pid(pid) => json!({ "at": at, "pid": pid }),
         Place::Container(name) => json!({ "at": at, "container": name }),
+        Place::Unit(name) => json!({ "at": at, "unit": name }),
     }
 }

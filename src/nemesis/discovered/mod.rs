@@ -99,7 +99,10 @@ impl Found {
             (listed::members(&table.nodes, &reported, urls, client), Some(table.nodes.clone()))
         } else {
             let nodes = reported.iter().map(|one| names.container_at(&one.name, one.peer));
-            let nodes = nodes.collect();
+            let or_unit = |(node, one): (Option<Node>, &Member)| {
+                node.or_else(|| names.unit_at(&one.name, one.peer))
+            };
+            let nodes = nodes.zip(&reported).map(or_unit).collect();
             (reported, nodes)
         };
         let (mut places, mut asked, mut all, mut followed) = (vec![], vec![], vec![], vec![]);

@@ -1,10 +1,11 @@
-//! What would be lost for good if a node ended: its container, or its data.
+//! What would be lost for good if a node ended: its container, its unit, or its data.
 //!
 //! raftq does not know where a system keeps its data. It looks at the files that the node has open
 //! for writing, and at the mounts of its container (proc(5): `fd`, `mountinfo`).
 
-use super::containers::running;
+use super::runtimes::running;
 use super::site::Site;
+use super::units;
 use crate::discover::kubernetes;
 use crate::kernel::net::container::{Container, Runtime};
 use crate::rules::table::Node;
@@ -32,6 +33,10 @@ struct Mount {
 /// What a node of this host would lose.
 pub(super) fn here(site: &Site, node: usize) -> Option<String> {
     let mut pids = site.pids(node);
+    if let Some(unit) = units::of(site, node).transpose() {
+        let written: Vec<PathBuf> = pids.into_iter().flat_map(written_files).collect();
+        return unit.map_or_else(Some, |unit| units::loss(&unit, &written));
+    }
     let container = pids.first().and_then(|pid| container_of(*pid));
     let container = container.or_else(|| running(&site.nodes[node]))?;
     if container.is_removed_at_exit {

@@ -4,14 +4,17 @@
 //! whatever way (`kernel/recovery/paused.rs`).
 //!
 //! ```text
-//! site.rs        finds the processes of a node
-//! containers.rs  stops and starts containers; no other node can be started again
-//! loss.rs        what would be lost for good if a node ended
+//! site.rs      finds the processes of a node
+//! hosts.rs     faults of hosts, through restarts
+//! runtimes.rs  stops and starts containers and services (units.rs), and no other nodes
+//! loss.rs      what would be lost for good if a node ended
 //! ```
 
-mod containers;
+mod hosts;
 mod loss;
+mod runtimes;
 mod site;
+mod units;
 
 use super::job::Done;
 use super::permission::Permission;
@@ -21,17 +24,16 @@ use crate::kernel::net::topology;
 use crate::kernel::poll;
 use crate::kernel::recovery::paused::{Paused, Pidfd, Signal};
 use crate::packet::NodeId;
-use crate::rules::host_faults::{HostFault, Request};
-use crate::rules::table::{Node, ProcessAction};
+use crate::rules::host_faults::{Activation, HostFault};
+use crate::rules::table::Node;
 use crate::time::Nanos;
-use containers::{Stopped, until_back};
+use hosts::Hosts;
 use raftq_common::clock;
 use raftq_harness::cluster::NodeAction;
-use raftq_harness::helper::Helper;
+use runtimes::{Cause, Handle, Stopped, running, until_back};
 use serde::{Deserialize, Serialize};
 use site::Site;
-use std::collections::btree_map::{BTreeMap, Entry};
-use std::path::Path;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -66,20 +68,22 @@ pub enum NodeRequest {
 /// Sends a request to the agent of a node.
 type Agents = Box<dyn Fn(usize, NodeRequest) -> Done + Send + Sync>;
 
-/// A node, and the rule of a fault of its host; `None` for its pause.
-type FaultOfNode = (usize, Option<String>);
+/// Where the nodes are, and which of them are paused.
+type Attachment = (Arc<Site>, Arc<Paused>);
 
 /// The nodes, by default on this host. Actions fail until raftq is attached.
 #[derive(Default)]
 pub struct Foreign {
     agents: Option<Agents>,
     /// Replaced when a node has moved.
-    site: Mutex<Option<(Arc<Site>, Arc<Paused>)>>,
+    site: Arc<Mutex<Option<Attachment>>>,
     given_up: AtomicBool,
-    /// The helper of each node that has had a fault of its host.
-    helpers: Mutex<BTreeMap<usize, Arc<Mutex<Helper>>>>,
-    /// The processes to which each fault in force applies.
-    affected: Mutex<BTreeMap<FaultOfNode, Vec<u32>>>,
+    /// Dropped before `stopped`, so that no node starts with a fault.
+    hosts: Hosts,
+    /// The processes of each paused node.
+    paused: Mutex<BTreeMap<usize, Vec<u32>>>,
+    /// The remark on the end of a fault, for each node that is not back from it yet.
+    returning: Mutex<BTreeMap<usize, Option<String>>>,
     /// What each node that was examined would lose.
     losses: Mutex<BTreeMap<usize, Option<String>>>,
     stopped: Stopped,
@@ -92,7 +96,7 @@ impl Foreign {
     }
 
     /// Acts on a node, and returns when that is done. With `keeps_down`, a runtime does not
-    /// start a container again that this ends.
+    /// start a node again that this ends.
     pub fn act(
         &self,
         permission: Permission,
@@ -155,7 +159,7 @@ impl Foreign {
     /// Undoes all faults of hosts, as dropping does, and accepts no further action.
     pub fn close(&self) {
         lock(&self.site).take();
-        lock(&self.helpers).clear();
+        self.hosts.clear();
     }
 
     /// The processes of this host that listen at a node's peer address; none if that is not known.
@@ -174,7 +178,7 @@ impl Foreign {
         self.agents.is_none()
     }
 
-    fn site(&self) -> Result<(Arc<Site>, Arc<Paused>), String> {
+    fn site(&self) -> Result<Attachment, String> {
         lock(&self.site).clone().ok_or_else(|| "raftq is not attached".into())
     }
 
@@ -186,103 +190,136 @@ impl Foreign {
         keeps_down: bool,
     ) -> Done {
         let (site, paused) = self.site()?;
-        let is_container = site.nodes[node].container().is_some();
+        let can_start = site.nodes[node].has_runtime();
         match action {
             NodeAction::Kill | NodeAction::Stop => {
                 // The container may be another one than before the first fault.
-                if is_container
+                if can_start
                     && !permission.is_disposable()
                     && let Some(loss) = loss::here(&site, node)
                 {
                     return Err(format!("{loss}, and --disposable is not given"));
                 }
-                let is_kill = matches!(action, NodeAction::Kill);
-                let how = if is_kill { ProcessAction::Kill } else { ProcessAction::Stop };
-                if keeps_down && let Some(done) = self.stopped.stop(node, &site.nodes[node], how) {
-                    return done;
-                }
-                self.stopped.remember(node, &site.nodes[node]);
-                let processes = site.processes(node)?;
-                if is_kill { self.kill(&processes).map(|()| None) } else { self.stop(&processes) }
+                self.end_node(&site, node, matches!(action, NodeAction::Kill), keeps_down)
             }
-            NodeAction::Start(_) if is_container => self.start(&site, node),
+            NodeAction::Start(_) if can_start => self.start(&site, node).map(|()| None),
             NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
                 Err("raftq did not start it".into())
             }
             NodeAction::Pause => self.pause(&site, &paused, node),
-            NodeAction::Resume => self.ended(&(node, None), resume(&paused, node)),
-            NodeAction::Inject(fault) => {
-                let pids: Vec<u32> = site.processes(node)?.iter().map(Pidfd::pid).collect();
-                self.start_helper(node, &site.nodes[node].name, pids[0])?;
-                self.ask_helper(node, &Request::Adopt(pids.clone()))?;
-                if !matches!(fault.fault, HostFault::Command(_)) {
-                    lock(&self.affected).insert((node, Some(fault.rule.clone())), pids);
-                }
-                self.ask_helper(node, &Request::Inject(fault.clone()))
-            }
-            NodeAction::End(rule) => {
-                let done = self.ask_helper(node, &Request::End(rule.clone()));
-                self.ended(&(node, Some(rule.clone())), done)
-            }
+            NodeAction::Resume => self.resume(&paused, node),
+            NodeAction::Inject(fault) => self.inject(&site, node, fault),
+            NodeAction::End(rule) => self.heal(&site, node, rule),
         }
     }
 
-    /// Starts a container, and applies the faults of its host to its new processes.
-    fn start(&self, site: &Site, node: usize) -> Done {
-        let remark = self.stopped.start(node, &site.nodes[node])?;
+    fn end_node(&self, site: &Site, node: usize, is_kill: bool, keeps_down: bool) -> Done {
+        let (handle, verb) = (handle(site, node)?, if is_kill { "kill" } else { "stop" });
+        match &handle {
+            Some(handle @ Handle::Container(client, id)) if keeps_down => {
+                self.stopped.expect(node, handle, Cause::Runtime, verb)?;
+                if let Some(done) = runtimes::call(client, &[verb, id]) {
+                    return done.map(|()| Some(format!("by {client} {verb}")));
+                }
+            }
+            Some(handle @ Handle::Unit(unit)) if keeps_down => {
+                units::reset(unit)?;
+                self.stopped.expect(node, handle, Cause::Runtime, verb)?;
+                // systemd may be about to start it again after another fault.
+                return self.end_unit(unit, &site.processes(node).unwrap_or_default(), is_kill);
+            }
+            _ => {}
+        }
+        handle.iter().try_for_each(|it| self.stopped.expect(node, it, Cause::Signal, verb))?;
+        let processes = site.processes(node)?;
+        send(&processes, if is_kill { Signal::KILL } else { Signal::TERM })?;
+        let remark = self.await_end(&processes, is_kill)?;
+        let Some(Handle::Unit(unit)) = handle else { return Ok(remark) };
+        let hint = format!("unless systemd restarts it, run `sudo systemctl start {unit}`");
+        Ok(Some(remark.map_or_else(|| hint.clone(), |it| format!("{it}; {hint}"))))
+    }
+
+    fn end_unit(&self, unit: &str, processes: &[Pidfd], is_kill: bool) -> Done {
+        let remark = if is_kill {
+            send(processes, Signal::KILL).map(|()| None)?
+        } else {
+            units::ask_to_stop(unit).and_then(|()| self.await_end(processes, false))?
+        };
+        units::stop(unit)?;
+        let how = if is_kill { "SIGKILL and " } else { "" };
+        Ok(remark.or_else(|| Some(format!("by {how}systemctl stop {unit}"))))
+    }
+
+    /// Starts a container or a service, and applies the faults of its host to its new processes.
+    fn start(&self, site: &Site, node: usize) -> Result<(), String> {
+        let (own, is_found) = (&site.nodes[node], || !self.pids(node).is_empty());
+        self.stopped.start(node, || match own.container() {
+            Some(_) => running(own).is_some_and(|it| it.ports().contains(&own.endpoints[0].port)),
+            None => is_found(),
+        })?;
         // The next fault needs its namespace, which the main thread is about to find.
-        let found = || Some(self.pids(node)).filter(|pids| !pids.is_empty());
-        let is_of_host = |fault: &FaultOfNode| fault.0 == node && fault.1.is_some();
-        let has_faults = lock(&self.affected).keys().any(is_of_host);
-        if let Ok(pids) = clock::wait_for("", FOLLOWED_WITHIN, 10 * Duration::from(STEP), found)
-            && has_faults
-            && self.ask_helper(node, &Request::Adopt(pids.clone())).is_ok()
+        let step = 10 * Duration::from(STEP);
+        let _ = clock::wait_for("", FOLLOWED_WITHIN, step, || is_found().then_some(()));
+        self.hosts.follow(node);
+        if self.hosts.may_end(node) { self.expect_exit(site, node) } else { Ok(()) }
+    }
+
+    fn inject(&self, site: &Site, node: usize, fault: &Activation) -> Done {
+        let pids: Vec<u32> = site.processes(node)?.iter().map(Pidfd::pid).collect();
+        let is_command = matches!(fault.fault, HostFault::Command(_));
+        if !is_command && fault.fault.get().properties().may_be_fatal {
+            self.expect_exit(site, node)?;
+        }
+        let latest = Arc::clone(&self.site);
+        let find = move || {
+            let site = lock(&latest).clone();
+            site.map(|(site, _)| site.pids(node)).unwrap_or_default()
+        };
+        self.hosts.inject((node, &site.nodes[node].name), &pids, Box::new(find), fault)
+    }
+
+    /// A runtime may give up on a node that a fault of its host ends again and again.
+    fn expect_exit(&self, site: &Site, node: usize) -> Result<(), String> {
+        let Some(handle) = handle(site, node)? else { return Ok(()) };
+        self.stopped.expect(node, &handle, Cause::Host, "a fault of its host")
+    }
+
+    /// Ends a fault of a host, and starts the node if that fault has ended it.
+    fn heal(&self, site: &Site, node: usize, rule: &str) -> Done {
+        let earlier = lock(&self.returning).remove(&node);
+        let is_returning = earlier.is_some();
+        let remark = self.hosts.end(node, rule)?.or(earlier.flatten());
+        let is_due = self.stopped.cause(node) == Some(Cause::Host) && !self.hosts.may_end(node);
+        if (is_due || is_returning)
+            && let Err(why) = self.start(site, node)
         {
-            let mut affected = lock(&self.affected);
-            affected.iter_mut().filter(|it| is_of_host(it.0)).for_each(|it| it.1.clone_from(&pids));
+            lock(&self.returning).insert(node, remark);
+            return Err(why);
         }
         Ok(remark)
     }
 
-    /// The result of ending a fault, which says so if the node has other processes by now.
-    fn ended(&self, fault: &FaultOfNode, done: Done) -> Done {
-        let Some(before) = lock(&self.affected).remove(fault) else { return done };
-        let is_gone = before.iter().all(|pid| Pidfd::open(*pid).is_err());
-        let was_restarted = is_gone && !self.pids(fault.0).is_empty();
+    /// Resumes a node. The remark says so if it has other processes by now.
+    fn resume(&self, paused: &Paused, node: usize) -> Done {
+        let (done, before) = (resume(paused, node), lock(&self.paused).remove(&node));
+        let is_gone = before.is_some_and(|it| it.iter().all(|pid| Pidfd::open(*pid).is_err()));
+        let was_restarted = is_gone && !self.pids(node).is_empty();
         done.map(|remark| was_restarted.then(|| ENDED_EARLY.into()).or(remark))
     }
 
-    fn start_helper(&self, node: usize, name: &str, pid: u32) -> Result<(), String> {
-        if let Entry::Vacant(place) = lock(&self.helpers).entry(node) {
-            let net = format!("/proc/{pid}/ns/net");
-            let helper = Helper::start(name, Path::new(""), Path::new(&net));
-            place.insert(Arc::new(Mutex::new(helper.map_err(|e| e.to_string())?)));
-        }
-        Ok(())
-    }
-
-    fn ask_helper(&self, node: usize, request: &Request) -> Done {
-        let Some(helper) = lock(&self.helpers).get(&node).cloned() else { return Ok(None) };
-        lock(&helper).ask(request).map_err(|e| e.to_string())
-    }
-
-    /// Sends SIGKILL to all, and waits until they are gone.
-    fn kill(&self, processes: &[Pidfd]) -> Result<(), String> {
-        send(processes, Signal::KILL)?;
+    /// Waits until all are gone after a signal. Sends SIGKILL if another signal does not end them.
+    fn await_end(&self, processes: &[Pidfd], is_killed: bool) -> Done {
         match self.first_alive(processes) {
-            None => Ok(()),
-            Some(one) => Err(format!("process {} still exists after SIGKILL", one.pid())),
+            None => Ok(None),
+            Some(one) if is_killed => {
+                Err(format!("process {} still exists after SIGKILL", one.pid()))
+            }
+            Some(_) => {
+                send(processes, Signal::KILL)?;
+                self.await_end(processes, true)?;
+                Ok(Some("by SIGKILL, since it did not exit after SIGTERM".into()))
+            }
         }
-    }
-
-    /// Sends SIGTERM to all, and SIGKILL if that does not end them.
-    fn stop(&self, processes: &[Pidfd]) -> Done {
-        send(processes, Signal::TERM)?;
-        if self.first_alive(processes).is_none() {
-            return Ok(None);
-        }
-        self.kill(processes)?;
-        Ok(Some("by SIGKILL, since it did not exit after SIGTERM".into()))
     }
 
     /// Waits until all have ended. Returns one that is still alive after the time limit.
@@ -307,7 +344,7 @@ impl Foreign {
         if let Some(one) = processes.iter().find(|one| one.is_stopped()) {
             return Err(format!("process {} had been stopped by another program", one.pid()));
         }
-        lock(&self.affected).insert((node, None), processes.iter().map(Pidfd::pid).collect());
+        lock(&self.paused).insert(node, processes.iter().map(Pidfd::pid).collect());
         paused.stop(node, processes).map_err(|e| format!("it cannot be stopped ({e})"))?;
         let limit = clock::now_ns() + STILL_MAX;
         while !paused.stand_still(node) {
@@ -319,6 +356,12 @@ impl Foreign {
         }
         Ok(None)
     }
+}
+
+/// What its runtime knows a node by, if raftq can ask one for it.
+fn handle(site: &Site, node: usize) -> Result<Option<Handle>, String> {
+    let unit = units::of(site, node)?.map(|unit| Handle::Unit(unit.name().into()));
+    Ok(unit.or_else(|| Handle::of_container(&site.nodes[node])))
 }
 
 fn send(processes: &[Pidfd], signal: Signal) -> Result<(), String> {

@@ -1,7 +1,8 @@
 //! Faults of nodes act, for as long as was asked.
 
+use raftq_harness::clock::wait_for;
 use raftq_testkit::experiment::{Ran, run_text};
-use raftq_testkit::network::{Family, Net, Raftq, Shape};
+use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};
 use raftq_testkit::switching::{must_switch, socket};
 use serde_json::json;
 
@@ -67,20 +68,54 @@ fn after_a_failed_undo_no_fault_begins() {
 }
 
 #[test]
-fn a_fault_that_has_ended_with_a_restart_is_a_gap() {
-    for action in ["pause", "{ files: 99 }"] {
-        let net = Net::new(Shape::Namespaces, 2);
-        let [first, _second] = [0, 1].map(|i| net.serve(i, "tcp", Family::V4));
-        let rules = format!("rules: [{{ name: it, node: n1, do: {action}, for: 1h }}]");
-        let mut raftq = Raftq::attach(&net, &rules, &[ALLOW]);
-        raftq.await_line(" done");
-        drop(first);
-        let _successor = net.serve(0, "tcp", Family::V4);
-        must_switch(&socket(&raftq), "it", &json!({ "switch": "off" }));
-        raftq.await_line("ended early");
-        let ending = raftq.interrupt();
-        assert!(ending.code == 2 && ending.stderr.contains("`it` missed n1"), "{ending}");
-    }
+fn a_pause_that_has_ended_with_a_restart_is_a_gap() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let [first, _second] = [0, 1].map(|i| net.serve(i, "tcp", Family::V4));
+    let rules = "rules: [{ name: it, node: n1, do: pause, for: 1h }]";
+    let mut raftq = Raftq::attach(&net, rules, &[ALLOW]);
+    raftq.await_line(" done");
+    drop(first);
+    let _successor = net.serve(0, "tcp", Family::V4);
+    must_switch(&socket(&raftq), "it", &json!({ "switch": "off" }));
+    raftq.await_line("ended early");
+    let ending = raftq.interrupt();
+    assert!(ending.code == 2 && ending.stderr.contains("`it` missed n1"), "{ending}");
+}
+
+#[test]
+fn a_node_that_another_program_restarts_gets_the_fault_of_its_host_again() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let [first, _second] = [0, 1].map(|i| net.serve(i, "tcp", Family::V4));
+    let rules = "rules: [{ name: it, node: n1, do: { files: 99 }, for: 1h }]";
+    let mut raftq = Raftq::attach(&net, rules, &[ALLOW]);
+    raftq.await_line(" done");
+    drop(first);
+    let mut successor = net.serve(0, "tcp", Family::V4);
+    let limits = format!("/proc/{}/limits", successor.process().pid());
+    let is_limited = || {
+        let text = std::fs::read_to_string(&limits).expect("it runs");
+        text.lines().any(|line| line.starts_with("Max open files") && line.contains(" 99 "))
+    };
+    wait_for("its limit", LIMIT, STEP, || is_limited().then_some(())).expect("it is followed");
+    must_switch(&socket(&raftq), "it", &json!({ "switch": "off" }));
+    raftq.await_line("applied again after a restart");
+    assert!(!is_limited());
+    let ending = raftq.interrupt();
+    assert!(!ending.stderr.contains("missed n1"), "{ending}");
+}
+
+#[test]
+fn a_unit_that_raftq_could_not_start_again_is_not_killed() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let _nodes = [0, 1].map(|i| net.serve(i, "tcp", Family::V4));
+    let [a, b] = [0, 1].map(|i| net.peer(i, Family::V4));
+    let cluster = format!(
+        "cluster: {{ nodes: {{ a: {{ unit: a, at: '{a}' }}, b: {{ unit: b, at: '{b}' }} }} }}\n"
+    );
+    let rules = "rules: [{ node: a, do: kill, for: 1s }]";
+    // The sandbox has its own /run.
+    let ending = Raftq::start_with(&cluster, Vec::new(), None, rules, &[ALLOW]).end();
+    assert!(ending.code == 5 && ending.stderr.contains("systemd does not run here"), "{ending}");
 }
 
 #[test]

@@ -42,6 +42,8 @@ impl fmt::Display for Deployment {
 pub enum Wanted {
     /// One container, Compose service or pod.
     Container(String),
+    /// One service of systemd, with this peer port.
+    Unit(String, u16),
     /// The node that its peers reach by this host name and port.
     Host(String, u16),
     /// All nodes of a cluster, with this peer port.

@@ -16,6 +16,15 @@ const NEEDED: [(Capability, &str); 4] = [
     (DacReadSearch, "reading the kernel's list of packet queues, and processes of other users"),
 ];
 
+/// What the finding about user namespaces is called.
+pub const WITHOUT_ROOT: &str = "raftq run without root";
+
+/// Whether this user has none of the capabilities for attaching, and would get them from sudo.
+#[must_use]
+pub fn is_ordinary_user() -> bool {
+    NEEDED.iter().all(|(capability, _)| !is_held(*capability) && capability.is_possible())
+}
+
 /// Whether a capability is held, or the stronger one that containers have by default.
 fn is_held(capability: Capability) -> bool {
     capability.is_held() || (capability == DacReadSearch && DacOverride.is_held())
@@ -57,7 +66,7 @@ pub(super) fn examine(flavour: Option<Flavour>) -> Vec<Finding> {
 
 /// Whether `raftq run` works for ordinary users of this host.
 fn without_root() -> Finding {
-    let what = "raftq run without root";
+    let what = WITHOUT_ROOT;
     let finding = match rootless::obstacle() {
         None => Finding::ok(what, "in a user namespace of its own"),
         Some((why, change)) => Finding::missing(what, format!("not possible: {why}"), &change),

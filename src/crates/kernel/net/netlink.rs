@@ -144,7 +144,7 @@ pub fn enlarge_receive_buffer(socket: &impl AsFd, bytes: usize) -> io::Result<()
             setsockopt(socket, sockopt::RcvBuf, &bytes)?;
             let granted = getsockopt(socket, sockopt::RcvBuf)?;
             LOGGED.call_once(|| {
-                log::warn!(
+                log::info!(
                     "the receive buffer of the packet queues has {} KiB instead of {} KiB: bursts \
                      may lose packets; on the host, raise net.core.rmem_max",
                     granted >> 10,

@@ -199,7 +199,7 @@ pub fn moved(nodes: &[Node], plan: &Plan) -> Vec<String> {
         let now = match &node.place {
             Place::Netns(name) => netns::id_at(&netns::path_of_name(name)),
             Place::Pid(pid) => netns::id_at(&netns::path_of_pid(*pid)),
-            Place::Container(_) | Place::Unsaid => {
+            Place::Container(_) | Place::Unit(_) | Place::Unsaid => {
                 let as_before = hint.and_then(netns::id_at) == Some(site.ns.id());
                 if as_before || !*may_search {
                     return None;
@@ -262,7 +262,7 @@ impl Here {
 
     fn find(&self, node: &Node) -> Result<NodeLocation, Error> {
         let ns = match &node.place {
-            Place::Unsaid => return self.find_by_address(node),
+            Place::Unsaid | Place::Unit(_) => return self.find_by_address(node),
             Place::Netns(name) => NetNs::named(name),
             Place::Pid(pid) => NetNs::of_pid(*pid),
             Place::Container(name) => super::container::network_of(name),

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! capabilities  the privileges of a thread; rootless: experiments of ordinary users
-//! unprivileged  programs that run without root
+//! unprivileged  programs that run without root; sudo: as the caller
+//! apparmor      raftq's profile, and that of its container
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor
@@ -10,6 +11,7 @@
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
+pub mod apparmor;
 pub mod capabilities;
 pub mod go_probe;
 pub mod heap;
@@ -18,5 +20,6 @@ pub mod ptrace;
 pub mod rootless;
 pub mod sched;
 pub mod signals;
+pub mod sudo;
 pub mod unprivileged;
 pub mod vdso;

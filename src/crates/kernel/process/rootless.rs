@@ -4,6 +4,7 @@
 //! Root in there may create network namespaces, queue their packets and change their firewall, but
 //! has no power over the host. In particular, it gets no real-time priority.
 
+use super::apparmor;
 use super::capabilities::Capability;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -16,11 +17,11 @@ use std::{fs, io};
 
 /// Settings that keep ordinary users of a host from it: the value that does, and the one that does
 /// not.
-const SETTINGS: [(&str, &str, &str); 3] = [
-    ("user.max_user_namespaces", "0", "10000"),
-    ("kernel.unprivileged_userns_clone", "0", "1"),
-    ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
-];
+const SETTINGS: [(&str, &str, &str); 2] =
+    [("user.max_user_namespaces", "0", "10000"), ("kernel.unprivileged_userns_clone", "0", "1")];
+
+/// If it is 1, a program needs a profile.
+const NEEDS_PROFILE: &str = "kernel.apparmor_restrict_unprivileged_userns";
 
 /// Options of every file system that is mounted here.
 const SAFE: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
@@ -35,15 +36,16 @@ pub fn enter() -> Result<bool, Error> {
     if Capability::NetAdmin.is_held() && Capability::SysAdmin.is_held() {
         return Ok(false);
     }
-    let hint = if geteuid().is_root() {
+    let is_root = geteuid().is_root();
+    let hint = if is_root {
         "start this container with --cap-add NET_ADMIN --cap-add SYS_ADMIN"
     } else {
         "run: sudo raftq ..."
     };
     become_root().map(|()| true).map_err(|e| {
         let (why, hint) = match obstacle() {
-            Some((why, change)) => (why, format!("{hint}, or: {change}")),
-            None => (e.to_string(), hint.to_owned()),
+            Some((why, change)) if !is_root => (why, format!("run once: {change}")),
+            _ => (e.to_string(), hint.to_owned()),
         };
         Error::with_hint(
             format!("an experiment needs root, or a user namespace of its own ({why})"),
@@ -134,11 +136,15 @@ fn keep(entry: &fs::DirEntry, place: &Path) -> io::Result<()> {
 /// The setting of this host that keeps ordinary users from it, if there is one, and the command
 /// that changes it.
 pub(crate) fn obstacle() -> Option<(String, String)> {
-    let found = SETTINGS.into_iter().find(|(name, value, _)| {
+    let is = |name: &str, value: &str| {
         let now = fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/")));
-        now.is_ok_and(|now| now.trim() == *value)
-    });
-    found.map(|(name, value, other)| {
-        (format!("{name} is {value}"), format!("sudo sysctl {name}={other}"))
+        now.is_ok_and(|now| now.trim() == value)
+    };
+    if let Some((name, value, other)) = SETTINGS.into_iter().find(|it| is(it.0, it.1)) {
+        return Some((format!("{name} is {value}"), format!("sudo sysctl {name}={other}")));
+    }
+    (is(NEEDS_PROFILE, "1") && !apparmor::has_profile()).then(|| {
+        let why = format!("{NEEDS_PROFILE} is 1, and raftq has no AppArmor profile");
+        (why, apparmor::install_command())
     })
 }

@@ -68,6 +68,12 @@ impl Report {
     pub fn clean(&self) -> bool {
         self.failed.is_empty()
     }
+
+    /// Whether there was nothing to do.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.cleaned.len() + self.restored.len() + self.undone.len() + self.failed.len() == 0
+    }
 }
 
 impl fmt::Display for Report {
@@ -99,7 +105,7 @@ impl fmt::Display for Report {
         for sentence in &self.failed {
             writeln!(f, "{sentence}")?;
         }
-        if self.cleaned.len() + self.restored.len() + self.undone.len() + self.failed.len() == 0 {
+        if self.is_empty() {
             writeln!(f, "nothing to clean")?;
         }
         Ok(())

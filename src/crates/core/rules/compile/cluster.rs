@@ -166,6 +166,10 @@ impl Finder<'_> {
         let (wanted, port) = match (&*place, port.or(host.map(|it| it.1)), host, text) {
             (Place::Container(name), Some(port), ..) => (Wanted::Container(name.clone()), port),
             (Place::Container(name), .., None) => (Wanted::Container(name.clone()), self.port()?),
+            (Place::Unit(name), port, None, _) if port.is_some() || text.is_none() => {
+                let port = port.map_or_else(|| self.port(), Ok)?;
+                (Wanted::Unit(name.clone(), port), port)
+            }
             (_, _, Some((host, port)), _) => (Wanted::Host(host.to_owned(), port), port),
             _ => return address::read(text.unwrap_or_default()).map(|endpoint| vec![endpoint]),
         };
@@ -204,6 +208,8 @@ fn place(fields: &NodeFields) -> Place {
         [&fields.container, &fields.service, &fields.pod].into_iter().flatten().next()
     {
         Place::Container(text(container))
+    } else if let Some(unit) = &fields.unit {
+        Place::Unit(text(unit))
     } else {
         Place::Unsaid
     }

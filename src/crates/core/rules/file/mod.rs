@@ -166,6 +166,9 @@ pub(super) struct NodeFields {
     /// The pod of the node: `NAME` or `NAMESPACE/NAME`.
     #[schemars(with = "Option<String>")]
     pub(super) pod: Option<At<String>>,
+    /// The systemd service of the node, such as `etcd.service`.
+    #[schemars(with = "Option<String>")]
+    pub(super) unit: Option<At<String>>,
 }
 
 /// A node's fields; the short forms fill only `at`.

@@ -32,7 +32,8 @@ pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "protocol",
     "group",
 ];
-pub(crate) const NODE_KEYS: &[&str] = &["at", "netns", "pid", "container", "service", "pod"];
+pub(crate) const NODE_KEYS: &[&str] =
+    &["at", "netns", "pid", "container", "service", "pod", "unit"];
 pub(crate) const RULE_KEYS: &[&str] = &[
     "name", "from", "to", "between", "node", "where", "do", "in", "at", "on", "after", "for",
     "every", "times", "optional",
@@ -115,7 +116,8 @@ fn node_fields(reader: &mut Reader<'_>, node: &Node, name: &str) -> Option<NodeF
     }
     let object = reader.object(node, "a node", NODE_KEYS)?;
     let at = object.get("at");
-    let is_named = ["container", "service", "pod"].iter().any(|key| object.get(key).is_some());
+    let is_named =
+        ["container", "service", "pod", "unit"].iter().any(|key| object.get(key).is_some());
     if at.map_or(!is_named, |at| {
         at.is_null() || matches!(&at.value, Value::List(items) if items.is_empty())
     }) {
@@ -130,12 +132,13 @@ fn node_fields(reader: &mut Reader<'_>, node: &Node, name: &str) -> Option<NodeF
         container: reader.field(&object, "container", Reader::text),
         service: reader.field(&object, "service", Reader::text),
         pod: reader.field(&object, "pod", Reader::text),
+        unit: reader.field(&object, "unit", Reader::text),
     };
-    let places = ["netns", "pid", "container", "service", "pod"].map(|key| object.key(key));
+    let places = ["netns", "pid", "container", "service", "pod", "unit"].map(|key| object.key(key));
     let said: Vec<_> = places.into_iter().flatten().collect();
     if let [first, second, ..] = said.as_slice() {
         let message = format!("node {} is in two places", quote(name));
-        let help = "keep one of netns, pid, container, service and pod";
+        let help = "keep one of netns, pid, container, service, pod and unit";
         reader.report(Diagnostic::error(message).at(*second).first(*first).help(help));
     }
     Some(fields)

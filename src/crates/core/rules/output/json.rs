@@ -21,6 +21,7 @@ pub fn table_json(table: &Table) -> Value {
             Place::Netns(name) => (Some("netns"), Some(json!(name))),
             Place::Pid(pid) => (Some("pid"), Some(json!(pid))),
             Place::Container(name) => (Some("container"), Some(json!(name))),
+            Place::Unit(name) => (Some("unit"), Some(json!(name))),
         };
         let mut object = json!({
             "name": node.name,

@@ -119,6 +119,21 @@ impl Node {
             _ => None,
         }
     }
+
+    /// The name of its systemd unit, if it is given by one.
+    #[must_use]
+    pub fn unit(&self) -> Option<&str> {
+        match &self.place {
+            Place::Unit(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Whether it is given by a name under which a runtime can start it again.
+    #[must_use]
+    pub fn has_runtime(&self) -> bool {
+        matches!(self.place, Place::Container(_) | Place::Unit(_))
+    }
 }
 
 /// How the network namespace of a node is named.
@@ -132,6 +147,8 @@ pub enum Place {
     Pid(u32),
     /// The namespace of a container, a Compose service or a pod, by name or id.
     Container(String),
+    /// A service of systemd. Its namespace is found by its address.
+    Unit(String),
 }
 
 /// What to do with packets whose sender cannot be found.

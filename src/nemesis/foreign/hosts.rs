@@ -1,0 +1,171 @@
+//! The faults of hosts on nodes that raftq did not start, which last through restarts.
+//!
+//! A runtime starts a node again whenever it likes, and the new process has no limit and the right
+//! time. So a thread for each node waits for its processes to end, and passes their successors to
+//! the node's helper as soon as they listen.
+
+use super::{ENDED_EARLY, lock};
+use crate::kernel::recovery::undo::ProcessId;
+use crate::nemesis::job::Done;
+use crate::rules::host_faults::{Activation, HostFault, Request};
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use raftq_harness::helper::Helper;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// How often the processes of a node are looked at.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Returns the processes that listen at a node's address.
+pub(super) type Finder = Box<dyn Fn() -> Vec<u32> + Send>;
+
+/// Each node that has had a fault of its host. Dropping this undoes the faults.
+#[derive(Default)]
+pub(super) struct Hosts(Mutex<BTreeMap<usize, Followed>>);
+
+struct Followed {
+    host: Arc<Mutex<NodeHost>>,
+    /// The thread ends when the sender is dropped.
+    thread: Option<(Sender<()>, JoinHandle<()>)>,
+}
+
+struct NodeHost {
+    helper: Helper,
+    find: Finder,
+    processes: Vec<ProcessId>,
+    /// The faults in force, except commands: those are not repeated.
+    active: BTreeMap<String, Active>,
+}
+
+#[derive(Default)]
+struct Active {
+    may_be_fatal: bool,
+    restarts: u32,
+    /// Whether a successor did not get it.
+    has_lapsed: bool,
+}
+
+impl Hosts {
+    /// Begins a fault on these processes of the node with this index and name.
+    pub(super) fn inject(
+        &self,
+        (node, name): (usize, &str),
+        pids: &[u32],
+        find: Finder,
+        fault: &Activation,
+    ) -> Done {
+        let host = match lock(&self.0).entry(node) {
+            Entry::Occupied(known) => Arc::clone(&known.get().host),
+            Entry::Vacant(place) => {
+                Arc::clone(&place.insert(Followed::start(name, pids[0], find)?).host)
+            }
+        };
+        let mut host = lock(&host);
+        host.follow();
+        host.adopt(pids)?;
+        let remark = host.ask(&Request::Inject(fault.clone()))?;
+        if !matches!(fault.fault, HostFault::Command(_)) {
+            let may_be_fatal = fault.fault.get().properties().may_be_fatal;
+            host.active.insert(fault.rule.clone(), Active { may_be_fatal, ..Active::default() });
+        }
+        Ok(remark)
+    }
+
+    /// Ends the fault of a rule. The remark also says what has become of it at restarts.
+    pub(super) fn end(&self, node: usize, rule: &str) -> Done {
+        let Some(host) = self.of(node) else { return Ok(None) };
+        let mut host = lock(&host);
+        let active = host.active.remove(rule).unwrap_or_default();
+        let remark = host.ask(&Request::End(rule.into()))?;
+        let restarts = match active.restarts {
+            _ if active.has_lapsed => return Ok(Some(ENDED_EARLY.into())),
+            0 => return Ok(remark),
+            1 => "the fault was applied again after a restart".to_owned(),
+            n => format!("the fault was applied again after {n} restarts"),
+        };
+        Ok(Some(remark.map_or_else(|| restarts.clone(), |it| format!("{it}; {restarts}"))))
+    }
+
+    /// Applies the faults of a node to its new processes now, if it has any.
+    pub(super) fn follow(&self, node: usize) {
+        self.of(node).inspect(|host| lock(host).follow());
+    }
+
+    /// Whether a fault is in force that may end the node.
+    pub(super) fn may_end(&self, node: usize) -> bool {
+        self.of(node).is_some_and(|host| lock(&host).active.values().any(|it| it.may_be_fatal))
+    }
+
+    /// Undoes all faults.
+    pub(super) fn clear(&self) {
+        lock(&self.0).clear();
+    }
+
+    fn of(&self, node: usize) -> Option<Arc<Mutex<NodeHost>>> {
+        lock(&self.0).get(&node).map(|it| Arc::clone(&it.host))
+    }
+}
+
+impl Followed {
+    fn start(name: &str, pid: u32, find: Finder) -> Result<Self, String> {
+        let net = format!("/proc/{pid}/ns/net");
+        let helper = Helper::start(name, Path::new(""), Path::new(&net));
+        let helper = helper.map_err(|e| e.to_string())?;
+        let host = NodeHost { helper, find, processes: Vec::new(), active: BTreeMap::new() };
+        let (host, (ending, ended)) = (Arc::new(Mutex::new(host)), bounded(0));
+        let followed = Arc::clone(&host);
+        let thread = std::thread::Builder::new().name("raftq-restarts".into()).spawn(move || {
+            while ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+                lock(&followed).follow();
+            }
+        });
+        let thread = thread.map_err(|e| format!("cannot start a thread ({e})"))?;
+        Ok(Self { host, thread: Some((ending, thread)) })
+    }
+}
+
+impl Drop for Followed {
+    fn drop(&mut self) {
+        if let Some((ending, thread)) = self.thread.take() {
+            drop(ending);
+            let _ = thread.join();
+        }
+    }
+}
+
+impl NodeHost {
+    fn follow(&mut self) {
+        if self.active.is_empty() || self.runs() {
+            return;
+        }
+        let pids = (self.find)();
+        if pids.is_empty() {
+            return;
+        }
+        // A fault that ends the successor at once has not lapsed.
+        let failure = self.adopt(&pids).err().filter(|_| self.runs());
+        if let Some(why) = &failure {
+            log::warn!("a restarted node did not get a fault: {why}");
+        }
+        for active in self.active.values_mut() {
+            active.restarts += 1;
+            active.has_lapsed |= failure.is_some();
+        }
+    }
+
+    fn runs(&self) -> bool {
+        self.processes.iter().any(|process| process.pid().is_some())
+    }
+
+    fn adopt(&mut self, pids: &[u32]) -> Done {
+        self.processes = pids.iter().filter_map(|pid| ProcessId::of(*pid)).collect();
+        self.ask(&Request::Adopt(pids.to_vec()))
+    }
+
+    fn ask(&mut self, request: &Request) -> Done {
+        self.helper.ask(request).map_err(|e| e.to_string())
+    }
+}
