@@ -14,7 +14,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 .PHONY: help setup setup-host setup-test setup-dev setup-labs setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-upgrade test-healthy test-busy test-bare test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
+	test-upgrade test-healthy test-busy test-bare test-stock test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
 
@@ -46,6 +46,7 @@ help:
 	@echo 'make test-healthy     100 healthy runs (RUNS=n JOBS=n): none violated, at most 2 undecided'
 	@echo 'make test-busy   200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare   make demo and make test in a minimal Debian with only Rust and make'
+	@echo 'make test-stock  the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
 	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (an hour)'
 	@echo 'make check       formatting, lints and the tests that need no root'
 	@echo 'make bench       compare with a plain queue and with none'
@@ -170,6 +171,11 @@ test-bare:
 	@tools/run.sh user mkdir -p $(TARGET)
 	@tools/run.sh root tools/bare.sh $(TARGET)/bare sh -c 'make demo && make test'
 	@tools/run.sh root rm -rf --one-file-system $(TARGET)/bare
+
+test-stock: $(if $(RAFTQ),,dist)
+	@tools/setup.sh stock
+	@tools/run.sh user tests/stock/run.sh $(abspath $(TARGET))/stock \
+		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
 
 test-healthy: setup build
 	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)

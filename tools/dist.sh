@@ -47,9 +47,7 @@ lay_out() {
         >"$files/usr/share/doc/raftq/licences-of-libraries"
     # The last paragraph of this file is the licence, with a dot for each empty line.
     sed 's/^$/./; s/^/ /' LICENSE-MIT | cat tools/dist/copyright - >"$files/usr/share/doc/raftq/copyright"
-    install -D -m 644 -t "$files/usr/lib/systemd/system" tools/dist/*.service
-    install -d "$files/usr/lib/systemd/system/multi-user.target.wants"
-    ln -s ../raftq-clean.service "$files/usr/lib/systemd/system/multi-user.target.wants/"
+    tools/dist/units.sh "$files"
     find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
 }
 
@@ -61,26 +59,7 @@ pack_tar() {
 
 pack_deb() {
     case $1 in x86_64) debian=amd64 ;; *) debian=arm64 ;; esac
-    install -d "$files/DEBIAN"
-    cat >"$files/DEBIAN/control" <<END
-Package: raftq
-Version: $version
-Architecture: $debian
-Maintainer: The raftq developers <raftq@example.org>
-Depends: iptables, iproute2
-Recommends: e2fsprogs
-Suggests: xfsprogs
-Section: net
-Priority: optional
-Description: tests Raft systems under faults
- raftq controls the network of a real Raft cluster: a rule file says which
- packets between the nodes are dropped, delayed, changed or held. It runs whole
- experiments, and checks whether clients were answered correctly.
-END
-    install -m 755 tools/dist/restart-agent.sh "$files/DEBIAN/postinst"
-    install -m 755 tools/dist/stop-agent.sh "$files/DEBIAN/prerm"
-    dpkg-deb --root-owner-group --build "$files" "$out/raftq_${version}_$debian.deb" >/dev/null
-    rm -r "$files/DEBIAN"
+    tools/dist/deb.sh "$files" "$debian" "$version" -Zxz "$out/raftq_${version}_$debian.deb"
 }
 
 pack_rpm() {

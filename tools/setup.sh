@@ -1,7 +1,8 @@
 #!/bin/sh
-# setup.sh [host|dist|user|test|dev]: installs what is missing on a fresh Debian or Ubuntu machine. If
+# setup.sh [host|dist|stock|user|test|dev]: installs what is missing on a fresh Debian or Ubuntu machine. If
 # nothing is missing, it is quick and does not use apt. `host` is what raftq and its own cluster need,
-# and `dist` adds what packages for other machines need. `user` (the default) adds to `host` the
+# and `dist` adds what packages for other machines need, and `stock` what the virtual machine of
+# tests/stock needs. `user` (the default) adds to `host` the
 # systems that the shipped adapters start, `test` what `make test` needs as well, and `dev` what
 # all tests and lints need: a browser for the report, promtool, npm for the page's packages, podman with runc for
 # containers (no image is downloaded), ssh with a server that is not started, and linters of scripts.
@@ -21,6 +22,7 @@ wanted() {
         programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq"
         programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
         ;;
+    stock) programs="$programs mmdebstrap:mmdebstrap" ;;
     test | dev)
         programs="$programs xfsprogs:mkfs.xfs curl:curl tshark:tshark xz-utils:xz python3:python3"
         programs="$programs binutils:readelf procps:ps"
@@ -88,7 +90,15 @@ if [ -n "$to_install" ]; then
     # shellcheck disable=SC2086
     install_packages $to_install
 fi
-case $for_whom in host | dist) exit 0 ;; esac
+# QEMU is only unpacked: installing it can remove a qemu-utils of another version.
+if [ "$for_whom" = stock ] && [ ! -d .tools/qemu ] && ! command -v qemu-system-x86_64 >/dev/null; then
+    need_apt qemu-system-x86
+    refresh_lists
+    # shellcheck disable=SC2046
+    unpack_deb own .tools/qemu usr/bin/qemu-system-x86_64 \
+        $(apt-get -s --no-install-recommends install qemu-system-x86 | awk '$1 == "Inst" { print $2 }')
+fi
+case $for_whom in host | dist | stock) exit 0 ;; esac
 for script in adapters/*/setup.sh; do
     "$script"
 done

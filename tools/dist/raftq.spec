@@ -18,9 +18,9 @@ answered correctly.
 cp -a %{prepared}/. %{buildroot}
 mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site-functions
 
-%post -f %{scripts}/restart-agent.sh
+%post -f %{scripts}/after-install.sh
 
-%preun -f %{scripts}/stop-agent.sh
+%preun -f %{scripts}/before-removal.sh
 
 %files
 /usr/bin/*
