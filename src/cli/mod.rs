@@ -144,6 +144,7 @@ pub fn main() -> ExitCode {
         .filter_module("fuser", LevelFilter::Off)
         .init();
     commands::set_program(std::env::args_os().next().unwrap_or_default().as_ref());
+    crate::kernel::process::apparmor::leave_own_profile();
     let code = dispatch();
     for warning in ownership::hand_over() {
         status::put(&format!("raftq: warning: {warning}\n"));

@@ -1,7 +1,7 @@
 //! Copies what the nodes of a running cluster have logged into the directory of a run, in the same
 //! form as the logs of nodes that raftq starts: `nodes/NAME.log`, and the index `logs.jsonl`.
 
-use super::containers;
+use super::runtimes;
 use super::site::Site;
 use crate::discover::logs::{Line, LogSource, Logged};
 use crate::discover::pinned;
@@ -110,7 +110,7 @@ fn on_this_host(nodes: &[Node]) -> Vec<Option<LogSource>> {
     let plan = needs_processes.then(|| topology::plan(nodes).ok()).flatten();
     let site = plan.map(|plan| Site { nodes: nodes.to_vec(), plan, homes: BTreeMap::new() });
     let of_node = |(i, node): (usize, &Node)| match node.container() {
-        Some(_) => containers::running(node).and_then(of_container),
+        Some(_) => runtimes::running(node).and_then(of_container),
         None => of_process(*site.as_ref()?.pids(i).first()?),
     };
     nodes.iter().enumerate().map(of_node).collect()

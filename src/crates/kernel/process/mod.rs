@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! capabilities  the privileges of a thread; rootless: experiments of ordinary users
-//! unprivileged  programs that run without root; as_user: a user's own commands
+//! unprivileged  programs that run without root; as_user: a user's own commands; sudo: as the caller
+//! apparmor      raftq's profile, and that of its container
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor; environment: variables for all children
@@ -11,6 +12,7 @@
 //! ```
 
 pub mod as_user;
+pub mod apparmor;
 pub mod capabilities;
 pub mod environment;
 pub mod go_probe;
@@ -20,5 +22,6 @@ pub mod ptrace;
 pub mod rootless;
 pub mod sched;
 pub mod signals;
+pub mod sudo;
 pub mod unprivileged;
 pub mod vdso;
