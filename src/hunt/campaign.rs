@@ -166,7 +166,9 @@ impl Hunt {
         while !(self.wants_one && state.new_finds() > known) {
             // Read once, so that every job gets a run however long planning takes.
             let left = self.lasts.saturating_sub(since(began));
-            jobs.measure(now(), runs.count());
+            if self.fleet.is_none() {
+                jobs.measure(now(), runs.count());
+            }
             while runs.count() < runs.capacity().unwrap_or(jobs.count()) && !left.is_zero() {
                 let plan = match waiting.pop_front() {
                     None => self.plan(space, &mut state, left, &mut rng)?,

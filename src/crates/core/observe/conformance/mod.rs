@@ -175,7 +175,7 @@ impl Conformance {
         if let Some(term) = term.filter(|_| !self.is_from_start)
             && (is_settling || cluster.unwatched == 0)
         {
-            // Without a leader, the first term may show much later.
+            // Pre-votes have no term, so the first one may show long after the gap.
             let begins_now = !is_settling && message.kind == Kind::VoteRequest;
             cluster.unwatched = cluster.unwatched.max(term - u64::from(begins_now));
         }
