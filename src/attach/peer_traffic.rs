@@ -71,13 +71,15 @@ impl<'a> PeerTraffic<'a> {
         // Nothing is known of the sockets on other hosts.
         let listens =
             self.ports(node).filter_map(|port| Some(sockets.0.get(&(node, port))?.listens));
-        let may_run = listens.max().unwrap_or_else(|| !sent || self.peers(node).any(is_cut));
+        let listens = listens.max();
+        let may_run = listens.unwrap_or_else(|| !sent || self.peers(node).any(is_cut));
         match (sent, received) {
             _ if is_anonymous => Some(Ok(())),
             (false, false) => None,
-            _ if !may_run && !self.has_run(node) => {
-                Some(Err(format!("{name} is down: nothing listened at its address")))
-            }
+            _ if !may_run && !self.has_run(node) => Some(Err(match listens {
+                Some(_) => format!("{name} is down: nothing listened at its address"),
+                None => format!("{name} may be down: it sent only acknowledgements and resets"),
+            })),
             (true, true) => Some(Ok(())),
             _ if self.peers(node).any(is_cut) => Some(Ok(())),
             (true, false) => Some(Err(format!("packets from {name} were seen, but none to it"))),

@@ -224,7 +224,8 @@ fn no_packet_overtakes_one_that_is_still_queued() {
     let ending = raftq.interrupt();
     assert!(arrived > 1_000 && ending.of_rule("slow", "acted") > 0, "{ending}");
     assert_eq!(overtaken, 0, "of {arrived}\n{ending}");
-    assert_eq!(ending.link("n1", "n2", "judged"), ending.link("n1", "n2", "packets"), "{ending}");
+    // The counts of a link leave out what was queued before the rules began, or after they ended.
+    assert_eq!(ending.total("judged"), ending.total("packets"), "{ending}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! An agent follows only what its controller has signed, and only once. The test is another client
 //! of the fleet's server, and sends what it has recorded there.
 
-use super::{CUT, Etcd, cluster, pair};
+use super::{CUT, Etcd, pair};
 use raftq_bus::{Bus, SIGNATURE, SigningKey};
 use raftq_harness::clock::wait_for;
 use raftq_testkit::fleet::Fleet;
@@ -101,7 +101,9 @@ fn an_order_cannot_be_replayed() {
         "rules: [{{ name: own, node: n1, do: {{ command: echo >>{count} }}, at: switch }}]"
     );
     let args = ["--json", "--allow-process-faults", "--for=1h", "--fleet-timeout=20s"];
-    let mut raftq = fleet.control(&cluster(&fleet), &rules, &args);
+    // The runs may end before the first heartbeat.
+    let cluster = fleet.idle_cluster(2380);
+    let mut raftq = fleet.control(&cluster, &rules, &args);
     raftq.await_line("attached to");
     must_switch(&socket(&raftq), "own", &json!({ "switch": "on" }));
     raftq.await_line("n1 command done");
@@ -121,7 +123,7 @@ fn an_order_cannot_be_replayed() {
     raftq.interrupt().must_be_clean(0);
     must_refuse_all("refuses");
 
-    let mut raftq = fleet.control(&cluster(&fleet), NOTHING, &args);
+    let mut raftq = fleet.control(&cluster, NOTHING, &args);
     raftq.await_line("attached to");
     must_refuse_all("has left this run");
     raftq.interrupt().must_be_clean(0);
