@@ -2,7 +2,7 @@
 
 use crate::control::status;
 use crate::exec;
-use crate::kernel::process::{rootless, sudo};
+use crate::kernel::process::rootless;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use nix::sys::signal::SigSet;
 use std::ffi::OsString;
@@ -59,15 +59,8 @@ pub(super) fn inner(InnerArgs { ids, words }: &InnerArgs) -> ExitCode {
         status::put(&format!("raftq exec: cannot create a user namespace ({e})\n"));
         return ExitCode::from(ENVIRONMENT);
     }
-    let variables = match if ids.is_empty() { sudo::become_caller() } else { Ok(Vec::new()) } {
-        Ok(variables) => variables,
-        Err(e) => {
-            status::put(&format!("raftq exec: cannot become the user who has called sudo ({e})\n"));
-            return ExitCode::from(ENVIRONMENT);
-        }
-    };
     let _ = SigSet::all().thread_unblock();
-    let e = Command::new(&words[0]).args(&words[1..]).envs(variables).exec();
+    let e = Command::new(&words[0]).args(&words[1..]).exec();
     status::put(&format!("raftq exec: cannot start {} ({e})\n", words[0].display()));
     ExitCode::from(BAD_INPUT)
 }

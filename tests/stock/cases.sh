@@ -238,7 +238,4 @@ case_test_code() {
     cd pytest || exit
     PYTHONPATH=../python run 0 raftq exec -- pytest -q -p raftq.pytest_plugin -k failover
     has '1 passed' '1 of 1 clusters without a violation'
-    # shellcheck disable=SC2016 # The inner shell expands them.
-    MINE=kept run 0 sudo raftq exec -- sh -c 'echo "$(id -un) $HOME $MINE"'
-    has '^tester /home/tester kept$'
 }

@@ -27,7 +27,7 @@ const LIST_MAX: Duration = Duration::from_secs(5);
 impl Adapter {
     /// Fails if a node refuses to report its status.
     pub fn check_status_access(&self, nodes: &[NodePlace]) -> Result<()> {
-        let Some(status) = &self.inner.file.status else { return Ok(()) };
+        let Some(status) = self.inner.file.status_of(false, false) else { return Ok(()) };
         self.check_each(nodes, |session| {
             let _ = session.ask_first(&status.ask, &session.fields(&[]), STATUS_MAX);
         })

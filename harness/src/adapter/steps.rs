@@ -98,6 +98,11 @@ impl StatusWatch {
         self.session.asked("steps", &request.ask, &request.answers, &[], limit)
     }
 
+    /// The error for the user, if the node did not accept raftq for the last request.
+    pub(super) fn take_refusal(&mut self) -> Option<crate::Error> {
+        self.session.refusal.take()
+    }
+
     /// Makes a request that has to be `done`. Returns the fields of its response.
     fn attempt(&mut self, request: &PlainRequest, limit: Duration) -> Result<Value, String> {
         match self.request(request, limit) {

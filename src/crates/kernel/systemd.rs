@@ -124,7 +124,8 @@ fn service_of(pid: u32) -> Option<String> {
 }
 
 /// The system's service in the text of `/proc/PID/cgroup`. A user's units are below `user@UID`.
-fn service_in(text: &str) -> Option<&str> {
+#[must_use]
+pub fn service_in(text: &str) -> Option<&str> {
     let of_systemd = |start| text.lines().find_map(|line| Some(line.split_once(start)?.1));
     let path = of_systemd(":name=systemd:/").or_else(|| of_systemd("0::/"))?;
     let unit = path.split('/').find(|name| name.strip_suffix(".slice").is_none())?;

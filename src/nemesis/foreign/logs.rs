@@ -7,6 +7,7 @@ use crate::discover::logs::{Line, LogSource, Logged};
 use crate::discover::pinned;
 use crate::kernel::net::container::{self, Container, Runtime};
 use crate::kernel::net::topology;
+use crate::kernel::systemd::service_in;
 use crate::results::directory::{NODES, is_plain};
 use crate::results::sampler::{LOGS, LogSize};
 use crate::rules::table::Node;
@@ -137,33 +138,13 @@ fn of_process(pid: u32) -> Option<LogSource> {
     }
     let container = container::id_of(pid)
         .and_then(|id| Container::all().into_iter().find(|container| container.id == id));
-    let unit = service(&theirs).filter(|unit| Some(*unit) != service(&own));
+    let unit = service_in(&theirs).filter(|unit| Some(*unit) != service_in(&own));
     container.and_then(of_container).or_else(|| Some(LogSource::Unit(unit?.to_owned())))
-}
-
-/// The system service that a process is directly in, by the text of `/proc/PID/cgroup`.
-fn service(cgroups: &str) -> Option<&str> {
-    let is = |name: &str, kind: &str| name.rsplit_once('.').is_some_and(|(_, own)| own == kind);
-    cgroups.lines().find_map(|line| {
-        let (slices, unit) = line.splitn(3, ':').nth(2)?.rsplit_once('/')?;
-        let is_of_system = slices.split('/').all(|it| it.is_empty() || is(it, "slice"));
-        (is_of_system && is(unit, "service") && !unit.starts_with("user@")).then_some(unit)
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_service_of_the_system_is_a_unit_with_a_log() {
-        let template = "0::/system.slice/system-etcd.slice/etcd@n1.service\n";
-        assert_eq!(service(template), Some("etcd@n1.service"));
-        assert_eq!(service("4:cpu:/\n1:name=systemd:/system.slice/a.service\n"), Some("a.service"));
-        for other in ["user@7.service/app.slice/a.service", "session-3.scope", "user@7.service"] {
-            assert_eq!(service(&format!("0::/user.slice/user-7.slice/{other}\n")), None);
-        }
-    }
 
     #[test]
     fn a_log_has_no_secret_and_its_index_has_the_times() {

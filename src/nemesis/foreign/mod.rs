@@ -7,7 +7,7 @@
 //! site.rs      finds the processes of a node
 //! hosts.rs     faults of hosts, through restarts
 //! runtimes.rs  stops and starts containers and services (units.rs), and no other nodes
-//! logs.rs        copies the logs of the nodes from their runtimes
+//! logs.rs      copies the logs of the nodes from their runtimes
 //! loss.rs      what would be lost for good if a node ended
 //! ```
 

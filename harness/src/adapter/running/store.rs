@@ -91,17 +91,23 @@ impl Adapter {
     ) -> Result<()> {
         let deadline = Deadline::after(timeout);
         loop {
-            let mut failed = Vec::new();
+            let (mut failed, mut refusals) = (Vec::new(), Vec::new());
             for (i, node) in nodes.iter().enumerate() {
                 if gives_up() {
                     return Err(Error::interruption("raftq had to end"));
                 }
                 let mut watch = Following::new(self, nodes, i, StatusWatch::new)?;
                 let watch = watch.current().map_err(|_| ": the node is down".to_owned());
-                match watch.and_then(&mut attempt) {
+                let done = watch.and_then(|watch| {
+                    attempt(watch).inspect_err(|_| refusals.extend(watch.take_refusal()))
+                });
+                match done {
                     Ok(()) => return Ok(()),
                     Err(why) => failed.push(format!("\n  through {}{why}", node.name)),
                 }
+            }
+            if 2 * refusals.len() > nodes.len() {
+                return Err(refusals.swap_remove(0));
             }
             if deadline.passed() {
                 let failed = self.inner.secrets.hide(&failed.concat());

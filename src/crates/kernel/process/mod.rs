@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! capabilities  the privileges of a thread; rootless: experiments of ordinary users
-//! unprivileged  programs that run without root; as_user: a user's own commands; sudo: as the caller
+//! unprivileged  programs that run without root; as_user: a user's own commands
 //! apparmor      raftq's profile, and that of its container
 //! sched         real-time priority; heap: the allocator's settings
 //! heartbeat     shows the guardian that the verdict loop runs
@@ -22,6 +22,5 @@ pub mod ptrace;
 pub mod rootless;
 pub mod sched;
 pub mod signals;
-pub mod sudo;
 pub mod unprivileged;
 pub mod vdso;
