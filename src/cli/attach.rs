@@ -416,9 +416,10 @@ impl AttachOutcome {
         } else {
             summary::summary(&outcome, status::width())
         };
-        let mut code = outcome.exit_code;
+        let (mut code, first) = (outcome.exit_code, summary::first_violation(&outcome));
         match self.session.map(|session| session.close(outcome).1) {
-            None => {}
+            None if json => {}
+            None => text.insert_str(0, &first),
             Some(Ok(directory)) => {
                 let whole = report::around(&directory, &text);
                 text = if json { text } else { whole };

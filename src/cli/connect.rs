@@ -19,13 +19,14 @@ const VARIABLE: &str = "RAFTQ_CONNECT";
 const HEADING: &str = "Credentials (also from variables such as ETCDCTL_USER and VAULT_TOKEN)";
 
 /// The commands that ask a running cluster. The first is raftq without a command.
-const COMMANDS: [&str; 10] = [
+const COMMANDS: [&str; 11] = [
     "",
     "attach",
     "cut",
     "watch",
     "run",
     "hunt",
+    "replay",
     "new rules",
     "new scenario",
     "clean",
@@ -57,7 +58,7 @@ fn with_options(command: Command, words: &str) -> Command {
     if !COMMANDS.contains(&words) {
         return command;
     }
-    let needed = matches!(words, "run" | "hunt").then_some("running");
+    let needed = matches!(words, "run" | "hunt" | "replay").then_some("running");
     let option = |[name, value, help]: [&'static str; 3]| {
         let option = Arg::new(name).long(name).value_name(value).help(help).help_heading(HEADING);
         needed.into_iter().fold(option, Arg::requires)

@@ -323,7 +323,9 @@ fn experiment(
     let mut recipe = Recipe::new(&scenario, &job.replace, job.trace);
     recipe.running = running.as_ref().map(|running| RunningOptions {
         directory: std::env::current_dir().unwrap_or_default().display().to_string(),
-        words: job.running_words.iter().map(|it| running.adapter.secrets().hide(it)).collect(),
+        words: (job.running_words.iter().map(|it| running.adapter.secrets().hide(it)))
+            .chain(running.connect_words())
+            .collect(),
     });
     let allowed = job.running.as_ref().is_none_or(|it| it.allows.permission().is_some());
     let probe = job.probe.over(scenario.probe.as_ref(), allowed);

@@ -81,12 +81,15 @@ impl Hunt {
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         self.choice.check()?;
         let mut space = self.space()?;
-        let Some((wanted, _)) = &self.running else { return self.search(&mut space, status) };
+        let Some((wanted, options)) = &self.running else {
+            return self.search(&mut space, status, &[]);
+        };
         let (running, left_out) = space.fit_to(wanted)?;
         status.say(&running.announcement());
         status.say(&left_out);
+        let options = [options.clone(), running.connect_words()].concat();
         let last_look = running.into_last_look();
-        let result = self.search(&mut space, status);
+        let result = self.search(&mut space, status, &options);
         status.clear();
         status::put(&last_look());
         result
@@ -134,7 +137,13 @@ impl Hunt {
         Ok(plan)
     }
 
-    fn search(&self, space: &mut Space, status: &mut Status) -> Result<u8, Error> {
+    /// `options` name the running cluster in the commands that the result prints.
+    fn search(
+        &self,
+        space: &mut Space,
+        status: &mut Status,
+        options: &[String],
+    ) -> Result<u8, Error> {
         space.remarks().for_each(|remark| status.say(remark));
         let mut cluster = space.setups[0]["cluster"].clone();
         if let Some((wanted, _)) = &self.running {
@@ -229,7 +238,6 @@ impl Hunt {
         if let Some(error) = last_error.filter(|_| state.count() == earlier) {
             return Err(error);
         }
-        let options = self.running.as_ref().map_or(&[][..], |(_, options)| options);
         status::print(&state.text(&self.out, options));
         if is_lost && state.new_finds() == 0 {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));

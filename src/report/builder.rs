@@ -385,7 +385,8 @@ impl<'a> Builder<'a> {
         let (word, exit_code) = known.verdict();
         let why = known.network().why.clone().unwrap_or_default();
         let (findings, cause) = (known.findings(), String::new());
-        VerdictInfo { word, exit_code, findings, why, warnings, cause }
+        let failovers = crate::results::failover_text::text(&known.network().failovers);
+        VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers }
     }
 
     fn without_summary(&self, warnings: Vec<String>) -> VerdictInfo {
@@ -406,7 +407,8 @@ impl<'a> Builder<'a> {
             None => ("undecided", UNDECIDED),
         };
         let why = String::new();
-        VerdictInfo { word: word.into(), exit_code, why, findings, warnings, cause: String::new() }
+        let word = word.into();
+        VerdictInfo { word, exit_code, why, findings, warnings, ..VerdictInfo::default() }
     }
 
     /// The phases of the run, followed by the phases of its rules.

@@ -46,6 +46,7 @@ pub fn page(story: &Story) -> String {
             findings => verdict.findings.iter().map(FindingView::of).collect::<Vec<_>>(),
             warnings => verdict.warnings,
             cause => verdict.cause,
+            failovers => verdict.failovers.trim(),
             directory => run.directory,
             files => files.iter().map(FileView::of).collect::<Vec<_>>(),
             repeat => run.repeat,

@@ -127,6 +127,9 @@ pub struct VerdictInfo {
     /// The steps that led to a violation, as text; empty if there are none.
     #[serde(skip)]
     pub cause: String,
+    /// The table of failovers, as text; empty if nothing was measured.
+    #[serde(skip)]
+    pub failovers: String,
 }
 
 /// One check.

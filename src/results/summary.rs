@@ -8,6 +8,16 @@ use std::fmt::Write as _;
 /// Links shown; the rest is in the JSON document.
 const LINKS_MAX: usize = 40;
 
+/// The earliest violation on the wire, for a result without a report. Empty if there is none.
+#[must_use]
+pub fn first_violation(outcome: &Outcome) -> String {
+    let alarms = outcome.wire.iter().flat_map(|wire| &wire.alarms);
+    alarms.min_by(|one, other| one.at_s.total_cmp(&other.at_s)).map_or_else(String::new, |first| {
+        let (name, said) = (first.invariant.word(), raftq_harness::text::shown(&first.said));
+        format!("\nFirst violation: {name} at {:.3} s\n  {said}\n", first.at_s)
+    })
+}
+
 /// The result of a run as text and tables, at most `width` columns wide.
 #[must_use]
 pub fn summary(outcome: &Outcome, width: u16) -> String {

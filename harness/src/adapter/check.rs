@@ -356,7 +356,9 @@ impl<'t> Checker<'t> {
             self.header_names(tree, &here("headers"), &ask.headers);
             let answers = path.iter().try_fold(tree, |tree, key| tree.get(key));
             let says = answers.is_some_and(|call| call.get("answers").is_some());
-            if !says && ask.driver.is_none() && !matches!(path[..], [.., "status" | "members"] | ["connect", ..])
+            if !says
+                && ask.driver.is_none()
+                && !matches!(path[..], [.., "status" | "members"] | ["connect", ..])
             {
                 self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
             }

@@ -79,6 +79,12 @@ impl Running {
         })
     }
 
+    /// The options that connect to it, for a command that is printed. They have no secret.
+    #[must_use]
+    pub fn connect_words(&self) -> Vec<String> {
+        self.adapter.public_settings().map(|it| it.words()).unwrap_or_default()
+    }
+
     /// Whether nodes that a fault has ended can be brought back.
     #[must_use]
     pub fn can_restart(&self) -> bool {

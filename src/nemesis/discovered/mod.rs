@@ -25,8 +25,8 @@ use crate::rules::{Source, Table};
 use crate::wire::Protocol;
 use claims::{Claim, Claims};
 use raftq_common::Error;
-use raftq_common::exit_codes::BAD_INPUT;
 use raftq_common::clock::wait_for;
+use raftq_common::exit_codes::BAD_INPUT;
 use raftq_harness::adapter::{
     Adapter, Member, NodePlace, NotFound, gives_up_tls, is_same_place, place_at,
 };

@@ -156,6 +156,12 @@ impl Settings {
         *given = given.clone().over(self.clone());
     }
 
+    /// The options that give them.
+    #[must_use]
+    pub fn words(&self) -> Vec<String> {
+        self.0.iter().map(|(name, value)| format!("--connect={name}={value}")).collect()
+    }
+
     /// Reads the secrets that are in files.
     pub(super) fn with_secrets(mut self) -> Result<Self> {
         for [secret, file] in SECRETS {

@@ -11,8 +11,8 @@
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
-pub mod as_user;
 pub mod apparmor;
+pub mod as_user;
 pub mod capabilities;
 pub mod environment;
 pub mod go_probe;
