@@ -231,8 +231,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let stacks = (!shared.is_empty()).then(|| socket_lookup::open_stacks(&table, &plan, by_name));
     let ask = |stacks| socket_lookup::start(stacks, questions_in, orders.clone(), options.urgent);
     let asker = stacks.transpose()?.map(ask).transpose().map_err(failed)?;
-    let urgent = options.urgent;
-    let (sender, receiver) = crossbeam_channel::bounded(1);
+    let (urgent, (sender, receiver)) = (options.urgent, crossbeam_channel::bounded(1));
     let thread = std::thread::Builder::new()
         .name("raftq-loop".into())
         .spawn(move || {

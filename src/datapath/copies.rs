@@ -446,7 +446,7 @@ impl Reader {
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
             if let Some(decoding) = &mut self.decoding {
-                decoding.mark_gap(now);
+                decoding.reader().mark_gap(now, false);
             }
         }
     }

@@ -385,7 +385,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                     if let Some(message_reader) = &mut self.wiring.message_reader {
                         message_reader.start(start);
                         if has_run {
-                            message_reader.mark_gap(now);
+                            message_reader.reader().mark_gap(now, true);
                         }
                     }
                     self.reading = true;

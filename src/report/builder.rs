@@ -408,7 +408,7 @@ impl<'a> Builder<'a> {
         };
         let why = String::new();
         let word = word.into();
-        VerdictInfo { word, exit_code, why, findings, warnings, ..VerdictInfo::default() }
+        VerdictInfo { word, exit_code, findings, why, warnings, ..VerdictInfo::default() }
     }
 
     /// The phases of the run, followed by the phases of its rules.

@@ -121,7 +121,7 @@ pub(crate) fn may_move(nodes: &[Node], site: &Site) -> bool {
     alone && of_process && site.local.iter().all(is_free)
 }
 
-fn translations(plan: &Plan, nodes: &[Node]) -> Translations {
+pub(super) fn translations(plan: &Plan, nodes: &[Node]) -> Translations {
     let site = plan.sites.iter().find(|site| !site.dialled.is_empty());
     site.map(|site| Translations::new(&site.dialled, nodes)).unwrap_or_default()
 }

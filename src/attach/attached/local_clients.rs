@@ -35,7 +35,9 @@ impl Attached {
             let ports = ports.clone().into_iter();
             let identity = Identity::new(self.nodes(), |node| site.local.contains(&node));
             let identity = identity.serving(clients, ports);
-            let relocation = Relocation { identity, site: None, endpoints: Vec::new() };
+            let translations = super::address_changes::translations(&self.plan, self.nodes());
+            let relocation =
+                Relocation { identity, translations, site: None, endpoints: Vec::new() };
             self.order(Order::Relocate(Box::new(relocation)))?;
             self.select_again()?;
         }

@@ -92,11 +92,6 @@ impl MessageReader {
         self.origin.start_rules(at);
     }
 
-    /// Records that packets have passed unread, so that missing data will not come.
-    pub fn mark_gap(&mut self, now: Nanos) {
-        self.listener.reader().mark_gap(now);
-    }
-
     /// Records that messages may be missing before those of the packets up to this time.
     pub fn doubt_until(&mut self, until: Nanos) {
         self.uncertain.0 = self.uncertain.0.max(until);

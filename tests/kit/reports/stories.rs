@@ -343,12 +343,11 @@ pub fn undecided() -> Story {
     story.run.scenario = "partition.yaml".into();
     story.run.adapter = None;
     story.verdict = VerdictInfo {
-        cause: String::new(),
         word: "undecided".into(),
         exit_code: 2,
-        why: String::new(),
         findings: vec![finding("run", "undecided", "the kernel lost 12 packets of the queue")],
         warnings: vec!["n2 was restarted in another namespace".into()],
+        ..VerdictInfo::default()
     };
     story.calls = raftq::report::story::Calls::default();
     (story.lanes, story.loads, story.texts) = (vec![], vec![], vec![]);

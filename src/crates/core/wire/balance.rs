@@ -22,6 +22,7 @@ pub(super) const MISSING: &str = "bytes are missing";
 pub(super) const TOO_MUCH: &str = "too much is waiting";
 pub(super) const TOO_LARGE: &str = "a message is larger than 2 MiB, or its entries exceed a limit";
 pub(super) const STOPPED: &str = "raftq was stopped";
+pub(super) const BEHIND: &str = "raftq could not keep up with the packets";
 pub(super) const OLDER: &str = "the connection is older than raftq";
 pub(super) const EVICTED: &str = "more than 1,024 connections were open";
 pub(super) const AFTER_RESET: &str = "the connection went on after a reset";
@@ -47,6 +48,7 @@ pub(super) fn may_hide_raft(cause: &str) -> bool {
         MISSING,
         TOO_MUCH,
         STOPPED,
+        BEHIND,
         OLDER,
         EVICTED,
     ];
@@ -82,7 +84,7 @@ impl Unread {
             TLS => "it needs --read-tls, or `peer_tls` in the adapter",
             NO_SECRET => "name their key log with --key-log, and turn off resumption in TLS 1.2",
             MISSING => "run again; on loopback, first run `ip link set lo mtu 65520`",
-            TOO_MUCH | STOPPED | AFTER_RESET => "run again, with less load",
+            TOO_MUCH | STOPPED | BEHIND | AFTER_RESET => "run again, with less load",
             _ => "`raftq decode` shows how a capture is read",
         }
     }

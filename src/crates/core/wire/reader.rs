@@ -230,19 +230,19 @@ impl Reader {
 
     /// Call this after packets have passed unread for a while. Any connection may have ended or
     /// begun in that time: all are forgotten, and those that continue are joined in the middle,
-    /// without waiting for the missing bytes.
-    pub fn mark_gap(&mut self, now: Nanos) {
+    /// without waiting for the missing bytes. Unless raftq `was_stopped`, it was too slow.
+    pub fn mark_gap(&mut self, now: Nanos, was_stopped: bool) {
         let first = self.flows.iter().map(|flow| flow.seen).max().unwrap_or(now);
-        let cause = balance::STOPPED.into();
-        self.balance.add(Unread { link: None, cause, bytes: 0, first, last: now });
+        let cause = if was_stopped { balance::STOPPED } else { balance::BEHIND };
+        self.balance.add(Unread { link: None, cause: cause.into(), bytes: 0, first, last: now });
         while let Some(mut flow) = self.flows.pop() {
             // The last packet that was seen is the best estimate of when reading stopped.
             for way in [Way::There, Way::Back] {
-                flow.give_way(way, balance::STOPPED, flow.seen, &mut self.known);
+                flow.give_way(way, cause, flow.seen, &mut self.known);
             }
             self.retire(&flow, now);
         }
-        (self.joined, self.last) = (balance::STOPPED, None);
+        (self.joined, self.last) = (cause, None);
         self.by_ends.clear();
         self.kept = 0;
     }

@@ -220,7 +220,7 @@ fn after_raftq_stood_aside_nothing_waits_behind_the_gap() {
     assert_eq!(bench.say(100, &heartbeat(1)), [1]);
     let flow = bench.flow();
     bench.at = Nanos::from_secs(10);
-    bench.reader.mark_gap(bench.at);
+    bench.reader.mark_gap(bench.at, true);
     // A whole frame is a point to begin at, whatever was missed.
     assert_eq!(bench.say(5_000, &heartbeat(2)), [2]);
     let (origin, _) = bench.decoded[1];
