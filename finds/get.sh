@@ -10,7 +10,7 @@ for name; do
         adapters/etcd/setup.sh 3.5.16 ||
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
-    consul-* | ovsdb-* | rabbitmq-* | vault-*)
+    consul-* | nomad-* | ovsdb-* | rabbitmq-* | vault-*)
         as_user "${CARGO_TARGET_DIR:-target}/release/raftq" get "${name%%-*}"
         ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;

@@ -1,0 +1,18 @@
+# yaml-language-server: $schema=../../tests/scenarios/schema.json
+#
+# The same, but the follower takes no snapshot of its own meanwhile.
+
+about: a follower receives a snapshot
+cluster: { adapter: "hashicorp:v1.5:small-log:long-timeouts", nodes: 3 }
+load: { workload: register, clients: 4, keys: 32, rate: 100, mix: { write: 1 }, value_size: 16KiB }
+steps:
+  - { let: { behind: random follower }, between: [behind, rest], do: cut, name: away }
+  - { for: 700ms }
+  - { load: pause, name: idle }
+  - { for: 200ms }
+  - { node: leader, do: compact, for: 1ms }
+  - { name: slow, from: leader, to: behind, do: { rate: 8mbit } }
+  - { end: away, until: { to: behind, message: snapshot }, within: 10s }
+  - { for: 150ms }
+  - { for: 2s }
+settle: 100ms
