@@ -1,7 +1,7 @@
 //! The table of failovers, with which a result begins.
 
 use super::failover::{Application, Failover, Failovers, Measured};
-use super::summary::{right, table};
+use super::table::{right, table};
 use crate::rules::table::steps::without_round;
 use comfy_table::Cell;
 use raftq_common::text::shown;

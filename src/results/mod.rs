@@ -13,6 +13,7 @@
 //! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
 //! recorder facts event         events.jsonl
 //! recorded old_events          reading it, also as older releases wrote it
+//! table                        tables for the terminal
 //! commands                     command lines for the user to paste
 //! sampler                      logs.jsonl, and the roles of nodes
 //! recipe                       run.json: what is needed to repeat the run
@@ -42,6 +43,7 @@ pub mod run_record;
 pub mod sampler;
 pub mod statistics;
 pub mod summary;
+pub(crate) mod table;
 pub mod timeline;
 pub(crate) mod verdict_stored;
 pub mod verdicts;

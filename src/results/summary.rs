@@ -1,7 +1,8 @@
 //! The tables at the end of a run, for people.
 
 use super::outcome::{LinkOutcome, Outcome, RuleOutcome};
-use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use super::table::{right, table};
+use comfy_table::Cell;
 use raftq_common::check::CheckName;
 use std::fmt::Write as _;
 
@@ -113,26 +114,6 @@ fn links(links: &[LinkOutcome], width: u16) -> String {
         let _ = writeln!(out, "... and {more} more links: see --json");
     }
     out
-}
-
-/// A table without lines; the first column is text, the others are numbers.
-pub(crate) fn table(width: u16, head: &[&str]) -> Table {
-    let mut table = Table::new();
-    table
-        .load_style(presets::NOTHING)
-        .set_content_arrangement(ContentArrangement::Dynamic)
-        .set_width(width);
-    let cell = |(i, name): (usize, &&str)| match i {
-        0 => Cell::new(name),
-        _ => right(name),
-    };
-    table.set_header(head.iter().enumerate().map(cell).collect::<Vec<_>>());
-    table
-}
-
-/// A cell of a column of numbers.
-pub(crate) fn right(value: impl std::fmt::Display) -> Cell {
-    Cell::new(value).set_alignment(CellAlignment::Right)
 }
 
 fn seconds(value: Option<f64>) -> String {

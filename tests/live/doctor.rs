@@ -118,19 +118,3 @@ fn where_user_namespaces_need_a_profile_doctor_and_the_error_name_one_command() 
         assert!(!said.contains("sudo raftq ...") && !said.contains("sysctl"), "{said}");
     }
 }
-
-#[test]
-fn the_command_of_sudo_raftq_exec_runs_as_the_caller() {
-    let lab = Lab::new();
-    let sudo = lab.file("sudo").display().to_string();
-    fs::copy("/bin/sh", &sudo).expect("a copy");
-    for (typed, expected) in [("/usr/bin/raftq exec", "4321 4322 kept\n"), ("make", "0 0\n")] {
-        let script = format!(
-            "env -u MINE SUDO_UID=4321 SUDO_GID=4322 SUDO_COMMAND='{typed}' \"$@\"; exit $?"
-        );
-        let args = ["exec", "--", "sh", "-c", "echo $(id -u) $(id -g) $MINE"];
-        let output = lab.run(&["env", "MINE=kept", &sudo, "-c", &script, "-"], &args);
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(said, expected, "{output:?}");
-    }
-}

@@ -5,7 +5,7 @@ use super::judge::{Judged, Mark};
 use super::measure::{self, Unit};
 use super::{Comparison, Group, Measured, Spread, Verdicts};
 use crate::kernel::terminal::color::{TextStyle, paint};
-use crate::results::summary::{right, table};
+use crate::results::table::{right, table};
 use comfy_table::Cell;
 use raftq_harness::text::on_terminal;
 use std::fmt::Write;
