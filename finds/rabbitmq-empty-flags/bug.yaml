@@ -4,11 +4,7 @@
 # empty, and the node exits at each start.
 
 about: a power failure soon after the first start
-cluster: { adapter: "rabbitmq:short-limits", nodes: 1, disk: ext4 }
-load: { workload: queue, clients: 1, rate: 10, timeout: 2s }
-warm_up: 100ms
+cluster: { adapter: rabbitmq, nodes: 1, disk: ext4 }
 steps:
-  - { for: 2s }
   - { node: any, do: power_failure, for: 200ms }
-checks: [queue]
 settle: 100ms
