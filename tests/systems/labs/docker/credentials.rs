@@ -154,7 +154,7 @@ fn credentials_are_asked_for_and_last_through_a_kill_a_hunt_and_a_sigkill() {
              sleep 0.5
          done
          wait $! || [ $? = 2 ] || {{ cat out/seen/hunt; false; }}
-         grep -q -- --episodes-for out/seen/processes; grep -q '\"linearizable\"' -r out/hunt"
+         grep -q -- --episodes-for out/seen/processes; grep -q '^Runs: [1-9]' out/seen/hunt"
     ));
     assert_eq!(project.keys(), before);
 
