@@ -169,7 +169,8 @@ fn a_healthy_cluster_beside_busy_processes_breaks_no_promise() {
     assert_ne!(ran.code, Some(1), "{}", ran.said());
     if ran.check("available") == "undecided" {
         let shown = detail(&ran, "available");
-        assert!(shown.contains("the host was starved for"), "{shown}");
+        // Either during the interruption, or while its limit was measured.
+        assert!(shown.contains("the host was starved"), "{shown}");
     }
     let host = &ran.summary()["host"];
     assert!(host["starved_ns"].as_u64() > Some(0), "busy processes are noticed: {host}");
