@@ -216,7 +216,10 @@ impl Space {
         self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
         (self.unread, self.is_quick) = (None, false);
         let allows_faults = wanted.allows.permission().is_some();
-        let stays_down = allows_faults.then(|| running.stays_down()).flatten();
+        self.spares_majority = allows_faults && !wanted.allows.is_disposable();
+        let loss = || running.first_loss().map(|(node, loss)| format!("at {node}, {loss}"));
+        let stays_down = self.spares_majority.then(|| loss().or_else(|| running.stays_down()));
+        let stays_down = stays_down.flatten();
         let is_possible = |fault: &Fault| match fault {
             _ if fault.ends_process() && stays_down.is_some() => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
@@ -226,19 +229,10 @@ impl Space {
         let (possible, others): (_, BTreeSet<_>) =
             self.faults.iter().copied().partition(is_possible);
         self.faults = possible;
-        self.spares_majority = allows_faults && !wanted.allows.is_disposable();
-        if self.spares_majority
-            && [Fault::Kill, Fault::Crash, Fault::Stop].iter().any(|it| self.faults.contains(it))
-            && let Some((node, loss)) = running.first_loss()
-        {
-            return Err(Error::input_with_hint(
-                format!("a hunt may end {node}, which cannot be undone: {loss}"),
-                "pass --without kill,crash,stop; or --disposable if the cluster may be lost",
-            ));
-        }
         let why = if allows_faults { "" } else { ", or without --allow-process-faults" };
         let others = fault::list(others);
-        let down = stays_down.map_or(String::new(), |why| format!(". No node is ended: {why}"));
+        let down = stays_down.map(|why| format!(". No node is ended without --disposable: {why}"));
+        let down = down.unwrap_or_default();
         Ok((running, format!("left out, as impossible there{why}: {others}{down}")))
     }
 

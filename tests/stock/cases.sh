@@ -107,7 +107,9 @@ case_job() {
 case_tmux() {
     too_little_memory
     trap 'tmux kill-server' EXIT
-    tmux new -d 'cat /proc/self/cgroup >log; sudo raftq run rules.yaml >>log 2>&1; echo "code $?" >>log; bash'
+    # tmux moves a pane into its scope after it has started it.
+    tmux new -d 'until grep tmux-spawn /proc/self/cgroup >log; do sleep 0.2; done
+        sudo raftq run rules.yaml >>log 2>&1; echo "code $?" >>log; bash'
     soon sh -c 'grep ^code log || ! tmux has'
     run 0 cat log
     has 'tmux-spawn.*scope' 'OOM killer' '^code 0'
@@ -124,7 +126,7 @@ case_agent() {
     sudo systemctl start raftq-agent
     soon sh -c 'sudo journalctl -u raftq-agent | grep "serves the fleet"'
     too_little_memory
-    run 0 raftq run rules.yaml --fleet nats://127.0.0.1:4747 --fleet-nkey keys/key \
+    run 0 raftq run rules.yaml --nodes 1 --fleet nats://127.0.0.1:4747 --fleet-nkey keys/key \
         --fleet-signing-key keys/controller.key
     has 'OOM killer'
     [ "$(property raftq-agent NRestarts)" = 0 ] || fail "the agent was restarted"

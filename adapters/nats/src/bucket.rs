@@ -159,14 +159,18 @@ impl Bucket {
         }
     }
 
-    /// The name of this node, the leader that it reaches, and since NATS 2.10 their Raft group.
+    /// The name of this node, the leader that it reaches, how many entries it is behind that
+    /// leader, and since NATS 2.10 their Raft group.
     async fn status(&self) -> Result<Outcome, String> {
         let info = self.info().await?.ok_or("the bucket does not exist")?;
         let text = |key: &str| info["cluster"][key].as_str().unwrap_or_default();
         let name = self.context.client().server_info().server_name;
-        Ok(Outcome::Data(
-            json!({ "name": name, "leader": text("leader"), "group": text("raft_group") }),
-        ))
+        let mut replicas = info["cluster"]["replicas"].as_array().into_iter().flatten();
+        let own = replicas.find(|it| it["name"] == name && it["current"] == false);
+        let behind = own.and_then(|it| it["lag"].as_u64()).unwrap_or_default();
+        let (leader, group) = (text("leader"), text("raft_group"));
+        let status = json!({ "name": name, "behind": behind, "leader": leader, "group": group });
+        Ok(Outcome::Data(status))
     }
 
     /// Deletes the bucket, if this driver has created it and it has no keys.

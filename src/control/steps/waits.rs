@@ -21,6 +21,9 @@ pub(super) const POLL: Nanos = Nanos::from_millis(4);
 /// The same for a commit, which the probe notices only every 50 ms.
 const COMMIT_POLL: Nanos = Nanos::from_millis(12);
 
+/// If the time of a hunt is over after a wait that took longer, the rest of the episode is left out.
+const LONG_WAIT: Nanos = Nanos::from_secs(5);
+
 /// A step that waits.
 pub(super) struct Waiting {
     /// Its index; `None` for the healing after the last one.
@@ -222,7 +225,8 @@ impl Control<'_> {
             ..Happened::rule(t, &step.name, &what).with(Some(fact))
         });
         let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
-        if waiting.wait == Wait::Healed && judge.is_some_and(|judge| judge.is_over()) {
+        let may_end = waiting.wait == Wait::Healed || took > LONG_WAIT;
+        if may_end && judge.is_some_and(|judge| judge.is_over()) {
             self.sequence.next = file.steps.all.len();
         }
         if !came && (expected || step.within.is_none()) {

@@ -181,11 +181,14 @@ fn data_in_memory_is_destroyed_only_if_it_is_disposable_and_etcd_is_not_blamed()
     let kill = "{ node: any, do: kill, for: 1s }";
     let rules = lab.file("kill.yaml", &format!("cluster: {}\nrules: [{kill}]", lab.cluster));
     let attach = format!("--rules {rules}");
-    for words in [&run(&lab, kill), &attach, "hunt etcd --compose compose"] {
+    for words in [&run(&lab, kill), &attach] {
         let said = said(&lab, words);
         assert!(said.contains("is in memory") && said.contains("--disposable"), "{said}");
         assert!(!said.contains("attached to") && !said.ends_with("code 0"), "{said}");
     }
+    let hunted = said(&lab, "hunt etcd --compose compose --for 1s");
+    assert!(hunted.contains("No node is ended") && hunted.contains("is in memory"), "{hunted}");
+    assert!(hunted.contains("run 1,"), "{hunted}");
     let raftq = lab.attach("");
     assert!(sh(&format!("! {RAFTQ} rules load {rules} 2>&1")).contains("is in memory"));
     let _ = raftq.interrupt();

@@ -30,8 +30,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use ureq::tls::TlsConfig;
 
 pub(super) use fields::{ConnectFields, LoginFields};
-pub(super) use names::ByName;
 pub use names::find_names_by;
+pub(super) use names::{ByName, address_of};
 pub(super) use refusal::Refusal;
 pub use settings::Settings;
 pub(super) use tokens::NoToken;

@@ -20,6 +20,13 @@ pub fn find_names_by(names_at: fn(IpAddr) -> Vec<String>) {
     NAMES_AT.get_or_init(|| names_at);
 }
 
+/// The address of the node that has this name, or whose container or pod has it.
+pub(in crate::adapter) fn address_of(name: &str, nodes: &[(IpAddr, String)]) -> Option<IpAddr> {
+    let has_name = |at| NAMES_AT.get().is_some_and(|it| it(at).iter().any(|own| own == name));
+    let named = nodes.iter().find(|node| node.1 == name);
+    named.or_else(|| nodes.iter().find(|node| has_name(node.0))).map(|node| node.0)
+}
+
 /// Opens the HTTP connections of a session.
 #[derive(Debug)]
 pub(in crate::adapter) struct ByName {

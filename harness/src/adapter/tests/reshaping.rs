@@ -44,11 +44,14 @@ fn a_redirect_is_followed_with_the_same_request_but_only_to_a_node() {
         (result, requests),
         (Ok(Response::Done), vec!["PUT /k v".into(), "PUT /leader?k v".into()])
     );
+    let by_name = ("307 Moved\r\nLocation: http://n1.shop.invalid:PORT/leader", "");
+    assert_eq!(call(&adapter, &write(), &[by_name, ("200 OK", "")]).0, Ok(Response::Done));
     let stranger = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let elsewhere =
         format!("307 Moved\r\nLocation: http://{}/", stranger.local_addr().expect("bound"));
     for (adapter, response) in [
         (&adapter, (elsewhere.as_str(), "")),
+        (&adapter, ("307 Moved\r\nLocation: http://n2.shop.invalid:PORT/", "")),
         (&adapter, ("303 See Other\r\nLocation: /result", "")),
         (&own(WRITE), moved),
     ] {

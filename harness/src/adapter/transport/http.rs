@@ -5,17 +5,18 @@
 //! asks for that. A response with any status counts as a response.
 
 use super::{Call, Destination, Parts, RESPONSE_MAX, Transport};
-use crate::adapter::connect::{ByName, Refusal};
+use crate::adapter::connect::{ByName, Refusal, address_of};
 use crate::adapter::response::RawResponse;
 use crate::clock::Deadline;
 use crate::system::Failure;
 use std::cell::RefCell;
 use std::io::{BufRead, BufReader, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use ureq::config::Config;
 use ureq::http::header::{CONTENT_TYPE, LOCATION};
 use ureq::http::request::Builder;
+use ureq::http::uri::Authority;
 use ureq::http::{HeaderMap, HeaderValue, Response, Uri};
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
@@ -52,6 +53,8 @@ pub(super) struct Connection {
     refusal: RefCell<Option<Refusal>>,
     /// The hosts and ports to which a redirect is followed. No other place gets its secrets.
     redirects_to: Vec<String>,
+    /// The address and the name of each node.
+    nodes: Vec<(IpAddr, String)>,
 }
 
 /// Resolves only host names. ureq's own resolver starts a thread for each request, also to an
@@ -70,7 +73,7 @@ impl Resolver for AddressFirst {
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, ureq::Error> {
         let pinned = |host: &str| self.0.as_ref().filter(|it| it.0 == host).map(|it| it.1);
-        let host = uri.authority().map(ureq::http::uri::Authority::as_str);
+        let host = uri.authority().map(Authority::as_str);
         let Some(address) = host.and_then(|host| pinned(host).or(host.parse().ok())) else {
             return DefaultResolver::default().resolve(uri, config, timeout);
         };
@@ -120,7 +123,8 @@ impl Connection {
             .build();
         let connector = ByName { connection: node.connection.clone(), nodes: node.nodes.clone() };
         let agent = ureq::Agent::with_parts(config, connector, AddressFirst(pinned));
-        Self { agent, refusal: RefCell::default(), redirects_to: node.redirects_to.clone() }
+        let (redirects_to, nodes) = (node.redirects_to.clone(), node.nodes.clone());
+        Self { agent, refusal: RefCell::default(), redirects_to, nodes }
     }
 
     fn open(&self, mut asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
@@ -141,9 +145,21 @@ impl Connection {
         let (from, to): (Uri, Uri) = (from.parse().ok()?, location.parse().ok()?);
         let (scheme, host) = (from.scheme()?, to.authority().or(from.authority())?);
         let is_followed = matches!(response.status().as_u16(), 301 | 302 | 307 | 308)
-            && to.scheme().is_none_or(|own| own == scheme)
-            && self.redirects_to.iter().any(|node| node == host.as_str());
-        is_followed.then(|| Some(format!("{scheme}://{host}{}", to.path_and_query()?)))?
+            && to.scheme().is_none_or(|own| own == scheme);
+        let host = is_followed.then(|| self.node_at(host))??;
+        Some(format!("{scheme}://{host}{}", to.path_and_query()?))
+    }
+
+    /// Where to call a host and port, if they are those of a node. This host may not resolve a name
+    /// such as `vault1` or `vault-0.vault-internal`, so its first label counts.
+    fn node_at(&self, host: &Authority) -> Option<String> {
+        let is_node = |it: &str| self.redirects_to.iter().any(|node| node == it);
+        if is_node(host.as_str()) {
+            return Some(host.to_string());
+        }
+        let (label, port) = (host.host().split('.').next()?, host.port_u16()?);
+        let address = address_of(label, &self.nodes)?;
+        Some(SocketAddr::new(address, port).to_string()).filter(|it| is_node(it))
     }
 
     fn open_once(

@@ -178,6 +178,15 @@ impl Tracker {
             let fault = &mut self.faults[i];
             let is_later = t > fault.start;
             for change in changes.iter().filter(|_| is_later) {
+                // The fault has hit a leader whose election shows only now.
+                let is_hit = |node: usize| fault.nodes.contains(&self.names[node]);
+                if let Change::Elected(node) = *change
+                    && is_hit(node)
+                    && t < fault.start + FOUND_WITHIN
+                {
+                    (fault.old_leader, fault.noticed) = (Some(node), None);
+                    break;
+                }
                 fault.noticed = Some(fault.noticed.map_or(t, |at| at.min(t)));
                 if let Change::Elected(node) = *change {
                     fault.elected.get_or_insert((t, node));
@@ -221,6 +230,9 @@ impl Tracker {
             let last = next.map_or(t, |next| next.start);
             let start = fault.start.as_secs_f64();
             let span = (start, fault.back.map_or(last, |at| last.min(at + GRACE)).as_secs_f64());
+            // A node that returns may cause another outage, which is not that of the failover.
+            let until = fault.end.map_or(last, |end| end.max(fault.start + GRACE));
+            let during = (start, span.1.min(until.as_secs_f64()));
             let took = |at: Nanos| Measured::Took(at.seconds_since(fault.start));
             let unseen =
                 if fault.old_leader.is_some() { Measured::None } else { Measured::NotMeasured };
@@ -238,7 +250,7 @@ impl Tracker {
                 lasted: fault.end.map_or(Measured::MoreThan(t.seconds_since(fault.start)), took),
                 noticed: fault.noticed.map_or(unseen, took),
                 elected: fault.elected.map_or(unseen, |(at, _)| took(at)),
-                first_write: writes.map_or(Measured::NotMeasured, |it| it.first(span)),
+                first_write: writes.map_or(Measured::NotMeasured, |it| it.first(during)),
                 answered: of_probe(|_, start| start),
                 downtime: of_probe(|outage, start| outage.from_s.max(start)),
                 all_back: match (fault.end, fault.back) {

@@ -98,6 +98,27 @@ fn a_kill_lasts_until_its_node_is_started() {
 }
 
 #[test]
+fn the_first_write_is_that_of_the_failover_and_not_that_after_healing() {
+    let mut tracker = tracker();
+    tracker.begin(s(2), "cut", vec!["a".into()], true);
+    see(&mut tracker, 6, "cut", ENDED);
+    let outage = |from_s, to_s| Outage { from_s, to_s, ended: true };
+    let writes = Writes { succeeded: vec![], outages: vec![outage(2.0, 3.0), outage(7.0, 11.0)] };
+    assert_eq!(tracker.rows(s(12), Some(&writes), None)[0].first_write, Took(1.0));
+}
+
+#[test]
+fn a_leader_that_is_hit_just_after_its_election_is_the_old_one() {
+    let mut tracker = tracker();
+    report(&mut tracker, 0, "aaa");
+    tracker.begin(Nanos::from_millis(900), "cut", vec!["b".into()], true);
+    report(&mut tracker, 1, "bbb");
+    report(&mut tracker, 3, "cbc");
+    let row = &tracker.rows(s(4), None, None)[0];
+    assert_eq!([&row.old_leader, &row.new_leader], [&Some("b".into()), &Some("c".into())]);
+}
+
+#[test]
 fn without_reports_a_member_is_back_with_a_message_in_the_leaders_term() {
     let mut tracker = tracker();
     let sent = |tracker: &mut Tracker, t, terms: [u64; 3]| {

@@ -19,8 +19,9 @@ pub struct Movable<Q> {
     /// Where the next queue is put; `None` if the nodes never move.
     place: Option<Arc<Place<Q>>>,
     neighbours: bool,
-    /// The errors of the queues before this one.
-    faults: Faults,
+    /// The garbled messages of the queues before this one. Their refused verdicts do not count:
+    /// the kernel dropped those packets with the device of the old namespace.
+    garbled: u64,
 }
 
 /// The place of a queue, shared with the thread that opens the next one.
@@ -53,7 +54,7 @@ impl<Q: PacketQueue> Place<Q> {
 impl<Q: PacketQueue> Movable<Q> {
     /// A queue that stays where it is.
     pub fn fixed(queue: Q) -> Self {
-        Self { queue, place: None, neighbours: false, faults: Faults::default() }
+        Self { queue, place: None, neighbours: false, garbled: 0 }
     }
 
     /// A queue that may move, and its place.
@@ -73,7 +74,7 @@ impl<Q: PacketQueue> PacketQueue for Movable<Q> {
 
     fn fetch(&mut self) -> io::Result<usize> {
         if let Some(next) = self.place.as_ref().and_then(|place| place.take()) {
-            self.faults = self.faults();
+            self.garbled = self.faults().garbled;
             self.queue = next;
             self.queue.report_neighbours(self.neighbours);
         }
@@ -103,10 +104,7 @@ impl<Q: PacketQueue> PacketQueue for Movable<Q> {
 
     fn faults(&self) -> Faults {
         let now = self.queue.faults();
-        Faults {
-            refused: self.faults.refused + now.refused,
-            garbled: self.faults.garbled + now.garbled,
-        }
+        Faults { garbled: self.garbled + now.garbled, ..now }
     }
 }
 
@@ -158,7 +156,7 @@ mod tests {
         fn report_neighbours(&mut self, _wanted: bool) {}
 
         fn faults(&self) -> Faults {
-            Faults { refused: 1, garbled: 0 }
+            Faults { refused: 1, garbled: 1 }
         }
     }
 
@@ -196,6 +194,6 @@ mod tests {
         assert!(first.send(&[3]).is_err(), "the former one is gone");
         second.send(&[4]).expect("sent");
         assert_eq!(wait_and_read(), [4]);
-        assert_eq!(queue.faults().refused, 2);
+        assert_eq!((queue.faults().refused, queue.faults().garbled), (1, 2));
     }
 }
