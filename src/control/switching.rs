@@ -89,8 +89,12 @@ pub(super) fn serve(
     status: &mut Status,
 ) -> Result<Option<Server>, Error> {
     let mut doors = Vec::new();
+    let has_switch = attached.table.rules.iter().any(|rule| rule.window.by_switch())
+        || attached.table.faults.iter().any(|fault| fault.window.by_switch());
     match ControlListener::own(attached.run_id()) {
         Ok(own) => doors.push(own),
+        // A user without root, as with Kubernetes, misses it only for a switch.
+        Err(_) if !nix::unistd::geteuid().is_root() && !has_switch => {}
         Err(e) => attached.warnings.push(format!(
             "there is no control socket, so `raftq rules` cannot reach this run ({e})"
         )),

@@ -31,8 +31,7 @@ pub(crate) fn enter(root: &Path, shared: &[String], directory: &Path) -> io::Res
         fs::create_dir_all(to)?;
         io::Result::Ok(mount(Some(from), to, none, MsFlags::MS_BIND | MsFlags::MS_REC, none)?)
     };
-    let shared = ["/proc", "/dev", "/sys"].into_iter().chain(shared.iter().map(String::as_str));
-    let shared = shared.map(|path| Ok((fs::canonicalize(path)?, PathBuf::from(path))));
+    let shared = shared.iter().map(|path| Ok((fs::canonicalize(path)?, PathBuf::from(path))));
     let shared: Vec<_> = shared.collect::<io::Result<_>>()?;
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
@@ -51,6 +50,11 @@ pub(crate) fn enter(root: &Path, shared: &[String], directory: &Path) -> io::Res
     // From here on, the links of the image lead to its own files.
     std::os::unix::fs::chroot("root")?;
     env::set_current_dir("/")?;
+    for name in ["proc", "dev", "sys"] {
+        bind(&Path::new(HOST).join(name), Path::new(name))?;
+    }
+    // The host's directories above the shared ones may be closed to the user of the image.
+    mount(Some("tmpfs"), "/dev/shm", Some("tmpfs"), MsFlags::MS_NOSUID, none)?;
     for (from, to) in &shared {
         bind(&Path::new(HOST).join(from.strip_prefix("/").unwrap_or(from)), to)?;
     }

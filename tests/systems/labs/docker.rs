@@ -142,11 +142,17 @@ fn process(node: &str) -> String {
 }
 
 #[test]
-fn an_adapter_starts_its_nodes_from_an_image() {
+fn an_adapter_starts_its_nodes_from_an_image_whose_entry_script_drops_root() {
+    let script = "#!/bin/sh\nexec busybox start-stop-daemon -S -n no -c 99:99 -x /bin/etcd -- $*";
+    sh(&format!(
+        "echo '{script}' | docker run -i --name base --entrypoint sh localhost/etcd:example \
+         -c 'cat >/entry; busybox chmod 755 /entry; echo app:x:99:99::/: >/etc/passwd'
+         docker commit --change 'ENTRYPOINT [\"/entry\"]' --change 'CMD []' base localhost/etcd:user"
+    ));
     let directory = Scratch::new("rqlab").expect("a directory");
     let adapter = std::fs::read_to_string(format!("{ROOT}/adapters/etcd/adapter.yaml"));
     let program = "program: '{{ tool(\"etcd/usr/bin/etcd\") }}'";
-    let adapter = adapter.expect("etcd's").replacen(program, "image: localhost/etcd:example", 1);
+    let adapter = adapter.expect("etcd's").replacen(program, "image: localhost/etcd:user", 1);
     assert!(adapter.contains("image: "));
     std::fs::write(directory.path().join("adapter.yaml"), adapter).expect("a file");
     let said = sh(&format!(
