@@ -1,8 +1,10 @@
 //! The options of the user's probe, which replace `probe` of a file.
 
+use crate::results::failover::Application;
 use crate::rules::{Probe, ProbeTarget, duration};
 use crate::time::Nanos;
 use raftq_common::Error;
+use std::time::Duration;
 
 const HEADING: &str = "Your application";
 
@@ -22,6 +24,21 @@ pub(super) struct ProbeArgs {
 }
 
 impl ProbeArgs {
+    /// These options, and otherwise those of a recorded run. Of its probe only a plain URL is known.
+    pub(super) fn or_recorded(&self, recorded: Option<&Application>) -> Self {
+        let Some(Application { probe, timeout_s, max_downtime_s, .. }) = recorded else {
+            return self.clone();
+        };
+        let time = |seconds: f64| Duration::try_from_secs_f64(seconds).ok().map(Nanos::from);
+        let is_url = |it: &ProbeTarget| matches!(it, ProbeTarget::Url(url) if !url.contains(' '));
+        let probe = self.probe.clone().or(ProbeTarget::parse(probe).ok().filter(is_url));
+        Self {
+            probe_timeout: self.probe_timeout.or(probe.as_ref().and(time(*timeout_s))),
+            max_downtime: self.max_downtime.or(max_downtime_s.and_then(time)),
+            probe,
+        }
+    }
+
     /// The probe of a file with these options. A command of the file has to be `allowed`.
     pub(super) fn over(&self, file: Option<&Probe>, allowed: bool) -> Result<Option<Probe>, Error> {
         let probe = match (self.probe.clone(), file.cloned()) {
@@ -35,8 +52,8 @@ impl ProbeArgs {
             }
             (None, Some(file)) => file,
             (None, None) if self.probe_timeout.or(self.max_downtime).is_some() => {
-                let why = "--max-downtime and --probe-timeout need a probe";
-                return Err(Error::input_with_hint(why, "add --probe URL"));
+                let why = "there is no probe for the limit of --max-downtime or --probe-timeout";
+                return Err(Error::input_with_hint(why, "add --probe URL, or --probe COMMAND"));
             }
             (None, None) => return Ok(None),
         };

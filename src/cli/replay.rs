@@ -2,6 +2,7 @@
 
 use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
+use super::probe::ProbeArgs;
 use super::report;
 use super::run::{self, Job};
 use super::running::RunningArgs;
@@ -10,6 +11,7 @@ use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
 use crate::experiment::replay::{Comparison, Recipe};
 use crate::experiment::verdict_text;
 use crate::kernel::terminal::color;
+use crate::results::verdict_stored::Summary;
 use serde_json::json;
 use std::io;
 use std::path::PathBuf;
@@ -47,6 +49,8 @@ pub(super) struct ReplayArgs {
     fleet: FleetRunArgs,
     #[command(flatten)]
     running: RunningArgs,
+    #[command(flatten)]
+    probe: ProbeArgs,
 }
 
 /// Repeats the run, and prints the result and the comparison. The exit code is the new run's.
@@ -57,6 +61,8 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         Ok(read) => read,
         Err(why) => return super::bad_input(&format!("raftq: {why}\n")),
     };
+    let recorded = Summary::read(&args.run).ok();
+    let application = recorded.and_then(|it| it.network.failovers.application);
     let job = Job {
         scenario: Recipe::scenario_file(&args.run),
         text: None,
@@ -74,7 +80,7 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         fleet: args.fleet.settings(),
         running: args.running.wanted(args.fleet.is_given(), false),
         running_words: [args.running.words(), args.fleet.words()].concat(),
-        probe: super::probe::ProbeArgs::default(),
+        probe: args.probe.or_recorded(application.as_ref()),
     };
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,

@@ -189,12 +189,9 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         let _ = writeln!(text, "  note      {}", on_terminal(note, false));
     }
     let _ = writeln!(text, "  {next}");
-    let paths = summary.histories.iter().map(|(history, _)| format!("{directory}/{history}"));
-    let wire = summary.network.wire.is_some().then(|| format!("{directory}/{WIRE}"));
-    let words: Vec<String> = ["check".to_owned()].into_iter().chain(paths).chain(wire).collect();
     let _ = writeln!(text, "  directory {directory}");
-    if words.len() > 1 {
-        let _ = writeln!(text, "  again     {}", commands::raftq(&words));
+    if !summary.histories.is_empty() || summary.network.wire.is_some() {
+        let _ = writeln!(text, "  again     {}", commands::raftq(&["check", directory]));
     }
 }
 

@@ -386,7 +386,8 @@ impl<'a> Builder<'a> {
         let why = known.network().why.clone().unwrap_or_default();
         let (findings, cause) = (known.findings(), String::new());
         let failovers = crate::results::failover_text::text(&known.network().failovers);
-        VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers }
+        let down_too_long_s = known.network().failovers.limit_passed_s();
+        VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers, down_too_long_s }
     }
 
     fn without_summary(&self, warnings: Vec<String>) -> VerdictInfo {

@@ -130,6 +130,9 @@ pub struct VerdictInfo {
     /// The table of failovers, as text; empty if nothing was measured.
     #[serde(skip)]
     pub failovers: String,
+    /// When the application's downtime passed its limit, in seconds on the rules' clock.
+    #[serde(skip)]
+    pub down_too_long_s: Option<f64>,
 }
 
 /// One check.

@@ -8,6 +8,7 @@ use super::events::Event;
 use super::story::{Band, EvidenceInfo, FindingInfo, Micros, Step, Story, ViolationInfo};
 use crate::results::facts::Fact;
 use raftq_common::check::CheckName;
+use std::time::Duration;
 
 /// Of the faults before a violation, those in force are listed, and so many of the latest.
 const LATEST_FAULTS: usize = 3;
@@ -44,11 +45,14 @@ pub(super) fn of(story: &Story, events: &[Event]) -> Vec<ViolationInfo> {
         };
         let is_exit = |it: &&Event| matches!(it.fact, Some(Fact::Exited { excused: false }));
         let has_exited = check == CheckName::Processes.word();
+        let is_downtime = check == CheckName::Downtime.word();
         if check == CheckName::Invariants.word() && !story.alarms.is_empty() {
             all.extend(of_alarms(story));
         } else if let Some(exit) = events.iter().filter(is_exit).nth(nth).filter(|_| has_exited) {
             let node = exit.nodes.first().and_then(|name| node(story, name));
             all.push(ViolationInfo { at: exit.at, since: exit.at, node, ..plain });
+        } else if let Some(at) = down_too_long(story).filter(|_| is_downtime) {
+            all.push(ViolationInfo { at, since: at, ..plain });
         } else if let Some(proof) = story.evidence.iter().filter(|it| it.check == check).nth(nth) {
             all.push(of_history(story, proof, plain));
         } else if all.iter().all(|other| other.said != plain.said) {
@@ -61,6 +65,11 @@ pub(super) fn of(story: &Story, events: &[Event]) -> Vec<ViolationInfo> {
         first.before = before(story, first);
     }
     all
+}
+
+fn down_too_long(story: &Story) -> Option<Micros> {
+    let after = Duration::try_from_secs_f64(story.verdict.down_too_long_s?.max(0.0)).ok()?;
+    Some(story.run.origin + Micros::try_from(after.as_micros()).ok()?)
 }
 
 fn node(story: &Story, name: &str) -> Option<usize> {
@@ -192,7 +201,8 @@ mod tests {
 
     #[test]
     fn the_earliest_comes_first_whatever_the_order_of_the_checks() {
-        let mut story = story(&["recovers", "linearizable", "processes", "invariants"]);
+        let mut story = story(&["recovers", "linearizable", "processes", "invariants", "downtime"]);
+        story.verdict.down_too_long_s = Some(3.0);
         let alarm = |at, name: &str| AlarmInfo { at, invariant: name.into(), ..Default::default() };
         story.alarms = vec![alarm(8 * S, "a"), alarm(7 * S, "b"), alarm(3 * S, "a")];
         let exit = |at, excused| Event {
@@ -205,8 +215,9 @@ mod tests {
         let all = of(&story, &[exit(S, true), exit(6 * S, false)]);
         let order: Vec<_> = all.iter().map(|it| (it.at, it.name())).collect();
         let (history, exit) = ((5 * S, "linearizable"), (6 * S, "processes"));
-        assert_eq!(order, [(3 * S, "a"), history, exit, (7 * S, "b"), (-1, "recovers")]);
-        assert_eq!((all[2].said.as_str(), all[2].evidence.len()), ("about processes", 1));
+        let down = (4 * S, "downtime");
+        assert_eq!(order, [(3 * S, "a"), down, history, exit, (7 * S, "b"), (-1, "recovers")]);
+        assert_eq!((all[3].said.as_str(), all[3].evidence.len()), ("about processes", 1));
     }
 
     #[test]

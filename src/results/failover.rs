@@ -108,6 +108,14 @@ impl Failovers {
         self.faults.is_empty() && self.application.is_none()
     }
 
+    /// When the application was first down for longer than its limit, on the rules' clock.
+    #[must_use]
+    pub fn limit_passed_s(&self) -> Option<f64> {
+        let app = self.application.as_ref()?;
+        let limit = app.max_downtime_s?;
+        app.outages.iter().find(|it| it.to_s - it.from_s > limit).map(|it| it.from_s + limit)
+    }
+
     /// The result of the check `downtime`, if there is a limit.
     #[must_use]
     pub fn checked(&self) -> Option<Checked> {

@@ -123,6 +123,7 @@ impl Declared {
             Self::Rule(_) | Self::Fault(_) => "`optional: true` allows that",
             Self::Protocol => "let raftq end by itself or with Ctrl-C, with room on its disk",
             Self::DescriptionPath(_) => "`raftq decode` shows how a capture is read",
+            Self::AdapterPath(path) if path == "connect" => "run it again with valid credentials",
             Self::AdapterPath(_) => "`raftq adapter check` shows the responses",
             Self::Limit(_) => "add its check to `checks`, or remove it",
             Self::Writes => "`checks` without `durable` allows that",

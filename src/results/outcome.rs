@@ -210,7 +210,14 @@ impl Outcome {
             }
             checked
         });
-        let checked = checked.chain(self.failovers.checked()).collect();
+        let mut downtime = self.failovers.checked();
+        if let Some(it) = downtime.as_mut().filter(|it| it.verdict == CheckVerdict::Holds)
+            && self.interrupted
+        {
+            it.verdict = CheckVerdict::Undecided;
+            it.detail += ", but raftq was interrupted; let the rules end, or use --for";
+        }
+        let checked = checked.chain(downtime).collect();
         let record = RunRecord { named: Vec::new(), checked, gaps: self.gaps.clone() };
         let decided = record.decide();
         // Rules that may have been left in the firewall are more urgent than a violation.

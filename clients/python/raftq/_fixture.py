@@ -126,7 +126,10 @@ class Tests:
             if not use.cluster.is_attached:
                 return []
             if use.fixture is not None:
-                return self._new_violations(use) if report.failed else []
+                new = self._new_violations(use)
+                if new and not report.failed:
+                    item.addfinalizer(functools.partial(self._fail, Result("violated", new, None)))
+                return new
             result = use.cluster.detach()
         except (Error, OSError) as error:
             # Raised here, it would end pytest.

@@ -108,9 +108,15 @@ fn owned(certificates: &[CertificateDer<'_>]) -> Vec<Certificate<'static>> {
     certificates.iter().map(|one| Certificate::from_der(one).to_owned()).collect()
 }
 
+/// The text of a file, also if an editor has saved it with a BOM or as UTF-16.
+fn pem(path: &Path) -> Result<Vec<u8>> {
+    let bytes = input::read(path, PEM_MAX).context(|| path.display().to_string())?;
+    Ok(crate::text::decode(bytes.clone()).map_or(bytes, String::into_bytes))
+}
+
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let name = || path.display().to_string();
-    let found = input::read(path, PEM_MAX).context(name)?;
+    let found = pem(path)?;
     let found = CertificateDer::pem_slice_iter(&found).collect::<Result<Vec<_>, _>>();
     let found = found.context(name)?;
     if found.is_empty() {
@@ -122,7 +128,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
 /// Reads a private key, in the types of both libraries.
 fn private_key(path: &Path) -> Result<(PrivateKeyDer<'static>, PrivateKey<'static>)> {
     let name = || path.display().to_string();
-    let pem = input::read(path, PEM_MAX).context(name)?;
+    let pem = pem(path)?;
     let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|e| match e {
         PemError::NoItemsFound => Error::new(format!(
             "{} has no private key in PEM format; an encrypted one has to be decrypted first",

@@ -85,7 +85,8 @@ pub(super) fn public_name(target: &ProbeTarget) -> String {
         ProbeTarget::Url(url) => {
             let (scheme, rest) = url.split_once("://").unwrap_or_default();
             let rest = rest.split(['?', '#']).next().unwrap_or_default();
-            format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default())
+            let name = format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default());
+            if name == *url { name } else { format!("{name} (shortened)") }
         }
         ProbeTarget::Command(line) => {
             let is_plain = |word: &&str| !word.contains(['=', '@']);
@@ -172,7 +173,9 @@ mod tests {
 
     #[test]
     fn its_name_has_no_secret() {
-        assert_eq!(public_name(&target("https://me:pw@app:8/up?token=t")), "https://app:8/up");
+        let name = public_name(&target("https://me:pw@app:8/up?token=t"));
+        assert_eq!(name, "https://app:8/up (shortened)");
+        assert_eq!(public_name(&target("https://app:8/up")), "https://app:8/up");
         assert_eq!(public_name(&target("curl -u me:pw app")), "`curl`");
         assert_eq!(public_name(&target("TOKEN=t ./check")), "`sh`");
     }

@@ -113,6 +113,12 @@ impl Target {
                 let at = names.client_address(node, &client.collect::<Vec<_>>())?;
                 urls.extend(at.map(|at| format!("{}://{at}", adapter.scheme())));
             }
+            if urls.is_empty() {
+                return Err(Error::with_hint(
+                    format!("no node listens for clients at port {}", adapter.ports()["client"]),
+                    "pass --client-port with the port inside the container, not a published one",
+                ));
+            }
             super::ask_members(adapter, &urls, &table.nodes, names).map_err(|error| {
                 let hint = "start all members, and check --client-port and the certificates";
                 if error.code == BAD_INPUT { error } else { Error::with_hint(error.message, hint) }

@@ -88,6 +88,17 @@ fn the_downtime_behind_a_proxy_is_that_of_its_log_and_violates_a_limit() {
 }
 
 #[test]
+fn an_interrupted_cut_does_not_keep_the_limit() {
+    let user = User::new(&[]);
+    let raftq =
+        user.start("cut n1 --for 1h --adapter etcd --attach URL --probe true --max-downtime 1m");
+    until("the cut", || raftq.stdout().contains("active").then_some(()));
+    raftq.signal(Signal::SIGINT).expect("it runs");
+    let (code, said) = end(raftq);
+    assert!(code == Some(2) && said.contains("but raftq was interrupted"), "{said}");
+}
+
+#[test]
 fn a_cut_lasts_until_the_nodes_report_a_new_leader_or_says_that_none_came() {
     let user = User::new(&["--election-timeout=11000"]);
     let adapter = include_str!("../../../adapters/etcd/adapter.yaml");
@@ -128,5 +139,9 @@ fn a_command_of_a_file_needs_the_permission_and_runs_as_the_caller() {
     let all = user.failovers(&said);
     assert!(took(&all["faults"][0]["first_write"]) > 0.0, "{said}");
     assert_eq!(all["application"]["failed"], 0, "{said}");
+    // A recorded limit needs its probe.
+    fs::write(user.path("out/scenario.yaml"), harmless(&light(), "300ms").to_string()).expect("it");
+    let (code, replayed) = end(user.start("replay out --attach URL"));
+    assert!(code == Some(4) && replayed.contains("add --probe"), "{replayed}");
     user.assert_unharmed(&said);
 }

@@ -168,6 +168,13 @@ impl Settings {
             if let Some(path) = self.get(file).filter(|_| self.get(secret).is_none()) {
                 let value = read_file(Path::new(path));
                 let value = value.map_err(|e| Error::input(format!("the {secret} file {e}")))?;
+                if value.contains('\n') {
+                    let why = format!("the {secret} file {path} has several lines");
+                    return Err(Error::input_with_hint(
+                        why,
+                        format!("put only the {secret} there"),
+                    ));
+                }
                 self.0.insert(secret.to_owned(), value);
             }
         }

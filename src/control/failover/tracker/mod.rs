@@ -252,7 +252,7 @@ impl Tracker {
                 elected: fault.elected.map_or(unseen, |(at, _)| took(at)),
                 first_write: writes.map_or(Measured::NotMeasured, |it| it.first(during)),
                 answered: of_probe(|_, start| start),
-                downtime: of_probe(|outage, start| outage.from_s.max(start)),
+                downtime: of_probe(|outage, _| outage.from_s),
                 all_back: match (fault.end, fault.back) {
                     (Some(end), Some(back)) => Measured::Took(back.seconds_since(end)),
                     (Some(end), None) if self.knows_leader() && last > end + WATCHED_MIN => {

@@ -100,7 +100,7 @@ impl fmt::Display for Report {
             )?;
         }
         for sentence in &self.undone {
-            writeln!(f, "after a killed helper of a node: {sentence}")?;
+            writeln!(f, "left by an earlier run: {sentence}")?;
         }
         for sentence in &self.failed {
             writeln!(f, "{sentence}")?;
