@@ -1,1 +1,112 @@
-../../adapters/nomad/adapter.yaml
+# yaml-language-server: $schema=../schema.json
+
+about: Nomad servers, by the HTTP API of their variables
+
+protocol: hashicorp
+
+node:
+  program: '{{ tool("nomad/bin/nomad") }}'
+  packages: ["pkg:conda/nomad@1.11.3?build=h7c397b8_0&checksum=sha256:c74ba7ce3b5a9c420276cadcc49cd996f628b513d950450cf798ddc1852f7dc1"]
+  args: [agent, '-config={{ node.data }}/nomad.hcl']
+  version_args: [version]
+  # Servers only: a client would look for cloud metadata. Consul and the update check are off.
+  files:
+    nomad.hcl: |
+      name = "{{ node.name }}"
+      data_dir = "{{ node.data }}/nomad"
+      bind_addr = "{{ node.address }}"
+      disable_update_check = true
+      ports { http = {{ node.ports.client }}, rpc = {{ node.ports.peer }}, serf = {{ node.ports.gossip }} }
+      client { enabled = false }
+      consul { auto_advertise = false, server_auto_join = false, client_auto_join = false }
+      autopilot { cleanup_dead_servers = false }
+      limits { http_max_conns_per_client = 0 }
+      server {
+        enabled = true
+        bootstrap_expect = {{ nodes | length }}
+        server_join {
+          retry_join = [{% for n in nodes %}"{{ n.address }}:{{ n.ports.gossip }}",{% endfor %}]
+          retry_interval = "1s"
+        }
+      }
+  ports: { peer: 4647, gossip: 4648, client: 4646 }
+  peer_ports: [gossip]
+  start_within: 60s
+  recovers_within: 30s
+
+connect:
+  variables:
+    NOMAD_TOKEN: token
+    NOMAD_ADDR: tls
+    NOMAD_CACERT: cacert
+    NOMAD_CLIENT_CERT: cert
+    NOMAD_CLIENT_KEY: key
+    NOMAD_TLS_SERVER_NAME: server_name
+  headers: { X-Nomad-Token: "{{ connect.token }}" }
+  denied:
+    - when: status == 403
+      hint: the token needs read for agent, and all capabilities for the variables raftq-test/*
+  # As in server.global.nomad.
+  server_names: [server]
+
+status:
+  get: /v1/agent/self
+  leads: body.stats.raft.state == "Leader"
+  leader: body.stats.nomad.leader_addr or none
+  member: node.peer
+  term: body.stats.raft.term
+
+# Autopilot removes a server that was cut off, and takes it back without a vote for some time. Until
+# then the cluster is not healed: another fault would leave it without a majority.
+running:
+  store:
+    status:
+      get: /v1/agent/self
+      leads: body.stats.raft.state == "Leader"
+      leader: none if "Nonvoter" in body.stats.raft.latest_configuration else (body.stats.nomad.leader_addr or none)
+      member: node.peer
+      term: body.stats.raft.term
+
+# A path may not have a dot. A deposed leader may answer a read, as Nomad's documentation says.
+operations:
+  read:
+    promise: stale
+    get: &var '/v1/var/{{ key | replace(".", "~") }}'
+    answers: &value
+      - { when: status == 200, value: body.Items.v }
+      - { when: status == 404, value: none }
+      - &unsure { when: status >= 500, is: unknown }
+  write:
+    promise: linearizable
+    put: *var
+    body: &item { Items: { v: "{{ value }}" } }
+    answers: &change [{ when: status == 200, is: done }, { when: status == 409, is: unknown }, *unsure]
+  cas:
+    promise: linearizable
+    first:
+      get: *var
+      answers: [{ when: status == 200 and body.Items.v == from, is: done }, { is: not done }]
+    put: '/v1/var/{{ key | replace(".", "~") }}?cas={{ first.body.ModifyIndex }}'
+    body: { Items: { v: "{{ to }}" } }
+    answers: *change
+  create:
+    promise: linearizable
+    put: '/v1/var/{{ key | replace(".", "~") }}?cas=0'
+    body: *item
+    answers: [{ when: status == 200, is: done }, { when: status == 409, is: refused }, *unsure]
+  remove:
+    promise: linearizable
+    delete: *var
+    answers: [{ when: ok, is: done }, *unsure]
+  # A listing has only names. The name of an element of a set ends with its value.
+  list:
+    promise: stale
+    get: '/v1/vars?prefix={{ prefix | replace(".", "~") }}'
+    answers:
+      - when: status == 200
+        listing: body
+        item: { key: 'item.Path | replace("~", ".")', value: 'item.Path | replace("~", ".") | split("/") | last' }
+      - *unsure
+
+extras:
+  local_read: { get: '/v1/var/{{ key | replace(".", "~") }}?stale', answers: *value }

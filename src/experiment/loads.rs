@@ -61,6 +61,47 @@ pub(crate) struct LoadResults {
     pub(crate) keys: Arc<Keys>,
     /// Why the final reads are incomplete, if they are.
     pub(crate) unread: Option<String>,
+    /// Set if its final reads may have been stale.
+    barrier: Option<BarrierPlan>,
+}
+
+/// How the final reads of a load are repeated behind a barrier.
+#[derive(Clone, Copy)]
+struct BarrierPlan {
+    process: u64,
+    value_size: usize,
+    timeout: Duration,
+    limit: Duration,
+    lasting: Duration,
+}
+
+impl LoadResults {
+    /// Adds final reads that are current, if the others may have been stale. If the
+    /// run `is_decided`, that is not tried for long.
+    pub(crate) fn read_behind_barrier(
+        &self,
+        cluster: &Cluster,
+        sessions: &Sessions,
+        epoch: Duration,
+        is_decided: bool,
+    ) -> Result<(), Error> {
+        let Some(BarrierPlan { process, value_size, timeout, limit, lasting }) = self.barrier
+        else {
+            return Ok(());
+        };
+        let names: Vec<String> = cluster.places().iter().map(|p| p.name.clone()).collect();
+        let netns = cluster.clients().path();
+        let barrier = Barrier {
+            workload: self.workload,
+            calls: self.workload.final_calls(&self.keys),
+            sessions: &clients::padded(sessions, value_size),
+            from: clients::From { netns: Some(&netns), nodes: &names, epoch, timeout },
+            process,
+            limit: if is_decided { MUTE } else { limit },
+            lasting,
+        };
+        barrier.read_into(&self.history)
+    }
 }
 
 /// Path of the history of load `i`.
@@ -184,11 +225,8 @@ impl Loads {
             writer.finish()?;
             let is_marked = matches!(read, Ok(true));
             let has_time = limit > MUTE && !is_violated;
-            if has_time && read.is_ok() && needs_barrier(cluster.adapter(), workload, is_marked) {
-                let (calls, lasting) = (workload.final_calls(keys), self.lasting);
-                Barrier { workload, calls, sessions, from, process, limit, lasting }
-                    .read_into(&path)?;
-            }
+            let is_stale = read.is_ok() && needs_barrier(cluster.adapter(), workload, is_marked);
+            let plan = BarrierPlan { process, value_size, timeout, limit, lasting: self.lasting };
             let unread = read.err().map(|e| e.to_string());
             ended.push(LoadResults {
                 workload,
@@ -196,6 +234,7 @@ impl Loads {
                 keys: stopped.keys,
                 history: path,
                 unread,
+                barrier: (has_time && is_stale).then_some(plan),
             });
         }
         Ok(ended)

@@ -471,10 +471,13 @@ impl RunState<'_> {
             findings.rejoined =
                 Some(self.rejoins(cluster, sessions, (cut_for, known), has_recovered)?);
         }
+        // With a violation the result is known, and a node that is behind has had its time.
+        let is_decided =
+            is_violated || findings.rejoined.as_ref().is_some_and(Rejoined::is_violated);
+        for load in ended {
+            load.read_behind_barrier(cluster, sessions, self.epoch, is_decided)?;
+        }
         if has_recovered {
-            // With a violation the result is known, and a node that is behind has had its time.
-            let is_decided =
-                is_violated || findings.rejoined.as_ref().is_some_and(Rejoined::is_violated);
             findings.replicas = replicas::check(self.run, cluster, sessions, ended, is_decided)?;
         }
         for i in 0..cluster.size() {

@@ -2,7 +2,6 @@
 //! checked, and where to look next.
 
 use super::verdict::Summary;
-use crate::experiment::WIRE;
 use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::commands;
 use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};

@@ -238,6 +238,13 @@ impl WireOutcome {
         self.invariants.iter().any(|one| one.verdict != CheckVerdict::NotMade)
     }
 
+    /// Whether there was traffic, and a built-in decoder could read none of it.
+    #[must_use]
+    pub fn is_all_unreadable(&self) -> bool {
+        let CoverageOutcome { messages, unread_bytes, .. } = self.coverage;
+        messages == 0 && unread_bytes > 0 && protocols::named(&self.protocol).is_ok()
+    }
+
     /// Whether the invariants hold, and the reason if that is undecided.
     #[must_use]
     pub fn verdict(&self) -> (CheckVerdict, Option<String>) {

@@ -12,7 +12,7 @@
 use crate::line::{Hello, Outcome, Request};
 use crate::name::{decode, encode, filter};
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, Info, push, push::OrderedConfig};
-use async_nats::jetstream::context::{PublishError, PublishErrorKind};
+use async_nats::jetstream::context::{CreateStreamError, PublishError, PublishErrorKind};
 use async_nats::jetstream::stream::{Config, DirectGetErrorKind, DiscardPolicy, Stream};
 use async_nats::jetstream::{self, Context};
 use async_nats::{HeaderMap, Subject};
@@ -30,6 +30,9 @@ const EXPECTED: &str = "Nats-Expected-Last-Subject-Sequence";
 
 /// The most replicas of a bucket that NATS allows.
 const REPLICAS_MAX: usize = 5;
+
+/// The replicas of a bucket if more are not possible.
+const REPLICAS_USUAL: usize = 3;
 
 /// The most consumers of the bucket; each listing and watch has one. Since NATS 2.15 the default is
 /// 1,000, and those that could not be deleted during a fault stay for up to 30 s.
@@ -142,7 +145,14 @@ impl Bucket {
             allow_direct: true,
             ..Config::default()
         };
-        match self.context.create_stream(config).await {
+        let mut created = self.context.create_stream(config.clone()).await;
+        // Not every server of a cluster has to run JetStream.
+        let has_no_room = |it: &CreateStreamError| it.to_string().contains("no suitable peers");
+        if created.as_ref().is_err_and(has_no_room) && self.replicas > REPLICAS_USUAL {
+            let fewer = Config { num_replicas: REPLICAS_USUAL, ..config };
+            created = self.context.create_stream(fewer).await;
+        }
+        match created {
             Ok(_) => Outcome::Done,
             Err(error) => Outcome::unknown(chain(&error)),
         }

@@ -26,7 +26,7 @@ const ADAPTER_MAX: u64 = 4 << 20;
 const PROGRAMS_MAX: usize = 64;
 
 /// The adapters that come with raftq, by name. Used if their directory is not found. These files
-/// are links to the project's, since a package contains only its own directory.
+/// are links to the project's, or copies, since a package contains only its own directory.
 const SHIPPED: &[(&str, &str)] = &[
     ("consul", include_str!("../../adapters/consul.yaml")),
     ("embedded", include_str!("../../adapters/embedded.yaml")),
@@ -291,4 +291,18 @@ pub(super) fn program(name: &str) -> Result<PathBuf> {
     found.find(|file| file.is_file()).ok_or_else(|| {
         Error::new(format!("the binary `{name}` was not found beside raftq or in the PATH"))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_adapters_in_the_binary_are_those_of_the_project() {
+        for (name, text) in SHIPPED {
+            let path = format!("{}/../adapters/{name}/adapter.yaml", env!("CARGO_MANIFEST_DIR"));
+            let own = std::fs::read_to_string(&path).expect("the project's file");
+            assert!(own == *text, "copy {path} to harness/adapters/{name}.yaml");
+        }
+    }
 }

@@ -35,6 +35,8 @@ struct Member {
     /// When its last message was seen.
     heard: Option<Nanos>,
     is_optional: bool,
+    /// Whether it has ever reported a leader.
+    had_leader: bool,
 }
 
 /// The state of all members.
@@ -90,6 +92,7 @@ impl Members {
         self.is_asked |= now.leads;
         self.name_leader |= !now.leads && now.leader.is_some();
         self.leader = self.leader.or(now.leads.then_some(node));
+        self.all[node].had_leader |= now.leads || now.leader.is_some();
         let before = self.all[node].reported.replace(now.clone())?;
         if now.leads && (!before.leads || now.term > before.term) {
             let is_same = |(leader, term, is_elected)| {
@@ -112,8 +115,11 @@ impl Members {
             .filter(|(_, it)| it.leads)
             .max_by_key(|(node, it)| (it.term, Some(*node) == self.leader));
         let is_back = |node: usize| {
-            let Member { now, reported, heard, is_optional } = &self.all[node];
-            if now.is_removed || (*is_optional && reported.is_none() && heard.is_none()) {
+            let Member { now, reported, heard, is_optional, had_leader } = &self.all[node];
+            // Such as a server of NATS without JetStream.
+            let is_outside = self.name_leader && reported.is_some() && !*had_leader;
+            let is_idle = *is_optional && reported.is_none() && heard.is_none();
+            if now.is_removed || is_outside || is_idle {
                 return true;
             }
             if self.is_asked && reported.is_some() {

@@ -231,7 +231,12 @@ impl Recording<'_> {
         let unread = (CheckVerdict::NotMade, "the adapter has no `protocol`");
         // A violation counts, even if this check was not requested.
         checked.extend(if let Some(wire) = &network.wire {
-            (run.wants(CheckName::Invariants) || wire.is_violated()).then(|| wire.checked())
+            // A user's cluster may have TLS between its nodes, which no list of members shows.
+            let is_encrypted = run.running.is_some() && wire.is_all_unreadable();
+            let encrypted = (CheckVerdict::NotMade, "no message could be read, as under TLS");
+            let checked = || Checked::new(CheckName::Invariants, encrypted);
+            (run.wants(CheckName::Invariants) || wire.is_violated())
+                .then(|| if is_encrypted { checked() } else { wire.checked() })
         } else {
             let name = |node| run.scenario.node_name(node);
             let reported = found.reported.as_deref().filter(|_| found.several_leaders.is_none());

@@ -129,7 +129,10 @@ impl Found {
             }
             // A host name that is known only where the node runs cannot be used here.
             let by_url = || place_at(&member.url, &member.name, Some(member.peer)).ok();
-            let place = own.map(|at| member.place_at(at)).or_else(by_url);
+            let mut place = own.map(|at| member.place_at(at)).or_else(by_url);
+            if let Some((node, place)) = node.zip(place.as_mut()).filter(|_| names.forwards()) {
+                forward_other_ports(adapter, names, node, place)?;
+            }
             let place =
                 place.filter(|_| !gives_up_tls(by, &member.url) && !asked.contains(&named_by));
             asked.extend(place.is_some().then(|| named_by.clone()));
@@ -412,6 +415,22 @@ fn ask_members<'u>(
         "give the client URL of a running node; if it is reachable only in a network namespace, \
          run raftq there: ip netns exec NAME raftq ...",
     ))
+}
+
+/// Leads the further ports for clients, such as that for monitoring, to a pod.
+fn forward_other_ports(
+    adapter: &Adapter,
+    names: &Names,
+    node: &Node,
+    place: &mut NodePlace,
+) -> Result<(), Error> {
+    for (name, port) in adapter.ports() {
+        if name != "client" && !adapter.peer_ports().contains(&name.as_str()) {
+            let at = names.client_address(node, &[port])?;
+            place.ports.extend(at.map(|at| (name, at.port())));
+        }
+    }
+    Ok(())
 }
 
 /// What a node reports of its role.

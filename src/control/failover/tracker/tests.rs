@@ -119,6 +119,16 @@ fn a_leader_that_is_hit_just_after_its_election_is_the_old_one() {
 }
 
 #[test]
+fn a_node_that_never_had_a_leader_is_not_waited_for() {
+    let mut tracker = tracker();
+    report(&mut tracker, 0, "aa-");
+    tracker.begin(s(1), "cut", vec!["a".into()], true);
+    see(&mut tracker, 2, "cut", ENDED);
+    report(&mut tracker, 3, "a--");
+    assert_eq!(tracker.missing(), ["b"]);
+}
+
+#[test]
 fn without_reports_a_member_is_back_with_a_message_in_the_leaders_term() {
     let mut tracker = tracker();
     let sent = |tracker: &mut Tracker, t, terms: [u64; 3]| {
