@@ -199,7 +199,9 @@ fn scenario_for_this_host() -> String {
     status::put(&format!("raftq: found {adapter}; `raftq run` uses it with {options}\n"));
     let running =
         format!("run THIS_FILE\n#   sudo raftq run THIS_FILE {options} --allow-process-faults\n");
-    for_running(&with_adapter(adapter), is_slow, may_kill).replacen("run THIS_FILE\n", &running, 1)
+    let size = format!("nodes: {}", nodes.len().max(3));
+    let scenario = with_adapter(adapter).replace("nodes: 3", &size);
+    for_running(&scenario, is_slow, may_kill).replacen("run THIS_FILE\n", &running, 1)
 }
 
 /// A scenario with a lighter load, and with faults that a running cluster notices and survives.

@@ -274,6 +274,12 @@ fn of_project(name: &str, port: u16) -> Result<Vec<Located>, Error> {
     named_apart(&with_port(all, port)).into_iter().map(with_address).collect()
 }
 
+/// The number of nodes that `{ compose: name, port }` has.
+#[must_use]
+pub fn count_in_project(name: &str, port: u16) -> usize {
+    of_project(name, port).map_or(0, |all| all.len())
+}
+
 /// Of containers that share a network, and so their ports, keeps the one that owns its port.
 pub(super) fn one_per_network(mut all: Vec<(Container, u16)>) -> Vec<(Container, u16)> {
     let network = |one: &Container| one.network().map(|it| it.id());

@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+/// Two connected nodes may be a cluster whose third one is cut off.
+const CLUSTER_MIN: usize = 3;
+
 /// The sockets of one container.
 #[derive(Debug)]
 pub(super) struct Sockets {
@@ -26,7 +29,25 @@ pub(super) fn find(all: &[Sockets], usual: u16) -> Vec<Option<u16>> {
         let nearest = one.listening.iter().copied().min_by_key(distance);
         nearest.filter(|port| has_own_ports || known.contains(port))
     };
-    certain.iter().zip(all).map(|(port, one)| port.or_else(|| likely(one))).collect()
+    let ports = certain.iter().zip(all).map(|(port, one)| port.or_else(|| likely(one)));
+    without_strangers(all, ports.collect())
+}
+
+/// If most containers are connected at their peer ports, the others are servers of their own, such
+/// as the Vault that unseals a cluster.
+fn without_strangers(all: &[Sockets], ports: Vec<Option<u16>>) -> Vec<Option<u16>> {
+    let mut connected = BTreeSet::new();
+    for (i, one) in all.iter().enumerate() {
+        for (_, from) in one.accepted.iter().filter(|it| Some(it.0) == ports[i]) {
+            let is_peer = |j: &usize| *j != i && all[*j].addresses.contains(from);
+            let peer = (0..all.len()).filter(|j| ports[*j].is_some()).find(is_peer);
+            connected.extend(peer.into_iter().flat_map(|peer| [i, peer]));
+        }
+    }
+    if connected.len() < CLUSTER_MIN || 2 * connected.len() <= ports.iter().flatten().count() {
+        return ports;
+    }
+    ports.iter().enumerate().map(|(i, port)| port.filter(|_| connected.contains(&i))).collect()
 }
 
 /// The port of a container to which most of the others are connected, by most connections.
@@ -66,6 +87,18 @@ mod tests {
         ];
         assert_eq!(find(&all, 6222), [Some(4245), Some(4245), None]);
         assert_eq!(find(&all[1..], 6222), [None, None]);
+    }
+
+    #[test]
+    fn a_server_that_no_peer_is_connected_to_is_no_member() {
+        let all = [
+            one(1, &[8201], &[(8201, 2), (8201, 3)]),
+            one(2, &[8201], &[]),
+            one(3, &[8201], &[]),
+            one(4, &[8200, 8201], &[(8200, 1)]),
+        ];
+        assert_eq!(find(&all, 8201), [Some(8201), Some(8201), Some(8201), None]);
+        assert_eq!(find(&all[1..], 8201), [Some(8201); 3]);
     }
 
     #[test]

@@ -253,6 +253,10 @@ impl Inspection<'_> {
         }
         match self.call(node, &Request::Read { key: KEY.into() }) {
             Some(Response::Value(Some(_))) => None,
+            // Another replica may have answered.
+            Some(Response::Value(None)) if !is_local && adapter.may_be_stale(Operation::Read) => {
+                Some(Absence::Late(format!("a read through {name} misses the last write")))
+            }
             Some(Response::Value(None)) => Some(Absence::Late(format!(
                 "{name} has not caught up: it is missing the last write"
             ))),

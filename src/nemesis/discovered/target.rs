@@ -1,7 +1,7 @@
 //! A running cluster as a command line names it.
 
 use super::Found;
-use crate::discover::names::{Names, only_other_port};
+use crate::discover::names::{Names, count_in_project, only_other_port};
 use crate::discover::survey::{self, Seen};
 use crate::rules::locator::Deployment;
 use crate::rules::{Inputs, Source, Table};
@@ -82,7 +82,8 @@ impl Target {
         let all = survey::of_project(project)?;
         let has_port = |seen: &&Seen| seen.ports.contains(&usual);
         match (all.iter().find(|seen| seen.adapter == name), all.iter().find(has_port)) {
-            (Some(seen), _) if seen.ports.iter().any(|port| *port != usual) => {
+            // A proxy may listen at the peer port, too.
+            (Some(seen), _) if seen.ports != vec![usual; count_in_project(project, usual)] => {
                 listing(seen.nodes())
             }
             (None, Some(other)) => Err(Error::input_with_hint(
