@@ -75,17 +75,17 @@ impl Project {
         assert!(scenario.contains(&format!("do: {fault},")), "{scenario}");
         let quick = scenario.replace("at: 2s, for: 20s", &format!("for: {cut_for}"));
         let quick = quick.replace("at: 30s, for: 2s", &format!("at: {cut_for}, for: 1s"));
-        // A deposed leader of NATS may stay behind: finds/nats-catch-up.
-        let (victim, first) = match self.system {
-            "nats" => ("[random 1 followers,", "cut off followers"),
-            _ => ("[leader,", "cut off the leader"),
+        // A leader of NATS that was cut off may stay behind: finds/nats-catch-up.
+        let (victim, moves) = match self.system {
+            "nats" => ("[random 1 followers,", "'end some nodes' --allow-process-faults"),
+            _ => ("[leader,", "'cut off the leader'"),
         };
         let quick = quick.replace("[leader,", victim);
         fs::write(self.directory.path().join("scenario.yaml"), quick).expect("a file");
         let said = self.raftq("run scenario.yaml --compose . --allow-process-faults", 0);
         assert!(said.contains(&format!("{fault} done")) && said.contains("removed its"), "{said}");
 
-        self.raftq(&format!("hunt {} --compose . --for 2s --moves '{first}'", self.system), 0);
+        self.raftq(&format!("hunt {} --compose . --for 2s --moves {moves}", self.system), 0);
         until("the user's data", || !data().is_null());
         assert_eq!(data(), before);
     }
