@@ -389,7 +389,7 @@ fn a_stopped_guardian_goes_on_when_raftq_is_killed() {
 #[test]
 fn stopped_on_its_way_out() {
     let (lab, rules) = Lab::with_rules(3);
-    for (signal, code) in [(Signal::SIGINT, 0), (Signal::SIGTSTP, 5)] {
+    for (signal, code) in [(Signal::SIGINT, 0), (Signal::SIGTSTP, 2)] {
         let gate = Gate::closed(&lab, 3..6);
         let mut raftq = Raftq::start(&lab, "raftq", Some(&gate), &args(&rules, &[]));
         raftq.await_line("attached to", 1);
