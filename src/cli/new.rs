@@ -5,7 +5,7 @@ mod protocol;
 use super::bad_input;
 use crate::control::status;
 use crate::discover::names::Names;
-use crate::discover::survey;
+use crate::discover::survey::{self, Seen};
 use crate::nemesis::discovered::restarts::stays_down;
 use crate::nemesis::discovered::target::Target;
 use crate::nemesis::foreign::Foreign;
@@ -71,8 +71,8 @@ enum FileKind {
         /// Ask the node at this URL for the members of the cluster
         #[arg(long, value_name = "URL", requires = "adapter")]
         attach: Vec<String>,
-        /// Adapter for the system at --attach: a name in adapters/, or a file
-        #[arg(long, value_name = "NAME", requires = "attach")]
+        /// Adapter for the system on this host, or at --attach: a name in adapters/, or a file
+        #[arg(long, value_name = "NAME")]
         adapter: Option<String>,
     },
     /// An experiment
@@ -101,15 +101,26 @@ enum FileKind {
 pub(super) fn run(args: &NewArgs) -> ExitCode {
     let (file, text) = match &args.what {
         FileKind::Rules { file, .. } if file.exists() => (file, String::new()),
-        FileKind::Rules { file, adapter: None, .. } => (file, for_this_host()),
+        FileKind::Rules { file, adapter: None, .. } => (file, for_this_host(choose(None))),
+        FileKind::Rules { file, attach, adapter: Some(adapter) } if attach.is_empty() => {
+            let Some(seen) = choose(Some(adapter)) else {
+                let adapter = shown(adapter);
+                return bad_input(&format!(
+                    "raftq: no containers of {adapter} run; use --attach\n"
+                ));
+            };
+            (file, for_this_host(Some(seen)))
+        }
         FileKind::Rules { file, attach, adapter: Some(adapter) } => {
             match for_cluster(adapter, &Target { urls: attach.clone(), ..Target::default() }) {
                 Ok(text) => (file, text),
                 Err(error) => return super::failed(&error),
             }
         }
-        FileKind::Scenario { file, adapter: Some(adapter) } => (file, with_adapter(adapter)),
-        FileKind::Scenario { file, adapter: None } => (file, scenario_for_this_host()),
+        FileKind::Scenario { file, adapter } => match (choose(adapter.as_deref()), adapter) {
+            (None, Some(adapter)) => (file, with_adapter(adapter)),
+            (seen, _) => (file, scenario_for_this_host(seen.as_ref())),
+        },
         FileKind::Adapter { file, client } => (file, client.adapter()),
         FileKind::Protocol(args) if args.file.exists() => (&args.file, String::new()),
         FileKind::Protocol(args) => match protocol::text(args) {
@@ -136,9 +147,20 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
     }
 }
 
-/// The rules for the first cluster that runs on this host, or else with addresses to replace.
-fn for_this_host() -> String {
-    let seen = survey::all().into_iter().next().map(|seen| {
+/// The first cluster in this host's containers that fits the adapter. Names those of other systems.
+fn choose(adapter: Option<&str>) -> Option<Seen> {
+    let all = survey::all();
+    let chosen = all.iter().find(|seen| adapter.is_none_or(|name| name == seen.adapter))?;
+    for other in all.iter().filter(|seen| adapter.is_none() && seen.adapter != chosen.adapter) {
+        let name = other.adapter;
+        status::put(&format!("raftq: there are also {other}; --adapter {name} chooses them\n"));
+    }
+    Some(chosen.clone())
+}
+
+/// The rules for a cluster that runs on this host, or else with addresses to replace.
+fn for_this_host(seen: Option<Seen>) -> String {
+    let seen = seen.map(|seen| {
         (seen.to_string(), seen.adapter, Target { nodes: seen.nodes(), ..Target::default() })
     });
     let own = || {
@@ -179,9 +201,9 @@ fn with_cluster(cluster: &str) -> String {
         .replace("\nrules:\n", VICTIM)
 }
 
-/// The scenario for the cluster that [`for_this_host`] finds.
-fn scenario_for_this_host() -> String {
-    let seen = survey::all().first().map(|seen| (seen.adapter, seen.options(), seen.located()));
+/// The scenario for a cluster that runs on this host, or else for `embedded`.
+fn scenario_for_this_host(seen: Option<&Seen>) -> String {
+    let seen = seen.map(|seen| (seen.adapter, seen.options(), seen.located()));
     let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?), Vec::new()));
     let Some((adapter, options, nodes)) = seen.or_else(own) else {
         return with_adapter("embedded");

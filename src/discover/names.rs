@@ -182,12 +182,16 @@ impl Names {
     }
 }
 
-/// The only port of a node's container besides its peer port, which has to be that for clients.
+/// The port for clients of a node's container, if that is not the `usual` one: its only port besides
+/// the peer port, or one close to the usual, as when the nodes have 4222, 4223 and 4224.
 #[must_use]
-pub fn only_other_port(node: &Node) -> Option<u16> {
+pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
+    const NEAR: u16 = 20;
     let mut ports = container::by_name(node.container()?).ok()??.ports();
     ports.retain(|port| node.endpoints.iter().all(|at| at.port != *port));
-    ports.pop_first().filter(|_| ports.is_empty())
+    let is_only = ports.len() == 1;
+    let nearest = ports.into_iter().min_by_key(|port| port.abs_diff(usual))?;
+    (is_only || nearest.abs_diff(usual) <= NEAR).then_some(nearest)
 }
 
 /// A hint, after the one that an ordinary user needs first.

@@ -23,6 +23,8 @@ pub(crate) struct Credentials {
     user: Option<String>,
     password: Option<String>,
     token: Option<String>,
+    /// A file with a JWT and its seed; empty if there is none.
+    creds_file: String,
     tls: bool,
     cacert: Option<PathBuf>,
     cert: Option<PathBuf>,
@@ -36,7 +38,12 @@ impl Credentials {
         let options = match (self.user.clone().zip(self.password.clone()), self.token.clone()) {
             (Some((user, password)), _) => ConnectOptions::with_user_and_password(user, password),
             (None, Some(token)) => ConnectOptions::with_token(token),
-            (None, None) => ConnectOptions::new(),
+            (None, None) if self.creds_file.is_empty() => ConnectOptions::new(),
+            (None, None) => {
+                let named = |e| io::Error::other(format!("{}: {e}", self.creds_file));
+                let text = std::fs::read_to_string(&self.creds_file).map_err(named)?;
+                ConnectOptions::with_credentials(&text).map_err(named)?
+            }
         };
         let options = options.require_tls(self.tls);
         Ok(match (&self.cacert, self.cert.clone().zip(self.key.clone())) {

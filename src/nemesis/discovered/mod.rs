@@ -15,7 +15,7 @@ pub mod restarts;
 pub mod target;
 
 use crate::attach::attached::Attached;
-use crate::discover::names::Names;
+use crate::discover::names::{Names, likely_client_port};
 use crate::discover::{member_states, pinned};
 use crate::kernel::net::topology::ips;
 use crate::kernel::net::translations::{self, Translations};
@@ -120,8 +120,9 @@ impl Found {
             // A URL of this host may be the only way to a container: it is a published port.
             let is_published = named_by.len() == 1 && listed::is_of_this_host(&member.url);
             let advertised = member.client_port().filter(|port| *port != member.peer.port());
-            let ports: Vec<u16> = advertised.into_iter().chain(client).collect();
             let node = listed.as_ref().map(|nodes| &nodes[i]).filter(|_| !is_published);
+            let likely = node.zip(client).and_then(|(node, usual)| likely_client_port(node, usual));
+            let ports: Vec<u16> = advertised.into_iter().chain(client).chain(likely).collect();
             let own = node.map(|node| names.client_address(node, &ports)).transpose()?.flatten();
             if own.is_some() {
                 named_by = vec![i];

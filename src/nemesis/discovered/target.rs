@@ -1,7 +1,7 @@
 //! A running cluster as a command line names it.
 
 use super::Found;
-use crate::discover::names::{Names, count_in_project, only_other_port};
+use crate::discover::names::{Names, count_in_project, likely_client_port};
 use crate::discover::survey::{self, Seen};
 use crate::rules::locator::Deployment;
 use crate::rules::{Inputs, Source, Table};
@@ -110,7 +110,8 @@ impl Target {
         // The members show whether the peers use TLS, and whether one of them was not found.
         if urls.is_empty() && adapter.check_members(&[]).is_ok() {
             for node in &table.nodes {
-                let client = [adapter.ports()["client"]].into_iter().chain(only_other_port(node));
+                let usual = adapter.ports()["client"];
+                let client = [usual].into_iter().chain(likely_client_port(node, usual));
                 let at = names.client_address(node, &client.collect::<Vec<_>>())?;
                 urls.extend(at.map(|at| format!("{}://{at}", adapter.scheme())));
             }

@@ -42,7 +42,8 @@ pub(super) const COMMON: [&str; 10] = [
 /// Each secret, and the setting that names a file with it.
 pub(super) const SECRETS: [[&str; 2]; 2] = [["password", "password_file"], ["token", "token_file"]];
 
-const PATHS: [&str; 5] = ["password_file", "token_file", "cacert", "cert", "key"];
+/// The settings that are paths, besides those that end in `_file`.
+const PATHS: [&str; 3] = ["cacert", "cert", "key"];
 
 /// The largest file with settings.
 const FILE_MAX: u64 = 4 << 20;
@@ -67,7 +68,7 @@ impl Settings {
             let wrong = |why| Error::input(format!("the setting `{}` {why}", shown(&name)));
             let value = match name.as_str() {
                 _ if value.is_empty() => return Err(wrong("is empty")),
-                path if PATHS.contains(&path) => {
+                path if PATHS.contains(&path) || path.ends_with("_file") => {
                     let path = std::path::absolute(directory.join(value));
                     path.map_err(|_| wrong("is not a path"))?.display().to_string()
                 }
