@@ -24,7 +24,7 @@ pub(super) struct ProbeArgs {
 }
 
 impl ProbeArgs {
-    /// These options, and otherwise those of a recorded run. Of its probe only a plain URL is known.
+    /// These options, and otherwise those of a recorded run. Only a plain URL is recorded.
     pub(super) fn or_recorded(&self, recorded: Option<&Application>) -> Self {
         let Some(Application { probe, timeout_s, max_downtime_s, .. }) = recorded else {
             return self.clone();

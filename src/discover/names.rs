@@ -182,8 +182,8 @@ impl Names {
     }
 }
 
-/// The port for clients of a node's container, if that is not the `usual` one: its only port besides
-/// the peer port, or one close to the usual, as when the nodes have 4222, 4223 and 4224.
+/// The port for clients of a node's container, if that is not the `usual` one: its only port
+/// besides the peer port, or one close to the usual, as when the nodes have 4222, 4223 and 4224.
 #[must_use]
 pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
     const NEAR: u16 = 20;

@@ -21,7 +21,7 @@ pub(super) const POLL: Nanos = Nanos::from_millis(4);
 /// The same for a commit, which the probe notices only every 50 ms.
 const COMMIT_POLL: Nanos = Nanos::from_millis(12);
 
-/// If the time of a hunt is over after a wait that took longer, the rest of the episode is left out.
+/// If the time of a hunt is over after a wait that took longer, the remaining steps are left out.
 const LONG_WAIT: Nanos = Nanos::from_secs(5);
 
 /// A step that waits.

@@ -78,7 +78,9 @@ fn operations_that_wait_stop_no_others() {
         wait_for("all syncs to wait", LIMIT, STEP, wait).expect("they wait");
         assert_eq!(host.node.ask("len(read('other')), len(os.listdir())"), json!([1, 41]));
         assert_eq!(host.node.ask(waiting), 40);
-        assert_eq!(host.end(), "operations affected: 40");
+        // A thread of the layer may have taken a request, and not yet have counted it.
+        let said = host.end();
+        assert!((30..=40).any(|n| said == format!("operations affected: {n}")), "{said}");
         host.node.ask("[thread.join() for thread in each]");
     }
 }

@@ -147,7 +147,8 @@ fn an_adapter_starts_its_nodes_from_an_image_whose_entry_script_drops_root() {
     sh(&format!(
         "echo '{script}' | docker run -i --name base --entrypoint sh localhost/etcd:example \
          -c 'cat >/entry; busybox chmod 755 /entry; echo app:x:99:99::/: >/etc/passwd'
-         docker commit --change 'ENTRYPOINT [\"/entry\"]' --change 'CMD []' base localhost/etcd:user"
+         docker commit --change 'ENTRYPOINT [\"/entry\"]' --change 'CMD []' \
+         base localhost/etcd:user"
     ));
     let directory = Scratch::new("rqlab").expect("a directory");
     let adapter = std::fs::read_to_string(format!("{ROOT}/adapters/etcd/adapter.yaml"));
