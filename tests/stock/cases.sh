@@ -126,6 +126,8 @@ case_agent() {
     sudo systemctl start raftq-agent
     soon sh -c 'sudo journalctl -u raftq-agent | grep "serves the fleet"'
     too_little_memory
+    # One agent has one node, which sends no messages.
+    echo 'checks: [linearizable, recovers]' >>rules.yaml
     run 0 raftq run rules.yaml --nodes 1 --fleet nats://127.0.0.1:4747 --fleet-nkey keys/key \
         --fleet-signing-key keys/controller.key
     has 'OOM killer'
