@@ -238,11 +238,10 @@ impl WireOutcome {
         self.invariants.iter().any(|one| one.verdict != CheckVerdict::NotMade)
     }
 
-    /// Whether there was traffic, and a built-in decoder could read none of it.
+    /// Whether no message could be read, and a decoder has seen that the reason is TLS.
     #[must_use]
-    pub fn is_all_unreadable(&self) -> bool {
-        let CoverageOutcome { messages, unread_bytes, .. } = self.coverage;
-        messages == 0 && unread_bytes > 0 && protocols::named(&self.protocol).is_ok()
+    pub fn is_under_tls(&self) -> bool {
+        self.coverage.messages == 0 && self.coverage.why == Some("TLS")
     }
 
     /// Whether the invariants hold, and the reason if that is undecided.

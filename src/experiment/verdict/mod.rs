@@ -232,8 +232,8 @@ impl Recording<'_> {
         // A violation counts, even if this check was not requested.
         checked.extend(if let Some(wire) = &network.wire {
             // A user's cluster may have TLS between its nodes, which no list of members shows.
-            let is_encrypted = run.running.is_some() && wire.is_all_unreadable();
-            let encrypted = (CheckVerdict::NotMade, "no message could be read, as under TLS");
+            let is_encrypted = run.running.is_some() && wire.is_under_tls();
+            let encrypted = (CheckVerdict::NotMade, "the nodes use TLS between each other");
             let checked = || Checked::new(CheckName::Invariants, encrypted);
             (run.wants(CheckName::Invariants) || wire.is_violated())
                 .then(|| if is_encrypted { checked() } else { wire.checked() })
