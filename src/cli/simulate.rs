@@ -65,7 +65,7 @@ pub(super) fn run(args: &SimulateArgs) -> ExitCode {
     }
     let names: Vec<_> = compiled.table.nodes.iter().map(|node| node.name.clone()).collect();
     let form = if args.json { Form::Json } else { Form::Text };
-    let simulation = match Simulation::new(compiled.table, args.mtu) {
+    let simulation = match Simulation::new(&compiled.table, args.mtu) {
         Ok(simulation) => simulation,
         Err(error) => return fail(&args.rules, &error),
     };

@@ -1,6 +1,6 @@
 //! Raises `leader_elected` and `term_change` from what the nodes report, if there is no protocol.
 
-use super::Control;
+use super::context::Context;
 use crate::datapath::mailbox::Order;
 use crate::engine::Turned;
 use crate::nemesis::Happened;
@@ -33,33 +33,31 @@ impl AskedRoles {
         }
         changes
     }
-}
 
-impl Control<'_> {
     /// Passes changes to the verdict loop, if rules wait for them and no message shows them.
-    pub(super) fn follow_asked_roles(&mut self) -> Result<(), Error> {
-        let table = &self.attached.table;
+    /// Returns the node of the last one.
+    pub(super) fn follow(&mut self, cx: &mut Context<'_>) -> Result<Option<NodeId>, Error> {
+        let (table, mut last) = (&cx.attached.table, None);
         // On a fleet the controller asks.
         let is_needed =
-            table.protocol.is_none() && table.needs_messages() && self.run.controller.is_none();
-        let Some(hosted) = self.run.host.as_ref().filter(|_| is_needed) else { return Ok(()) };
-        let (reports, at) = (hosted.host.reports(), self.t());
-        if self.reported.roles.nodes.is_empty() {
-            self.warn(ASKING.into());
+            table.protocol.is_none() && table.needs_messages() && cx.run.controller.is_none();
+        let Some(hosted) = cx.run.host.as_ref().filter(|_| is_needed) else { return Ok(None) };
+        let (reports, at) = (hosted.host.reports(), cx.t());
+        if self.nodes.is_empty() {
+            cx.warn(ASKING.into());
         }
-        for (turn, watched) in self.reported.roles.changes(&reports) {
-            self.sequence.turned = Some(turn.as_message(Group::ONLY).0);
+        for (turn, watched) in self.changes(&reports) {
+            last = Some(turn.as_message(Group::ONLY).0);
             let turned = Turned { at: Turned::WHEN_HEARD, turn, watched, group: Group::ONLY };
-            self.attached.order(Order::Hear(turned))?;
+            cx.attached.order(Order::Hear(turned))?;
             if let Turn::LeaderElected { node, .. } = turn {
-                let name = self.attached.table.nodes[usize::from(node.0)].name.clone();
+                let name = cx.name(node).to_owned();
                 let what = format!("{name} leads, as it reports when asked");
-                let happened = Happened { nodes: vec![name], ..Happened::rule(at, ASKED, &what) };
-                self.status.say(&format!("{:8.3}s  {what}", at.as_secs_f64()));
-                self.announce(&happened);
+                cx.say(at, &what);
+                cx.record(&Happened { nodes: vec![name], ..Happened::rule(at, ASKED, &what) });
             }
         }
-        Ok(())
+        Ok(last)
     }
 }
 

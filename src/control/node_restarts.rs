@@ -6,7 +6,9 @@
 //! meanwhile, unless the same node started again at its address without a sign that it had been at
 //! another one. With such a sign its messages were not judged, so a protocol is enough, too.
 
-use super::{Control, Run, live_snapshot};
+use super::Run;
+use super::active_rules::ActiveRules;
+use super::context::Context;
 use crate::attach::attached::address_changes::Moved;
 use crate::attach::node_locations::Absence;
 use crate::kernel::process::capabilities::{self, Capability, limit_thread};
@@ -43,74 +45,70 @@ impl Absences {
     fn is_concerned(&self, node: NodeId, since: Nanos) -> bool {
         self.concerned.get(&node).is_some_and(|last| *last >= since)
     }
-}
 
-impl Control<'_> {
     /// Looks for such nodes; `last` at the end of the run.
-    pub(super) fn follow(&mut self, last: bool) -> Result<(), Error> {
+    pub(super) fn follow(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
+        last: bool,
+    ) -> Result<(), Error> {
         // Nodes that raftq has started stay where they are, and their restarts are announced.
-        if self.run.host.as_ref().is_some_and(|hosted| hosted.reach == Reach::Everything) {
+        if cx.run.host.as_ref().is_some_and(|hosted| hosted.reach == Reach::Everything) {
             return Ok(());
         }
-        let all = self.attached.follow(last)?;
-        let (table, now) = (&self.attached.table, clock::now_ns());
+        let all = cx.attached.follow(last)?;
+        let (table, now) = (&cx.attached.table, clock::now_ns());
         if !all.is_empty() {
-            for rule in self.status.active_rules(table) {
-                self.look.absences.active(rule, table.nodes.len(), now);
+            for rule in rules.active(table) {
+                self.active(rule, table.nodes.len(), now);
             }
         }
         if all.iter().any(|moved| !matches!(moved, Moved::Absent(Absence { is_over: false, .. }))) {
-            self.selecting.look_again();
-            if let Some(hosted) = &self.run.host {
-                hosted.host.attached(&self.attached);
+            rules.selecting.look_again();
+            if let Some(hosted) = &cx.run.host {
+                hosted.host.attached(&cx.attached);
             }
         }
         let mut restarted = BTreeMap::new();
         for moved in all {
             match moved {
-                Moved::Gone(node) => self.report(&format!("{} has ended", self.name_of(node))),
+                Moved::Gone(node) => cx.note(&format!("{} has ended", cx.name(node))),
                 Moved::Back { node, place, was_connected } => {
-                    self.report(&format!("{} has started again in {place}", self.name_of(node)));
+                    cx.note(&format!("{} has started again in {place}", cx.name(node)));
                     restarted.insert(node, was_connected);
                 }
                 Moved::Relocated(node, addresses) => {
-                    let controller = self.run.controller;
-                    controller.inspect(|it| it.moved(node, &addresses, &self.attached));
+                    let controller = cx.run.controller;
+                    controller.inspect(|it| it.moved(node, &addresses, &cx.attached));
                 }
                 Moved::Vacated(node) => {
-                    let name = self.name_of(node);
-                    self.report(&format!("rules no longer act on the former address of {name}"));
+                    let name = cx.name(node);
+                    cx.note(&format!("rules no longer act on the former address of {name}"));
                 }
-                Moved::Unobserved(node, why) => self.passed_unseen(format!(
+                Moved::Unobserved(node, why) => cx.passed_unseen(format!(
                     "{:.1} s after the start {} is no longer observed: {why}",
-                    self.t().as_secs_f64(),
-                    self.name_of(node),
+                    cx.t().as_secs_f64(),
+                    cx.name(node),
                 )),
                 Moved::Absent(absence) => {
                     let was_connected = restarted.get(&absence.node).copied();
-                    self.weigh(&absence, was_connected, last);
+                    self.weigh(cx, &absence, was_connected, last);
                 }
             }
         }
         Ok(())
     }
 
-    /// A container or pod on another host has these addresses now.
-    pub(super) fn moved_elsewhere(&mut self, node: NodeId, to: &[IpAddr]) -> Result<(), Error> {
-        if self.attached.plan.sites.iter().any(|site| site.local.contains(&node)) {
-            return Ok(());
-        }
-        self.attached.relocate(node, to)?;
-        self.selecting.look_again();
-        self.run.host.iter().for_each(|hosted| hosted.host.attached(&self.attached));
-        let what = to.first().map_or("left its address".into(), |to| format!("the address {to}"));
-        self.report(&format!("{} has {what}", self.name_of(node)));
-        Ok(())
-    }
-
     /// Makes the result undecided if a node may have escaped a rule or the checks of messages.
     /// `was_connected` is known if it has just started again in a new namespace.
-    fn weigh(&mut self, absence: &Absence, was_connected: Option<bool>, last: bool) {
+    fn weigh(
+        &mut self,
+        cx: &mut Context<'_>,
+        absence: &Absence,
+        was_connected: Option<bool>,
+        last: bool,
+    ) {
         let Absence { node, since, what, doubt, is_over } = absence;
         let why = match (doubt, was_connected) {
             (Some(doubt), _) => doubt.as_str(),
@@ -119,33 +117,41 @@ impl Control<'_> {
             (_, None) if last => "it did not come back, and may run at another address",
             _ => return,
         };
-        let effect = if self.look.absences.is_concerned(*node, *since) {
+        let effect = if self.is_concerned(*node, *since) {
             Some("a rule concerned it meanwhile, and its packets may have passed unseen")
-        } else if doubt.is_some() && self.attached.table.protocol.is_some() {
+        } else if doubt.is_some() && cx.attached.table.protocol.is_some() {
             Some("its messages were not judged from then on")
         } else {
             None
         };
-        let seconds = since.saturating_sub(self.attached.start).as_secs_f64();
-        let said = format!("{seconds:.1} s after the start {} {what} ({why})", self.name_of(*node));
+        let seconds = since.saturating_sub(cx.attached.start).as_secs_f64();
+        let said = format!("{seconds:.1} s after the start {} {what} ({why})", cx.name(*node));
         match effect {
-            Some(effect) if self.look.absences.reported.insert((*node, *since)) => {
-                self.passed_unseen(format!("{said}: {effect}"));
+            Some(effect) if self.reported.insert((*node, *since)) => {
+                cx.passed_unseen(format!("{said}: {effect}"));
             }
-            None if last && !is_over => self.warn(format!("{said}: no rule concerned it since")),
+            None if last && !is_over => cx.warn(format!("{said}: no rule concerned it since")),
             _ => {}
         }
     }
+}
 
-    fn name_of(&self, node: NodeId) -> String {
-        self.attached.table.nodes[usize::from(node.0)].name.clone()
+/// A container or pod on another host has these addresses now.
+pub(super) fn moved_elsewhere(
+    cx: &mut Context<'_>,
+    rules: &mut ActiveRules<'_>,
+    node: NodeId,
+    to: &[IpAddr],
+) -> Result<(), Error> {
+    if cx.attached.plan.sites.iter().any(|site| site.local.contains(&node)) {
+        return Ok(());
     }
-
-    fn report(&mut self, what: &str) {
-        let t = self.t();
-        self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
-        self.announce(&live_snapshot::of_raftq(t, what));
-    }
+    cx.attached.relocate(node, to)?;
+    rules.selecting.look_again();
+    cx.run.host.iter().for_each(|hosted| hosted.host.attached(&cx.attached));
+    let what = to.first().map_or("left its address".into(), |to| format!("the address {to}"));
+    cx.note(&format!("{} has {what}", cx.name(node)));
+    Ok(())
 }
 
 /// Gives up the privileges that only attaching needs. If raftq may start nodes again, it keeps all

@@ -1,9 +1,10 @@
 //! Agent mode: raftq gets its rule tables and commands from a controller on another host, and
 //! sends reports back. It has no schedule of its own, and ends when it is asked to.
 
-use super::Control;
+use super::active_rules::ActiveRules;
+use super::context::Context;
+use super::node_restarts::moved_elsewhere;
 use super::signal_requests::SignalRequests;
-use super::switching::TableCause;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
@@ -107,30 +108,28 @@ pub(super) fn start_with(
     }
 }
 
-impl Control<'_> {
-    /// Does what the controller wants.
-    pub(super) fn obey(&mut self) -> Result<(), Error> {
-        let Some(controller) = self.run.controller else { return Ok(()) };
-        let mut early = std::mem::take(&mut self.commands).into_iter();
-        while let Some(command) = early.next().or_else(|| controller.command()) {
-            match command {
-                Command::Start(at) => self.attached.correct_clock(at + self.attached.lead)?,
-                Command::StartAfter(_) => {}
-                Command::Adopt(table) => {
-                    self.tables.switches.replace(table);
-                    self.order_table(TableCause::Bound)?;
-                }
-                Command::Moved(node, addresses) => self.moved_elsewhere(node, &addresses)?,
-                Command::Order(Order::QueueAll(until)) => self.selecting.select_all(until),
-                Command::Order(Order::Observe) => {
-                    self.attached.stop_counting(clock::now_ns());
-                    self.attached.order(Order::Observe)?;
-                }
-                Command::Order(Order::AllWiped) => self.attached.all_wiped()?,
-                Command::Order(order) => self.attached.order(order)?,
+/// Executes the commands of the controller, first those that came `early`.
+pub(super) fn execute_commands(
+    cx: &mut Context<'_>,
+    rules: &mut ActiveRules<'_>,
+    early: Vec<Command>,
+) -> Result<(), Error> {
+    let Some(controller) = cx.run.controller else { return Ok(()) };
+    for command in early.into_iter().chain(std::iter::from_fn(|| controller.command())) {
+        match command {
+            Command::Start(at) => cx.attached.correct_clock(at + cx.attached.lead)?,
+            Command::StartAfter(_) => {}
+            Command::Adopt(table) => drop(rules.order(cx, table)?),
+            Command::Moved(node, addresses) => moved_elsewhere(cx, rules, node, &addresses)?,
+            Command::Order(Order::QueueAll(until)) => rules.selecting.select_all(until),
+            Command::Order(Order::Observe) => {
+                cx.attached.stop_counting(clock::now_ns());
+                cx.attached.order(Order::Observe)?;
             }
+            Command::Order(Order::AllWiped) => cx.attached.all_wiped()?,
+            Command::Order(order) => cx.attached.order(order)?,
         }
-        controller.renew(&self.attached);
-        Ok(())
     }
+    controller.renew(&cx.attached);
+    Ok(())
 }

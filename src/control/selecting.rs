@@ -4,7 +4,7 @@
 //! A packet that passes at once would overtake one that still waits in the queue, and the firewall
 //! cannot be changed in one step with emptying the queue. So a link stays selected until it pauses.
 
-use super::Control;
+use super::context::Context;
 use crate::attach::attached::Attached;
 use crate::attach::selecting::AHEAD;
 use crate::datapath::mailbox::Order;
@@ -46,6 +46,14 @@ pub(super) struct Selecting {
     all_until: Nanos,
 }
 
+/// What determines the links.
+pub(super) struct Needs {
+    /// The table in force, and those that will be next.
+    pub(super) tables: Vec<Arc<Table>>,
+    /// When the nemesis is due. A rule that depends on roles gets its links only then.
+    pub(super) next_start: Option<Nanos>,
+}
+
 /// Which packets are queued, for people.
 pub(super) fn how_queued(attached: &Attached) -> String {
     if let Some(why) = &attached.queues_all {
@@ -79,104 +87,107 @@ impl Selecting {
     pub(super) fn after(t: Nanos) -> Self {
         Self { since: t, ..Self::default() }
     }
-}
 
-impl Control<'_> {
     /// Adapts the selection to the time. If a rule has begun before its links were selected, the
     /// result is undecided.
-    pub(super) fn select_links(&mut self) {
-        let now = self.t();
-        let is_near = |at: Nanos| at <= now + AHEAD && self.selecting.all_until <= at.max(now);
-        if self.attached.is_elsewhere() && self.disturb.poll_at().is_some_and(is_near) {
-            self.selecting.all_until = now + AHEAD + AFTER;
+    pub(super) fn adapt(&mut self, cx: &mut Context<'_>, needs: &Needs) {
+        let now = cx.t();
+        let is_near = |at: Nanos| at <= now + AHEAD && self.all_until <= at.max(now);
+        if cx.attached.is_elsewhere() && needs.next_start.is_some_and(is_near) {
+            self.all_until = now + AHEAD + AFTER;
             // Without this, the hosts select the links when the rule comes, which takes longer.
-            let _ = self.attached.order(Order::QueueAll(self.selecting.all_until));
+            let _ = cx.attached.order(Order::QueueAll(self.all_until));
         }
-        let is_started = self.attached.start > Nanos::ZERO;
-        let Some(selected) = self.attached.selected().filter(|_| is_started).cloned() else {
+        let is_started = cx.attached.start > Nanos::ZERO;
+        let Some(selected) = cx.attached.selected().filter(|_| is_started).cloned() else {
             return;
         };
-        if now < self.selecting.again {
+        if now < self.again {
             return;
         }
-        let since = std::mem::replace(&mut self.selecting.since, now);
-        let judged = self.selecting.judged.take();
+        let since = std::mem::replace(&mut self.since, now);
+        let judged = self.judged.take();
         let mut needed = Links::none(selected.nodes());
-        self.selecting.again = Nanos::MAX;
-        for table in self.tables_in_use() {
-            let (links, again) = self.attached.needed(&table, since, now);
+        self.again = Nanos::MAX;
+        for table in &needs.tables {
+            let (links, again) = cx.attached.needed(table, since, now);
             needed.add(links.iter());
-            self.selecting.again = self.selecting.again.min(again);
+            self.again = self.again.min(again);
         }
-        // A rule that depends on roles gets its links only when it begins.
-        if let Some(at) = self.disturb.poll_at() {
+        if let Some(at) = needs.next_start {
             if at <= now + AHEAD {
                 needed = Links::all(selected.nodes());
             }
-            self.selecting.again = self.selecting.again.min(at.saturating_sub(AHEAD).max(now));
+            self.again = self.again.min(at.saturating_sub(AHEAD).max(now));
         }
-        if now < self.selecting.all_until {
+        if now < self.all_until {
             needed = Links::all(selected.nodes());
-            self.selecting.again = self.selecting.again.min(self.selecting.all_until);
+            self.again = self.again.min(self.all_until);
         }
         if !needed.is_within(&selected) {
-            self.selecting.idle = None;
+            self.idle = None;
             needed.add(selected.iter());
-            match self.attached.select(needed) {
-                Ok(()) => self.look_for_late_rules(since, &selected),
-                Err(error) => self.not_selected(now, &error),
+            match cx.attached.select(needed) {
+                Ok(()) => Self::look_for_late_rules(cx, since, &selected),
+                Err(error) => self.not_selected(cx, now, &error),
             }
             return;
         }
         if selected.is_within(&needed) {
-            self.selecting.idle = None;
+            self.idle = None;
             return;
         }
-        let idle = *self.selecting.idle.get_or_insert(now);
-        if self.is_still_affected() || now < idle + AFTER {
-            self.selecting.again = self.selecting.again.min(idle + AFTER);
+        let idle = *self.idle.get_or_insert(now);
+        if Self::is_still_affected(cx) || now < idle + AFTER {
+            self.again = self.again.min(idle + AFTER);
             return;
         }
-        self.deselect(needed, &selected, judged);
+        self.deselect(cx, needed, &selected, judged);
     }
 
     /// Stops queuing the links that are not `needed`, and have paused since they were `judged`.
-    fn deselect(&mut self, mut needed: Links, selected: &Links, judged: Option<(Nanos, Vec<u64>)>) {
+    fn deselect(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut needed: Links,
+        selected: &Links,
+        judged: Option<(Nanos, Vec<u64>)>,
+    ) {
         // Read first: a packet that leaves the queue after this is in the counters.
-        let is_empty = self.attached.losses().waiting == 0;
-        let links = self.attached.counters.links.iter();
+        let is_empty = cx.attached.losses().waiting == 0;
+        let links = cx.attached.counters.links.iter();
         let counts: Vec<u64> = links.map(|link| link.packets.get()).collect();
-        let now = self.t();
+        let now = cx.t();
         let (since, before) = judged.unwrap_or_else(|| (now, counts.clone()));
         if now < since + PAUSE {
-            self.selecting.again = self.selecting.again.min(since + PAUSE);
-            self.selecting.judged = Some((since, before));
+            self.again = self.again.min(since + PAUSE);
+            self.judged = Some((since, before));
             return;
         }
         needed.add((0..counts.len()).filter(|i| counts[*i] != before[*i]).map(LinkId::at));
         // The firewall may queue more links than are selected, and those depend on all others.
         let is_fewer = needed.is_within(selected) && !selected.is_within(&needed);
-        if is_empty && is_fewer && self.attached.select(needed).is_err() {
-            return self.selecting.look_again();
+        if is_empty && is_fewer && cx.attached.select(needed).is_err() {
+            return self.look_again();
         }
-        self.selecting.again = self.selecting.again.min(now + PAUSE);
-        self.selecting.judged = Some((now, counts));
+        self.again = self.again.min(now + PAUSE);
+        self.judged = Some((now, counts));
     }
 
     /// Whether ended rules still affect packets: some are held, or connections are stalled until
     /// they are closed.
-    fn is_still_affected(&self) -> bool {
-        let Attached { table, counters, .. } = &self.attached;
+    fn is_still_affected(cx: &Context<'_>) -> bool {
+        let Attached { table, counters, .. } = &cx.attached;
         let mut rules = table.rules.iter().zip(&counters.rules);
         let stalls = |rule: &Rule| rule.always() == Some(Always::Stall);
         counters.totals.held.get() > 0 || rules.any(|(r, count)| stalls(r) && count.acted.get() > 0)
     }
 
     /// Another program may have removed or locked raftq's rules.
-    fn not_selected(&mut self, now: Nanos, error: &Error) {
-        self.selecting.again = now + AGAIN;
-        if !self.attached.is_broken() {
-            self.passed_unseen(format!(
+    fn not_selected(&mut self, cx: &mut Context<'_>, now: Nanos, error: &Error) {
+        self.again = now + AGAIN;
+        if !cx.attached.is_broken() {
+            cx.passed_unseen(format!(
                 "{:.3} s after the start packets of a rule could not be queued, and may have \
                  passed it: {error}",
                 now.as_secs_f64()
@@ -185,26 +196,20 @@ impl Control<'_> {
     }
 
     /// Selects what another table needs, before it is ordered.
-    pub(super) fn select_for(&mut self, table: &Table) {
-        self.selecting.look_again();
-        let now = self.t();
-        if let Err(error) = self.attached.prepare_for(table, now) {
-            self.not_selected(now, &error);
+    pub(super) fn select_for(&mut self, cx: &mut Context<'_>, table: &Table) {
+        self.look_again();
+        let now = cx.t();
+        if let Err(error) = cx.attached.prepare_for(table, now) {
+            self.not_selected(cx, now, &error);
         }
     }
 
-    /// The table in force, and those that will be next.
-    fn tables_in_use(&self) -> Vec<Arc<Table>> {
-        let pending = self.tables.pending.iter().map(|ordered| &ordered.pending.table);
-        pending.chain([&self.attached.table]).map(Arc::clone).collect()
-    }
-
     /// Reports a rule that was active since `since` on links that were not selected yet.
-    fn look_for_late_rules(&mut self, since: Nanos, selected: &Links) {
-        let now = self.t();
-        let (due, _) = self.attached.table.affected(since, now, Nanos::ZERO);
+    fn look_for_late_rules(cx: &mut Context<'_>, since: Nanos, selected: &Links) {
+        let now = cx.t();
+        let (due, _) = cx.attached.table.affected(since, now, Nanos::ZERO);
         if !due.is_within(selected) {
-            self.passed_unseen(format!(
+            cx.passed_unseen(format!(
                 "{:.3} s after the start a rule was active before its packets were queued, because \
                  raftq was too slow: they passed it",
                 now.as_secs_f64()

@@ -2,15 +2,10 @@
 //! lines.
 
 use crate::attach::attached::Attached;
-use crate::engine::{Edge, Prepared};
 use crate::kernel::terminal::color::{Line, TextStyle, paint};
 use crate::results::event::Happened;
-use crate::rules::Table;
-use crate::rules::table::Rule;
 use crate::time::Nanos;
-use raftq_harness::number::to_u16;
 use raftq_harness::text::on_terminal;
-use std::collections::{BTreeSet, HashSet};
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -46,7 +41,6 @@ pub struct Status {
     mute: bool,
     shown: bool,
     next: Nanos,
-    active: BTreeSet<u16>,
 }
 
 impl Status {
@@ -60,7 +54,6 @@ impl Status {
             mute: false,
             shown: false,
             next: Nanos::ZERO,
-            active: BTreeSet::new(),
         }
     }
 
@@ -103,59 +96,16 @@ impl Status {
         self.write_line(&paint("violated on the wire: ", TextStyle::Bad, self.color), line);
     }
 
-    /// Prints that a rule started or ended.
-    pub fn edge(&mut self, edge: Edge, table: &Table) {
-        let Some(rule) = table.rules.get(usize::from(edge.rule)) else { return };
-        let what = if edge.active {
-            self.active.insert(edge.rule);
-            if edge.leaderless { "active; no leader was seen yet" } else { "active" }
-        } else {
-            self.active.remove(&edge.rule);
-            "ended"
-        };
-        self.say(&format!("{:8.3}s  rule \"{}\" {what}", edge.at.as_secs_f64(), rule.name));
-    }
-
-    /// Prints the results of rules that a new table no longer has: they end at `t`, and are
-    /// reported nowhere else. Returns the names of those that leaked.
-    pub fn report_removed(&mut self, t: Nanos, former: &Prepared, table: &Table) -> Vec<String> {
-        let mut leaky = Vec::new();
-        let old = former.table();
-        let kept: HashSet<&str> = table.rules.iter().map(|rule| rule.name.as_str()).collect();
-        for (i, (rule, counts)) in old.rules.iter().zip(&former.counters().rules).enumerate() {
-            if kept.contains(rule.name.as_str()) {
-                continue;
-            }
-            let (t, name) = (t.as_secs_f64(), &rule.name);
-            if self.active.contains(&to_u16(i)) {
-                self.say(&format!("{t:8.3}s  rule \"{name}\" ended (no longer in the file)"));
-            }
-            if counts.activations.get() > 0 {
-                self.say(&format!(
-                    "{t:8.3}s  rule \"{name}\" was active {}x: {} matched, {} acted, {} leaked",
-                    counts.activations.get(),
-                    counts.matched.get(),
-                    counts.acted.get(),
-                    counts.leaked.get(),
-                ));
-            }
-            if counts.leaked.get() > 0 {
-                leaky.push(name.clone());
-            }
-        }
-        leaky
-    }
-
-    /// Sets the active rules after another table came into force.
-    pub fn now_active(&mut self, active: Vec<u16>) {
-        self.active = active.into_iter().collect();
-    }
-
-    /// Updates the status line, if it is time to.
-    pub fn renew(&mut self, now: Nanos, t: Nanos, attached: &Attached) {
+    /// Updates the status line, if it is time to. `active` are the names of the active rules.
+    pub fn renew<'t>(
+        &mut self,
+        now: Nanos,
+        t: Nanos,
+        attached: &Attached,
+        active: impl Iterator<Item = &'t str>,
+    ) {
         if self.is_due(now) {
-            let line = self.line(t, attached);
-            self.put_line(&line);
+            self.put_line(&Self::line(t, attached, &active.collect::<Vec<_>>()));
         }
     }
 
@@ -182,16 +132,6 @@ impl Status {
         }
     }
 
-    /// The rules that are active, by name.
-    pub fn active<'t>(&self, table: &'t Table) -> impl Iterator<Item = &'t str> {
-        self.active_rules(table).map(|rule| rule.name.as_str())
-    }
-
-    /// The active rules.
-    pub(super) fn active_rules<'t>(&self, table: &'t Table) -> impl Iterator<Item = &'t Rule> {
-        self.active.iter().filter_map(|r| table.rules.get(usize::from(*r)))
-    }
-
     /// Prints text of several lines, quiet or not.
     pub fn show(&mut self, text: &str) {
         self.clear();
@@ -208,15 +148,14 @@ impl Status {
         }
     }
 
-    fn line(&self, t: Nanos, attached: &Attached) -> Line {
-        let Attached { table, counters, .. } = attached;
+    fn line(t: Nanos, attached: &Attached, active: &[&str]) -> Line {
+        let counters = &attached.counters;
         let losses = attached.losses();
         let matched: u64 = counters.rules.iter().map(|rule| rule.matched.get()).sum();
         let totals = &counters.totals;
         let lost = losses.queue_dropped + losses.user_dropped;
         let some = |n: u64, what: &str| if n > 0 { format!("{n} {what}") } else { String::new() };
-        let active: Vec<&str> = self.active(table).collect();
-        let (active, tone) = match active.as_slice() {
+        let (active, tone) = match active {
             [] => ("no rule is active".to_owned(), TextStyle::Quiet),
             active => (active.join(", "), TextStyle::Doubt),
         };

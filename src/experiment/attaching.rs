@@ -8,7 +8,7 @@ use crate::attach::tls::PeerSecrets;
 use crate::attach::{self, Options, QueueKind};
 use crate::datapath::monitor;
 use crate::fleet::controller::Fleet;
-use crate::nemesis::binding::parked;
+use crate::nemesis::activation::binding::parked;
 use crate::packet::LinkId;
 use crate::rules::{Report, Table};
 use crate::scenario::{Scenario, TopologyWord};

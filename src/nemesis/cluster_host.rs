@@ -188,7 +188,7 @@ pub(crate) fn leave_out_if(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::schedule::Schedule;
+    use crate::nemesis::activation::Activator;
     use crate::packet::NodeId;
     use crate::rules::table::OpenSet;
     use crate::scenario::{Replacements, Scenario};
@@ -200,7 +200,9 @@ mod tests {
         let nodes = vec![NodeId(0)];
         let (name, words) = ("it".to_owned(), Some(OpenSet::default()));
         let fault = Fault { name, action, host: None, nodes, window, words, optional };
-        crate::nemesis::table_of(fault)
+        let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n";
+        let table = crate::rules::compile("one fault", text, &[]).expect("it is valid").table;
+        Table { faults: vec![fault], ..table }
     }
 
     #[test]
@@ -211,14 +213,14 @@ mod tests {
         assert_eq!(refused, Err(why.to_owned()));
         let mut optional = table(ProcessAction::Compact, None, true);
         assert_eq!(check_offered(&optional, &etcd), Ok(()));
-        assert!(Schedule::new(&optional).is_busy());
+        assert!(Activator::new(&optional, false).schedule().is_busy());
         assert_eq!(leave_out(&mut optional, &etcd).len(), 1);
-        let schedule = Schedule::new(&optional);
+        let schedule = Activator::new(&optional, false).schedule().clone();
         assert!(!schedule.is_busy() && !schedule.needs_roles() && schedule.poll_at().is_none());
         assert_eq!(optional.faults[0].window.end_of_fault(ProcessAction::Compact), Nanos::ZERO);
         let mut offered = table(ProcessAction::Transfer, None, true);
         assert_eq!(leave_out(&mut offered, &etcd), Vec::<String>::new());
-        assert!(Schedule::new(&offered).is_busy());
+        assert!(Activator::new(&offered, false).schedule().is_busy());
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Hands faults over to the threads that do them, and records their results.
 
+use super::Nemesis;
+use super::activation::{Target, binding};
 use super::allowed_faults::{Reach, may_end_node};
 use super::job::{Failure, Job, JobResult, ends_node};
 use super::worker::Worker;
-use super::{Disturb, Scheduled, binding};
 use crate::kernel::poll;
+use crate::packet::NodeId;
 use crate::results::facts::Fact;
 use crate::results::gap::{Gap, Missing};
 use crate::rules::host_faults::{Activation, HostAction};
@@ -15,16 +17,16 @@ use raftq_common::clock;
 /// The longest that the end of a run waits for ordered jobs.
 const SETTLING: Nanos = Nanos::from_secs(10);
 
-impl Disturb<'_> {
+impl Nemesis<'_> {
     /// Has the fault with index `i` done to these nodes, or undone.
     pub(super) fn order(&mut self, i: usize, nodes: &[usize], undo: bool) {
         use ProcessAction::{Crash, Kill, Restart, Start, Stop};
-        let Fault { name, action, host, optional, .. } = &self.faults[i];
-        let choice = self.choice(name, self.under_way[i].times);
-        let (of_step, via) = (self.under_way[i].of_step, self.under_way[i].via);
+        let Fault { name, action, host, optional, .. } = self.fault(i);
+        let choice = binding::choice(name, self.file().seed, self.states[i].times);
+        let (of_step, via) = (self.states[i].of_step, self.states[i].via);
         let by_runtime = self.hosted.is_some_and(|hosted| hosted.reach == Reach::Containers)
             && matches!(action, Kill | Crash | Stop | Start | Restart);
-        let has_end = of_step || self.ends(i).is_some_and(|ends| ends < Nanos::MAX);
+        let has_end = of_step || self.rules.schedule().ends(Target::Fault(i)).is_some();
         let keeps_down = by_runtime && has_end && action.undone_by().is_some();
         let job = |&node: &usize| {
             let (rule, seed) = (name.clone(), binding::choice(&self.names[node], choice, 0));
@@ -33,9 +35,9 @@ impl Disturb<'_> {
             Job { fault: i, action: *action, host, node, undo, via, by_runtime, keeps_down }
         };
         let jobs: Vec<Job> = nodes.iter().map(job).collect();
-        // A node that is back by another action than the end of its crash is not silent any more.
+        // A node that is back by another action than the end of its crash is not isolated any more.
         for job in jobs.iter().filter(|job| job.revives()) {
-            (0..self.faults.len()).for_each(|fault| self.end_silence(fault, job.node));
+            (0..self.file().faults.len()).for_each(|fault| self.end_isolation(fault, job.node));
         }
         if let Some(worker) = &mut self.worker {
             worker.order(&jobs);
@@ -55,40 +57,40 @@ impl Disturb<'_> {
         mut nodes: Vec<usize>,
     ) -> Vec<usize> {
         let is_limited = self.hosted.is_some_and(|it| it.host.allows.ends_only_minority());
-        if !is_limited || !may_end_node(&self.faults[i]) {
+        if !is_limited || !may_end_node(self.fault(i)) {
             return nodes;
         }
         let down: usize = self.victims().filter(|it| may_end_node(it.0)).map(|it| it.1.len()).sum();
         let most = ((self.names.len() - 1) / 2).saturating_sub(down);
         for node in nodes.split_off(most.min(nodes.len())) {
             let what = format!("spares {}: only a minority may be down", self.names[node]);
-            self.note(t, &self.faults[i].name.clone(), &what, Vec::new());
-            self.end_silence(i, node);
+            self.note(t, &self.fault(i).name.clone(), &what, Vec::new());
+            self.end_isolation(i, node);
         }
         nodes
     }
 
-    /// Reads the results of jobs, and ends each silence that only had to last until then.
+    /// Reads the results of jobs, and ends each isolation that only had to last until then.
     pub(super) fn receive(&mut self, t: Nanos) {
         while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
-            // A node that crashed is silent until it is started again. So is one that the kubelet
-            // may start earlier.
+            // A node that crashed is isolated until it is started again. So is one that the
+            // kubelet may start earlier.
             let is_down = job.action.takes_host_down() || job.keeps_down;
             let lasts = is_down && !job.undo && result.is_ok();
             let done = result.is_ok();
             if !job.undo && !self.is_being_done(job.fault) {
-                // A silent node is out already, and a slow action takes its time by design.
+                // An isolated node is out already, and a slow action takes its time by design.
                 if !job.action.silences() && !job.is_slow() {
-                    self.check_window(t, Scheduled::Fault(job.fault));
+                    self.check_window(t, Target::Fault(job.fault));
                 }
-                self.schedule.in_force(Scheduled::Fault(job.fault), t);
+                self.rules.in_force(t, Target::Fault(job.fault));
             }
             self.note_done(t, &job, result);
             if done {
                 self.forget_leader(&job);
             }
             if !lasts {
-                self.end_silence(job.fault, job.node);
+                self.end_isolation(job.fault, job.node);
             }
         }
     }
@@ -100,11 +102,13 @@ impl Disturb<'_> {
             || job.undo
             || job.via.is_some()
             || job.action.impairs_host();
-        self.seen.take_if(|(node, _)| *node == job.node && !goes_on);
+        if !goes_on {
+            self.leadership.forget(NodeId::at(job.node));
+        }
     }
 
     fn note_done(&mut self, t: Nanos, job: &Job, result: JobResult) {
-        let rule = self.faults[job.fault].name.clone();
+        let rule = self.fault(job.fault).name.clone();
         let node = self.names[job.node].clone();
         let undone = job.action.undone_by().unwrap_or("undone");
         let what = match (&result, job.undo) {
@@ -128,15 +132,15 @@ impl Disturb<'_> {
             self.note_loss(t, job);
         }
         // Of several requests one is enough: a correct leader accepts one change at a time.
-        self.under_way[job.fault].has_acted |= result.is_ok();
+        self.states[job.fault].has_acted |= result.is_ok();
         let is_open = self.jobs().iter().any(|other| other.fault == job.fault);
-        let is_excused = job.via.is_some() && (self.under_way[job.fault].has_acted || is_open);
+        let is_excused = job.via.is_some() && (self.states[job.fault].has_acted || is_open);
         // A failure is a gap of its own, which `optional` does not waive.
         let seen = match &result {
             Err(Failure::Missed(why)) if !is_excused => Err(format!("missed {node}: {why}")),
             _ => Ok(()),
         };
-        self.observe(Scheduled::Fault(job.fault), seen);
+        self.observe(Target::Fault(job.fault), seen);
         let halts = matches!(result, Err(Failure::Left(_)));
         self.is_halted |= halts;
         if let Err(Failure::Failed(why) | Failure::Left(why)) = result {
@@ -168,7 +172,7 @@ impl Disturb<'_> {
             loss.filter(|_| self.failures.iter().all(|it| it.missing != Missing::Data))
         {
             let (rule, node, at) =
-                (&self.faults[job.fault].name, &self.names[job.node], t.as_secs_f64());
+                (&self.fault(job.fault).name, &self.names[job.node], t.as_secs_f64());
             let cause = format!("`{rule}` has destroyed the data of {node}: {loss}");
             self.failures.push(Gap::new(Missing::Data, cause, (at, at)));
         }

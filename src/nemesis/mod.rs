@@ -1,19 +1,14 @@
-//! The main thread's part in disturbing a cluster: binds rules that depend on roles to the current
-//! leader, and orders actions on processes.
+//! The nemesis: starts and ends rules for the current leader, and injects and heals faults of
+//! nodes. `activation/` decides what starts, and on which nodes.
 //!
-//! A rule that depends on roles is parked, which means never active, until its time comes. Then its
-//! links are found from the leader at that moment, and a table with them is put into force. They
-//! stay bound until the rule ends. While there is no leader the rule waits, and that is reported.
-//!
-//! Before an action on a process its node is silenced: no packet to or from it passes. The silence
-//! starts because a packet triggered the fault or because it was ordered. The job is handed over
-//! only after the verdict loop has reported it. The silence ends once a killed process is reaped, a
+//! Before an action on a process its node is isolated: no packet to or from it passes. That begins
+//! because a packet triggered the fault or because it was ordered. The job is handed over only
+//! after the verdict loop has reported it. The isolation ends once a killed process is reaped, a
 //! paused one has stopped, or a crashed one was started again. Packets that came meanwhile were
 //! dropped. Packets that were held before are still delivered, except after a crash.
 
+pub mod activation;
 pub mod allowed_faults;
-pub mod binding;
-mod by_name;
 pub mod calls;
 pub(crate) mod cluster_host;
 pub mod discovered;
@@ -21,41 +16,37 @@ pub mod foreign;
 pub mod host;
 mod job;
 mod jobs;
+mod leadership;
 pub mod permission;
 mod proof;
 mod reload;
-pub mod schedule;
 mod steps;
-pub mod switches;
+mod switching;
 mod worker;
 
 use crate::datapath::mailbox::Order;
 use crate::engine::Silenced;
 use crate::nemesis::host::Host;
-use crate::nemesis::schedule::{Due, Schedule, Scheduled};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::results::gap::Gap;
 use crate::results::obligations::Obligations;
 use crate::rules::Table;
-use crate::rules::table::binding::Draws;
 use crate::rules::table::steps::Step;
 use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
+use activation::{Activator, Due, End, Leader, NotStarted, Start, Target, binding};
 use allowed_faults::Reach;
-use raftq_common::{Error, clock};
+use leadership::Leadership;
+use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
 use worker::Worker;
 
 pub use crate::results::event::{Happened, ON_WIRE};
-pub use by_name::{State, SwitchResult};
 
 /// How often a rule or fault that waits for a leader is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);
-
-/// After this time, all fresh reports of nodes are newer than a message.
-const REPORTED_WITHIN: Nanos = Nanos::from_secs(2);
 
 /// A cluster that raftq can ask and act on.
 pub struct Hosted {
@@ -68,23 +59,23 @@ pub struct Hosted {
 /// The state of one fault, from its trigger until it is undone.
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
-struct UnderWay {
+struct FaultState {
     /// Whether it is triggered by a packet and not by a time.
     by_packet: bool,
     /// Whether a run continues until that packet comes.
     awaited: bool,
-    /// Whether the silence was ordered and is not in force yet, so that nothing was done so far.
-    awaits_silence: bool,
+    /// Whether the isolation was ordered and is not in force yet, so that nothing was done so far.
+    awaits_isolation: bool,
     /// For people: the leader that determined the nodes, and how it is known. Else empty.
     source: String,
     /// The nodes that it was done to, until it is undone.
     victims: Vec<usize>,
     /// How often it was done.
     times: u64,
-    /// The nodes that are silent because of it.
-    silent: Vec<usize>,
+    /// The nodes that are isolated because of it.
+    isolated: Vec<usize>,
     /// Whether a client has switched it on by name.
-    by_name: bool,
+    is_switched_on: bool,
     /// Whether it belongs to a step, which may never come.
     of_step: bool,
     /// Whether it need not act.
@@ -98,62 +89,43 @@ struct UnderWay {
 }
 
 /// What has to be done to the cluster, and what was done.
-pub struct Disturb<'a> {
-    schedule: Schedule,
+pub struct Nemesis<'a> {
+    rules: Activator,
     hosted: Option<&'a Hosted>,
     worker: Option<Worker>,
+    /// The names of the nodes.
     names: Vec<String>,
-    /// Names of the rules, in the file's order.
-    rules: Vec<String>,
-    seed: u64,
-    faults: Vec<Fault>,
     /// The state of each fault.
-    under_way: Vec<UnderWay>,
+    states: Vec<FaultState>,
+    leadership: Leadership,
     /// Orders that are to be sent to the verdict loop.
     orders: Vec<Order>,
     happened: Vec<Happened>,
-    /// When a process that had been disturbed was last seen to run again.
+    /// When a process was last seen to run again after a fault.
     undone: Option<Nanos>,
     failures: Vec<Gap>,
-    waiting: Vec<Scheduled>,
-    /// What a client has switched off: it does not start when its time comes.
-    held_off: Vec<Scheduled>,
-    next_look: Nanos,
-    /// The leader and its term, as read on the wire.
-    seen: Option<(usize, u64)>,
-    draws: Draws,
-    /// From when the nodes' reports may overrule `seen`, on the host's clock.
-    seen_until: Nanos,
-    /// Whether the file names a Raft group. The nodes may report on another one.
-    has_group: bool,
+    /// When to try again what waits for a leader.
+    retry_at: Nanos,
     obligations: Obligations,
-    /// The rules that were bound for the next table.
+    /// The rules that the schedule has started for the next table.
     bound: Vec<usize>,
     /// Whether an undo has failed.
     is_halted: bool,
 }
 
-/// The leader, and how it is known.
-#[derive(Clone, Copy, Debug)]
-struct Leads {
-    node: usize,
-    /// Its term, if it was read on the wire. `None` if the nodes were asked.
-    seen: Option<u64>,
-}
-
-impl<'a> Disturb<'a> {
+impl<'a> Nemesis<'a> {
     /// For a table. Refuses one that needs more of the cluster than raftq can ask or do.
     pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
-        let mut disturb = Self::idle(table, hosted)?;
-        disturb.hire()?;
-        Ok(disturb)
+        let mut nemesis = Self::idle(table, hosted)?;
+        nemesis.spawn_worker()?;
+        Ok(nemesis)
     }
 
     /// Starts the threads that act on processes, if there are faults to do.
-    fn hire(&mut self) -> Result<(), Error> {
+    fn spawn_worker(&mut self) -> Result<(), Error> {
         let acting = |hosted: &&Hosted| hosted.reach != Reach::Nothing;
         if let Some(hosted) = self.hosted.filter(acting)
-            && !self.faults.is_empty()
+            && !self.file().faults.is_empty()
             && self.worker.is_none()
         {
             let host = Arc::clone(&hosted.host);
@@ -166,9 +138,8 @@ impl<'a> Disturb<'a> {
         Ok(())
     }
 
-    /// The same as [`Disturb::new`], without the threads.
+    /// The same as [`Nemesis::new`], without the threads.
     fn idle(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
-        let schedule = Schedule::new(table);
         hosted.map_or(Reach::Nothing, |hosted| hosted.reach).check(&table.faults)?;
         if let Some(Hosted { host, .. }) = hosted
             && let Some(foreign) = &host.foreign
@@ -186,9 +157,11 @@ impl<'a> Disturb<'a> {
                 "write a scenario, and let `raftq run` drive the clients",
             ));
         }
-        let is_heard = table.protocol.is_some();
-        let is_known = is_heard || hosted.is_some_and(|hosted| hosted.host.knows_leader());
-        if !is_known && (schedule.needs_roles() || table.steps.all.iter().any(Step::needs_leader)) {
+        let can_ask = hosted.is_some_and(|hosted| hosted.host.knows_leader());
+        let rules = Activator::new(table, can_ask);
+        let needs_leader =
+            rules.schedule().needs_roles() || table.steps.all.iter().any(Step::needs_leader);
+        if needs_leader && !can_ask && table.protocol.is_none() {
             return Err(Error::with_hint(
                 "raftq cannot find out which node is the leader",
                 "set the protocol of its nodes: `protocol: etcd` in `cluster`; or let raftq ask \
@@ -197,51 +170,53 @@ impl<'a> Disturb<'a> {
             ));
         }
         Ok(Self {
-            schedule,
+            rules,
             hosted,
             worker: None,
             names: table.nodes.iter().map(|node| node.name.clone()).collect(),
-            rules: table.rules.iter().map(|rule| rule.name.clone()).collect(),
-            seed: table.seed,
-            faults: table.faults.clone(),
-            under_way: (0..table.faults.len()).map(|i| UnderWay::new(table, i)).collect(),
+            states: (0..table.faults.len()).map(|i| FaultState::new(table, i)).collect(),
+            leadership: Leadership::default(),
             orders: Vec::new(),
             happened: Vec::new(),
             undone: None,
             failures: Vec::new(),
-            waiting: Vec::new(),
-            held_off: Vec::new(),
-            next_look: Nanos::ZERO,
-            seen: None,
-            draws: Draws::default(),
-            seen_until: Nanos::ZERO,
-            has_group: table.group.is_some(),
+            retry_at: Nanos::ZERO,
             obligations: proof::declared(table, 0).collect(),
             bound: Vec::new(),
             is_halted: false,
         })
     }
 
-    /// Whether there is anything to do at all.
+    /// The rules, and which of them have started.
     #[must_use]
-    pub fn is_meant(&self) -> bool {
-        self.schedule.needs_roles() || !self.faults.is_empty()
+    pub fn rules(&self) -> &Activator {
+        &self.rules
+    }
+
+    /// The table without switches.
+    #[must_use]
+    pub fn file(&self) -> &Arc<Table> {
+        self.rules.file()
+    }
+
+    /// The table that has to come into force.
+    pub fn take_table(&mut self) -> Arc<Table> {
+        self.rules.take_table()
+    }
+
+    fn fault(&self, i: usize) -> &Fault {
+        &self.file().faults[i]
     }
 
     /// Whether something has still to start, to end, or to be done.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         let working = !self.jobs().is_empty();
-        let open = |(i, one): (usize, &UnderWay)| {
-            one.awaits_silence || (one.awaited && !self.schedule.has_started(Scheduled::Fault(i)))
+        let open = |(i, one): (usize, &FaultState)| {
+            one.awaits_isolation
+                || (one.awaited && !self.rules.schedule().has_started(Target::Fault(i)))
         };
-        self.schedule.is_busy() || working || self.under_way.iter().enumerate().any(open)
-    }
-
-    /// Whether a rule or fault waits for a leader.
-    #[must_use]
-    pub fn is_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+        self.rules.schedule().is_busy() || working || self.states.iter().enumerate().any(open)
     }
 
     /// Whether the nodes can be asked who leads.
@@ -256,129 +231,106 @@ impl<'a> Disturb<'a> {
         let working = !self.jobs().is_empty();
         // The result of a job is to be reported soon.
         let soon = working.then_some(Nanos::ZERO);
-        soon.or(self.schedule.poll_at().map(|at| at.max(self.next_look)))
+        soon.or(self.rules.schedule().poll_at().map(|at| at.max(self.retry_at)))
     }
 
-    /// Does what is due at `t`; `former` is the last table ordered. Returns a table that has to
-    /// come into force, if there is one. [`Disturb::orders`] has all other orders for the verdict
-    /// loop.
-    pub fn work(&mut self, t: Nanos, former: &Table) -> Option<Table> {
+    /// Does what is due at `t`. That may change the table, and leave [`Nemesis::orders`] for the
+    /// verdict loop.
+    pub fn work(&mut self, t: Nanos) {
         self.receive(t);
-        let mut table: Option<Table> = None;
-        let due = self.schedule.due(t);
+        let due = self.rules.schedule().due(t);
         if due.is_empty() {
-            return table;
+            return;
         }
         // Everything that becomes active at the same moment is bound to the same leader.
         let leader = self.leader();
         for due in due {
             match due {
                 // The fault is not done yet, so it cannot be undone.
-                Due::End(Scheduled::Fault(i)) if self.is_being_done(i) => {}
-                Due::End(what) => self.end(t, what),
-                Due::Start(what, _) if self.is_held_off(what) => self.schedule.passed(what, t),
-                Due::Start(what, _) if self.has_to_wait(what) => self.schedule.waits(what, t),
-                Due::Start(what, n) => {
-                    let next = self.start(t, what, n, leader, table.as_ref().unwrap_or(former));
-                    table = next.or(table);
+                Due::End(Target::Fault(i)) if self.is_being_done(i) => {}
+                Due::End(target) => self.end(t, target),
+                Due::Start(target, n) => self.start_due(t, target, n, leader),
+            }
+        }
+    }
+
+    fn start_due(&mut self, t: Nanos, target: Target, n: u64, leader: Option<Leader>) {
+        if self.rules.skip_if_off(t, target) {
+            return;
+        }
+        if self.has_to_wait(target) {
+            return self.rules.postpone(t, target);
+        }
+        match (self.start(t, target, Start::Schedule(n), leader), target) {
+            (Ok(()), Target::Rule(i)) => self.bound.push(i),
+            (Ok(()), Target::Fault(_)) => {}
+            (Err(why), _) => {
+                self.retry_at = t + AGAIN;
+                if why == (NotStarted::NoLeader { is_new: true }) {
+                    let name = self.rules.name(target).to_owned();
+                    self.note(t, &name, "waits for a leader", Vec::new());
                 }
             }
         }
-        table
     }
 
     /// Whether something that is due would overtake a fault, or an undo that may yet fail.
-    fn has_to_wait(&self, what: Scheduled) -> bool {
+    fn has_to_wait(&self, what: Target) -> bool {
         let is_early = match what {
-            Scheduled::Rule(_) => false,
-            Scheduled::Fault(i) => {
-                (!self.faults[i].action.silences() && self.awaits_silence())
+            Target::Rule(_) => false,
+            Target::Fault(i) => {
+                (!self.fault(i).action.silences() && self.awaits_isolation())
                     || self.jobs().iter().any(|job| job.by_runtime && job.undo)
             }
         };
-        is_early || self.is_halted || self.schedule.would_overtake(what)
+        is_early || self.is_halted || self.rules.schedule().would_overtake(what)
     }
 
     /// A message showed a new leader.
     pub fn leader_seen(&mut self, node: NodeId, term: u64) {
-        self.seen = Some((usize::from(node.0), term));
-        self.seen_until = clock::now_ns() + REPORTED_WITHIN;
+        self.leadership.elected(node, term);
     }
 
-    /// The leader as read on the wire. The nodes are asked if there is none, or if it has since
-    /// reported that it follows in another term, as after a loss of all data.
-    fn leader(&self) -> Option<Leads> {
-        let seen = self.seen.map(|(node, term)| Leads { node, seen: Some(term) });
-        let Some(Hosted { host, .. }) = self.hosted else { return seen };
-        let is_former = |it: &Leads| {
-            let report = || host.reports().get(it.node).copied().flatten();
-            !self.has_group
-                && clock::now_ns() > self.seen_until
-                && report()
-                    .is_some_and(|own| !own.leads && own.term.is_some() && own.term != it.seen)
-        };
-        let asked = || host.leader().map(|node| Leads { node, seen: None });
-        seen.filter(|it| !is_former(it)).or_else(asked).or(seen)
+    /// The leader, as far as it is known.
+    #[must_use]
+    pub fn leader(&self) -> Option<Leader> {
+        let host = self.hosted.map(|hosted| &*hosted.host);
+        self.leadership.leader(host, self.file().group.is_some())
     }
 
+    /// Activates a rule or injects a fault, and reports its nodes.
     fn start(
         &mut self,
         t: Nanos,
-        what: Scheduled,
-        n: u64,
-        leader: Option<Leads>,
-        table: &Table,
-    ) -> Option<Table> {
-        let (name, dynamic) = match what {
-            Scheduled::Rule(i) => (self.rules[i].clone(), true),
-            Scheduled::Fault(i) => (self.faults[i].name.clone(), self.faults[i].words.is_some()),
-        };
-        if dynamic && leader.is_none() {
-            self.next_look = t + AGAIN;
-            self.schedule.waits(what, t);
-            if !self.waiting.contains(&what) {
-                self.waiting.push(what);
-                self.note(t, &name, "waits for a leader", Vec::new());
-            }
-            return None;
+        target: Target,
+        why: Start,
+        leader: Option<Leader>,
+    ) -> Result<(), NotStarted> {
+        let is_switch = matches!(why, Start::Switch(_));
+        let started = self.rules.activate(t, target, why, leader)?;
+        let by = self.source(started.leader);
+        if let Target::Fault(i) = target {
+            (self.states[i].source, self.states[i].is_switched_on) = (by, is_switch);
+            self.inject(t, i, &started.nodes);
+        } else if let Some(links) = started.links {
+            let (name, who) = (self.rules.name(target).to_owned(), self.who(&links));
+            let what = binding::shown(&who, &by);
+            self.note_fact(t, &name, &what, who, Fact::Bound { by: plain(&by) });
         }
-        // Without words, the leader determines nothing.
-        let node = leader.map_or(NodeId(0), |leader| NodeId::at(leader.node));
-        let (choice, all) = (self.choice(&name, n), self.names.len());
-        self.waiting.retain(|waiting| *waiting != what);
-        let window = self.schedule.started(what, t);
-        match what {
-            Scheduled::Rule(i) => {
-                let bound = table.rules[i].bind(node, choice, all, &mut self.draws);
-                let table = binding::bound(table, i, bound, window);
-                let who = self.who(&table.rules[i].links);
-                let by = leader.map_or(String::new(), |leader| self.source(leader));
-                let what = binding::shown(&who, &by);
-                self.note_fact(t, &name, &what, who, Fact::Bound { by: plain(&by) });
-                self.bound.push(i);
-                Some(table)
-            }
-            Scheduled::Fault(i) => {
-                let nodes = self.faults[i].bind(node, choice, all, &mut self.draws);
-                let by = leader.filter(|_| dynamic);
-                self.under_way[i].source = by.map_or(String::new(), |leader| self.source(leader));
-                self.inject(t, i, &nodes);
-                None
-            }
-        }
+        Ok(())
     }
 
-    /// The number that selects among nodes when a rule or fault becomes active for the `n`-th time.
-    fn choice(&self, name: &str, n: u64) -> u64 {
-        binding::choice(name, self.seed, n)
+    /// The same for a cause that brings the nodes or links with it.
+    fn start_on_known_nodes(&mut self, t: Nanos, target: Target, why: Start) {
+        self.start(t, target, why, None).expect("it needs no leader");
     }
 
-    /// Does a fault whose time has come. If it needs a silence, that is ordered first.
+    /// Does a fault that has started. If it needs an isolation, that is ordered first.
     fn inject(&mut self, t: Nanos, i: usize, nodes: &[NodeId]) {
-        let action = self.faults[i].action;
+        let action = self.fault(i).action;
         let nodes: Vec<usize> = nodes.iter().map(|node| usize::from(node.0)).collect();
         if action.silences() {
-            self.under_way[i].awaits_silence = true;
+            self.states[i].awaits_isolation = true;
             let bits = nodes.iter().fold(0, |bits: NodeBits, node| bits | 1 << node);
             self.orders.push(Order::Silence(to_u16(i), bits, action.takes_host_down()));
         } else {
@@ -386,20 +338,17 @@ impl<'a> Disturb<'a> {
         }
     }
 
-    /// Nodes are silent: now the fault is done to them.
-    pub fn silenced(&mut self, silenced: &Silenced) {
+    /// Nodes are isolated: now the fault is done to them.
+    pub fn isolated(&mut self, silenced: &Silenced) {
         let (t, i) = (silenced.at, usize::from(silenced.fault));
         let is_in = |node: &usize| silenced.nodes & (1 << node) != 0;
         let nodes: Vec<usize> = (0..self.names.len()).filter(is_in).collect();
-        self.under_way[i].awaits_silence = false;
-        self.under_way[i].silent.extend(&nodes);
-        if silenced.by.is_some() && self.schedule.is_active(Scheduled::Fault(i)) {
-            let name = self.faults[i].name.clone();
+        self.states[i].awaits_isolation = false;
+        self.states[i].isolated.extend(&nodes);
+        if silenced.by.is_some() && !self.rules.trigger(silenced) {
+            let name = self.fault(i).name.clone();
             self.note(t, &name, "triggered again before it was undone: ignored", Vec::new());
-            return nodes.into_iter().for_each(|node| self.end_silence(i, node));
-        }
-        if silenced.by.is_some() {
-            self.schedule.started(Scheduled::Fault(i), t);
+            return nodes.into_iter().for_each(|node| self.end_isolation(i, node));
         }
         self.do_to(t, i, nodes, silenced.by);
     }
@@ -407,7 +356,7 @@ impl<'a> Disturb<'a> {
     fn do_to(&mut self, t: Nanos, i: usize, nodes: Vec<usize>, by: Option<LinkId>) {
         let nodes = self.spare_majority(t, i, nodes);
         self.began(t, i, nodes.is_empty());
-        let fault = self.faults[i].clone();
+        let fault = self.fault(i).clone();
         let names: Vec<String> = nodes.iter().map(|&node| self.names[node].clone()).collect();
         let by = by.map_or(String::new(), |link| {
             match link.ends(self.names.len()) {
@@ -418,27 +367,26 @@ impl<'a> Disturb<'a> {
                 _ => format!(", triggered by a packet {}", self.who(&[link]).concat()),
             }
         });
-        let source = &self.under_way[i].source;
+        let source = &self.states[i].source;
         let what = format!("{} {}{source}{by}", fault.does(), names.join(", "));
         let fact = Fact::Ordered { action: fault.action.name().into(), undo: false };
         self.note_fact(t, &fault.name, &what, names, fact);
-        self.under_way[i].times += 1;
+        self.states[i].times += 1;
         self.order(i, &nodes, false);
-        if fault.action.undone_by().is_some() && self.under_way[i].via.is_none() {
-            self.under_way[i].victims = nodes;
+        if fault.action.undone_by().is_some() && self.states[i].via.is_none() {
+            self.states[i].victims = nodes;
         } else {
-            self.under_way[i].by_name = false;
-            self.schedule.ended(Scheduled::Fault(i));
+            self.states[i].is_switched_on = false;
+            self.rules.deactivate(Target::Fault(i), End::Over);
         }
     }
 
-    fn end(&mut self, t: Nanos, what: Scheduled) {
-        self.schedule.ended(what);
-        // A rule ends by itself, in the verdict loop.
-        let Scheduled::Fault(i) = what else { return };
-        let fault = self.faults[i].clone();
-        self.under_way[i].by_name = false;
-        let victims = std::mem::take(&mut self.under_way[i].victims);
+    fn end(&mut self, t: Nanos, what: Target) {
+        self.rules.deactivate(what, End::Over);
+        let Target::Fault(i) = what else { return };
+        let fault = self.fault(i).clone();
+        self.states[i].is_switched_on = false;
+        let victims = std::mem::take(&mut self.states[i].victims);
         let names: Vec<String> = victims.iter().map(|&node| self.names[node].clone()).collect();
         if let Some(undone) = fault.action.undone_by() {
             let what = format!("over, {undone}: {}", names.join(", "));
@@ -448,17 +396,17 @@ impl<'a> Disturb<'a> {
         }
     }
 
-    fn end_silence(&mut self, fault: usize, node: usize) {
-        let silent = &mut self.under_way[fault].silent;
-        if let Some(at) = silent.iter().position(|&one| one == node) {
-            silent.swap_remove(at);
+    fn end_isolation(&mut self, fault: usize, node: usize) {
+        let isolated = &mut self.states[fault].isolated;
+        if let Some(at) = isolated.iter().position(|&one| one == node) {
+            isolated.swap_remove(at);
             self.orders.push(Order::EndSilence(to_u16(fault), NodeId::at(node)));
         }
     }
 
-    /// The verdict loop has ended the silence of a node, as far as this fault is concerned.
-    pub fn silence_over(&mut self, fault: u16, node: NodeId, at: Nanos) {
-        let rule = self.faults[usize::from(fault)].name.clone();
+    /// The verdict loop has ended the isolation of a node, as far as this fault is concerned.
+    pub fn isolation_over(&mut self, fault: u16, node: NodeId, at: Nanos) {
+        let rule = self.fault(usize::from(fault)).name.clone();
         let node = self.names[usize::from(node.0)].clone();
         let what = format!("the isolation of {node} is over");
         self.note_fact(at, &rule, &what, vec![node], Fact::IsolationEnded);
@@ -473,9 +421,9 @@ impl<'a> Disturb<'a> {
     /// never done.
     pub fn settle(&mut self, t: Nanos) {
         self.note_cut_short(t);
-        for i in 0..self.faults.len() {
-            if self.faults[i].action.impairs_host() && !self.under_way[i].victims.is_empty() {
-                self.end(t, Scheduled::Fault(i));
+        for i in 0..self.file().faults.len() {
+            if self.fault(i).action.impairs_host() && !self.states[i].victims.is_empty() {
+                self.end(t, Target::Fault(i));
             }
         }
         self.wait_for_jobs(t);
@@ -493,7 +441,7 @@ impl<'a> Disturb<'a> {
         std::mem::take(&mut self.happened)
     }
 
-    /// When the last disturbed process ran again.
+    /// When a process last ran again after a fault.
     #[must_use]
     pub fn undone(&self) -> Option<Nanos> {
         self.undone
@@ -501,13 +449,13 @@ impl<'a> Disturb<'a> {
 
     /// The names of the faults that were done and are not undone yet.
     pub fn active(&self) -> impl Iterator<Item = String> {
-        let faults = self.faults.iter().zip(&self.under_way);
+        let faults = self.file().faults.iter().zip(&self.states);
         faults.filter(|(_, it)| !it.victims.is_empty()).map(|(fault, _)| fault.name.clone())
     }
 
     /// Each fault, and the indices of the nodes that it was done to and not undone yet.
     pub fn victims(&self) -> impl Iterator<Item = (&Fault, &[usize])> {
-        let faults = self.faults.iter().zip(&self.under_way);
+        let faults = self.file().faults.iter().zip(&self.states);
         faults.map(|(fault, it)| (fault, it.victims.as_slice()))
     }
 
@@ -529,9 +477,10 @@ impl<'a> Disturb<'a> {
     }
 
     /// The leader and how it is known, for people.
-    fn source(&self, leader: Leads) -> String {
-        let name = &self.names[leader.node];
-        match leader.seen {
+    fn source(&self, leader: Option<Leader>) -> String {
+        let Some(Leader { node, term }) = leader else { return String::new() };
+        let name = &self.names[usize::from(node.0)];
+        match term {
             Some(term) => format!(" ({name} leads in term {term}, as heard on the wire)"),
             None => format!(" ({name} leads, as the nodes report)"),
         }
@@ -548,7 +497,7 @@ fn plain(by: &str) -> String {
     by.trim().trim_start_matches('(').trim_end_matches(')').to_owned()
 }
 
-impl UnderWay {
+impl FaultState {
     fn new(table: &Table, fault: usize) -> Self {
         let rule = table.rule_that_triggers(fault);
         let awaited = rule.is_some_and(|rule| !rule.optional);
@@ -556,12 +505,4 @@ impl UnderWay {
         let is_waived = table.faults[fault].optional || (of_step && table.steps.are_optional);
         Self { by_packet: rule.is_some(), awaited, of_step, is_waived, ..Self::default() }
     }
-}
-
-/// A table with only this fault.
-#[cfg(test)]
-fn table_of(fault: Fault) -> Table {
-    let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n";
-    let compiled = crate::rules::compile("one fault", text, &[]).expect("it is valid");
-    Table { faults: vec![fault], ..compiled.table }
 }

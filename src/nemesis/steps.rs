@@ -1,50 +1,63 @@
-//! Faults that steps begin and end.
+//! Rules and faults that steps begin and end.
 
+use super::Nemesis;
+use super::activation::{End, Start, Target};
 use super::job::Job;
-use super::{Disturb, Scheduled};
-use crate::packet::NodeId;
 use crate::rules::table::{NodeBits, ProcessAction};
 use crate::time::Nanos;
 
-impl Disturb<'_> {
+impl Nemesis<'_> {
+    /// Activates the rule or the breakpoint of a step.
+    pub fn begin_rule(&mut self, t: Nanos, rule: usize, on: Start) {
+        self.start_on_known_nodes(t, Target::Rule(rule), on);
+    }
+
+    /// Ends it.
+    pub fn end_rule(&mut self, rule: usize) {
+        self.rules.deactivate(Target::Rule(rule), End::Step);
+    }
+
     /// Does a fault to those of these nodes that can suffer it now, and returns them. With `via`,
     /// that node is only asked for it.
-    pub fn begin(&mut self, t: Nanos, i: usize, nodes: NodeBits, via: Option<usize>) -> NodeBits {
-        use ProcessAction::{Add, AddLearner, Promote, Resume, Start};
-        let action = self.faults[i].action;
-        let revives = matches!(action, Start | Resume | Add | AddLearner | Promote);
+    pub fn begin_fault(
+        &mut self,
+        t: Nanos,
+        i: usize,
+        nodes: NodeBits,
+        via: Option<usize>,
+    ) -> NodeBits {
+        use ProcessAction::{Add, AddLearner, Promote, Resume};
+        let action = self.fault(i).action;
+        let revives = matches!(action, ProcessAction::Start | Resume | Add | AddLearner | Promote);
         // The adapter does not offer it.
-        let nodes = if self.faults[i].window.by_switch() { nodes } else { 0 };
+        let nodes = if self.fault(i).window.by_switch() { nodes } else { 0 };
         let nodes = if revives || via.is_some() { nodes } else { nodes & !self.out() };
         if nodes != 0 {
-            self.schedule.switched_on(Scheduled::Fault(i), t, None);
             let lasts = action.undone_by().is_some() && via.is_none();
-            (self.under_way[i].ordered, self.under_way[i].via) =
-                (if lasts { nodes } else { 0 }, via);
-            let ids = (0..self.names.len()).filter(|node| nodes & 1 << node != 0);
-            self.inject(t, i, &ids.map(NodeId::at).collect::<Vec<_>>());
+            (self.states[i].ordered, self.states[i].via) = (if lasts { nodes } else { 0 }, via);
+            self.start_on_known_nodes(t, Target::Fault(i), Start::StepOnNodes(nodes));
         }
         nodes
     }
 
     /// Undoes a fault of a step. Returns false if it has not been done yet, and is still to be.
-    pub fn finish(&mut self, t: Nanos, i: usize) -> bool {
-        if self.under_way[i].awaits_silence {
+    pub fn end_fault(&mut self, t: Nanos, i: usize) -> bool {
+        if self.states[i].awaits_isolation {
             return false;
         }
         if self.jobs().iter().any(|job| job.fault == i && changes_host(job)) {
-            self.observe(Scheduled::Fault(i), Err("was ended before it was in force".into()));
+            self.observe(Target::Fault(i), Err("was ended before it was in force".into()));
         }
-        self.under_way[i].ordered = 0;
+        self.states[i].ordered = 0;
         // A process that raftq did not start stays down.
-        let _ = self.undo(t, i);
+        let _ = self.heal_now(t, i);
         true
     }
 
     /// Whether the nodes of a fault that has begun may still exchange packets.
     #[must_use]
-    pub fn awaits_silence(&self) -> bool {
-        self.under_way.iter().any(|one| one.awaits_silence)
+    pub fn awaits_isolation(&self) -> bool {
+        self.states.iter().any(|one| one.awaits_isolation)
     }
 
     /// Whether a fault of a disk, a clock or a limit has begun, and is not in force yet.
@@ -55,7 +68,7 @@ impl Disturb<'_> {
 
     /// The nodes that are down or paused by a fault, or in the middle of a slow one.
     fn out(&self) -> NodeBits {
-        let lasting = self.faults.iter().zip(&self.under_way);
+        let lasting = self.file().faults.iter().zip(&self.states);
         let down = lasting.filter(|(fault, _)| !fault.action.impairs_host());
         let down =
             down.map(|(_, it)| it.victims.iter().fold(it.ordered, |all, one| all | 1 << one));
@@ -66,16 +79,16 @@ impl Disturb<'_> {
     /// Whether nothing is being done to a node.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.jobs().is_empty() && !self.awaits_silence()
+        self.jobs().is_empty() && !self.awaits_isolation()
     }
 
     /// Whether a fault that lasts has been ordered, and is not yet in force on all its nodes.
     #[must_use]
     pub fn is_being_done(&self, fault: usize) -> bool {
-        let lasts = self.faults[fault].action.undone_by().is_some();
+        let lasts = self.fault(fault).action.undone_by().is_some();
         let is_open =
             self.jobs().iter().any(|job| job.fault == fault && !job.undo && job.via.is_none());
-        self.under_way[fault].awaits_silence || (lasts && is_open)
+        self.states[fault].awaits_isolation || (lasts && is_open)
     }
 
     /// Whether this fault is a compaction that some of its nodes have not finished.

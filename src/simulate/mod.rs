@@ -4,8 +4,8 @@
 //!
 //! The recorded nodes do not react. A packet that is dropped here was delivered when it was
 //! recorded, so it is not retransmitted, and later packets come all the same. Faults are not
-//! applied to processes. The output reports when they would be, and which packets of a silent node
-//! are dropped meanwhile.
+//! applied to processes. The output reports when they would be, and which packets of an isolated
+//! node are dropped meanwhile.
 //!
 //! `roles.rs` binds rules that depend on roles and follows faults. `outcome_text.rs` describes what
 //! happened to a packet. `output.rs` writes the output.
@@ -21,8 +21,7 @@ use crate::engine::{
     Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SocketOwner, Token,
     Turned, Verdict, mangle,
 };
-use crate::nemesis::binding;
-use crate::nemesis::schedule::Schedule;
+use crate::nemesis::activation::Activator;
 use crate::observe::Turn;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
@@ -53,8 +52,9 @@ pub struct Simulation {
     table: Arc<Table>,
     names: Vec<String>,
     listener: Option<Listener>,
-    schedule: Schedule,
-    roles: roles::Binder,
+    rules: Activator,
+    /// Nodes that are isolated until a fault is healed, with the fault's index.
+    crashed: Vec<(usize, NodeId)>,
     parcels: StoredPackets,
     /// The number of each copy's original packet, by the place of the copy's bytes.
     copies: HashMap<u16, u64>,
@@ -86,14 +86,14 @@ pub struct SimulationResults {
 impl Simulation {
     /// Prepares the simulation of a table. Fails if a rule depends on the leader, but the cluster
     /// names no protocol by which messages could show it.
-    pub fn new(table: Table, mtu: u32) -> Result<Self, Error> {
-        let roles = roles::Binder::new(&table)?;
-        let schedule = Schedule::new(&table);
+    pub fn new(table: &Table, mtu: u32) -> Result<Self, Error> {
+        let rules = Activator::new(table, false);
+        roles::check_leader(&rules)?;
         let names = table.nodes.iter().map(|node| node.name.clone()).collect();
         let peers: Vec<Endpoint> =
             table.nodes.iter().flat_map(|node| node.endpoints.clone()).collect();
         let listener = table.protocol.map(|protocol| Listener::new(protocol, &peers));
-        let table = Arc::new(binding::parked(table));
+        let table = rules.table();
         let plan = Prepared::new(Arc::clone(&table), None, |node| shares(&table.nodes, node));
         let mut engine = Engine::new(plan, Limits::for_queues(1));
         engine.start(ZERO);
@@ -102,8 +102,8 @@ impl Simulation {
             table,
             names,
             listener,
-            schedule,
-            roles,
+            rules,
+            crashed: Vec::new(),
             parcels: StoredPackets::new(),
             copies: HashMap::new(),
             mtu,
@@ -151,7 +151,7 @@ impl Simulation {
     fn pass_time(&mut self, until: Nanos, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         loop {
             let phases = self.table.phases.iter().flat_map(|phase| [phase.start, phase.end]);
-            let scheduled = self.schedule.poll_at().into_iter().chain(phases);
+            let scheduled = self.rules.schedule().poll_at().into_iter().chain(phases);
             let scheduled = scheduled.map(|t| ZERO + t).filter(|at| *at > self.looked);
             let next = scheduled.chain(self.engine.poll_at()).min();
             let Some(at) = next.filter(|at| *at < until) else { break };
@@ -187,7 +187,7 @@ impl Simulation {
             announce(ZERO + edge.at, &rule, what, say)?;
         }
         for one in silenced {
-            self.silenced(&one, say)?;
+            self.isolated(&one, say)?;
         }
         for release in out {
             self.left(release, say)?;
@@ -346,9 +346,9 @@ impl Simulation {
         [from, to].map(|node| self.names[usize::from(node.0)].as_str())
     }
 
-    /// Puts another table into force.
-    fn adopt(&mut self, table: Table) {
-        let table = Arc::new(table);
+    /// Puts the table into force after a rule has started.
+    fn adopt(&mut self) {
+        let table = self.rules.take_table();
         let nodes = &table.nodes;
         let plan = Prepared::new(Arc::clone(&table), Some(&self.table), |n| shares(nodes, n));
         self.engine.adopt(plan, self.now);

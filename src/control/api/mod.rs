@@ -2,7 +2,7 @@
 //! `docs/openapi.yaml`, and a test compares the two.
 //!
 //! Nothing here waits or changes anything: the main thread carries out the commands
-//! (`control/switching.rs`).
+//! (`control/requests/`).
 
 pub mod metrics;
 pub mod round_trips;

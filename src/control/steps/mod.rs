@@ -6,14 +6,15 @@
 mod acted;
 mod waits;
 
-use super::Control;
-use super::switching::TableCause;
-use crate::nemesis::{Happened, Hosted, binding};
+use super::active_rules::ActiveRules;
+use super::context::Context;
+use crate::nemesis::activation::{Start, binding};
+use crate::nemesis::{Happened, Hosted, Nemesis};
 use crate::packet::NodeId;
-use crate::results::gap::{Gap, Missing};
+use crate::results::gap::Missing;
 use crate::rules::Table;
-use crate::rules::table::steps::{Act, Cast, Step, Wait};
-use crate::rules::table::{NodeBits, ProcessAction, ResolvedSides, Window};
+use crate::rules::table::steps::{Act, Bindings, Step, Wait};
+use crate::rules::table::{NodeBits, ProcessAction, ResolvedSides};
 use crate::time::Nanos;
 use raftq_common::Error;
 use std::any::Any;
@@ -30,7 +31,7 @@ pub(super) struct Sequence {
     named: Vec<NodeBits>,
     /// The last leader that was known, and the node of the last event.
     leader: Option<NodeId>,
-    pub(super) turned: Option<NodeId>,
+    event_node: Option<NodeId>,
     /// The steps whose rules and faults are in force.
     open: Vec<usize>,
     /// Faults that are to be undone as soon as they are done.
@@ -41,8 +42,6 @@ pub(super) struct Sequence {
     has_removed: bool,
     /// The steps that had no nodes.
     left_out: Vec<usize>,
-    /// The rules that are to come into force.
-    changed: Option<Table>,
     /// Whether the remaining steps are left out.
     is_stopped: bool,
     is_done: bool,
@@ -75,175 +74,176 @@ impl Sequence {
     pub(super) fn share(&self, table: &Table) -> Option<f64> {
         (!table.steps.is_empty()).then(|| self.next as f64 / table.steps.all.len() as f64)
     }
-}
 
-impl Control<'_> {
+    /// An event has happened at this node.
+    pub(super) fn event_at(&mut self, node: NodeId) {
+        self.event_node = Some(node);
+    }
+
     /// Takes all steps that are due.
-    pub(super) fn take_steps(&mut self) -> Result<(), Error> {
-        let (t, file) = (self.t(), Arc::clone(self.tables.switches.file()));
-        if self.sequence.is_done || t == Nanos::ZERO || self.attached.start == Nanos::ZERO {
-            return Ok(());
-        }
-        let (sequence, disturb) = (&mut self.sequence, &mut self.disturb);
-        sequence.ending.retain(|fault| !disturb.finish(t, *fault));
-        sequence.leader = disturb.leads().map(|(node, _)| node).or(sequence.leader);
-        while self.has_waited(t, &file) {
-            let next = file.steps.all.get(self.sequence.next);
-            let Some(step) = next.filter(|_| !self.sequence.is_stopped) else {
-                self.finish_steps(t, &file);
+    pub(super) fn take_steps(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
+    ) -> Result<(), Error> {
+        let Some(t) = cx.t_if_started().filter(|_| !self.is_done) else { return Ok(()) };
+        let file = Arc::clone(rules.nemesis.file());
+        self.ending.retain(|fault| !rules.nemesis.end_fault(t, *fault));
+        self.leader = rules.nemesis.leader().map(|leader| leader.node).or(self.leader);
+        while self.has_waited(cx, rules, t, &file) {
+            let Some(step) = file.steps.all.get(self.next).filter(|_| !self.is_stopped) else {
+                self.finish(cx, rules, t, &file);
                 break;
             };
-            if step.needs_leader() && self.sequence.leader.is_none() {
+            if step.needs_leader() && self.leader.is_none() {
                 if t > super::WAITING_MAX {
-                    self.stop_steps("no leader is known");
+                    self.stop(cx, "no leader is known");
                 }
                 break;
             }
             // A request would otherwise overtake the cut that it is meant to meet.
-            if matches!(step.act, Some(Act::Fault { via: Some(_), .. })) && !self.is_in_force() {
+            if matches!(step.act, Some(Act::Fault { via: Some(_), .. })) && !rules.is_in_force() {
                 break;
             }
-            self.sequence.next += 1;
-            self.begin_step(t, self.sequence.next - 1, &file);
+            self.begin_next(cx, &mut rules.nemesis, t, &file);
         }
-        // A node is silent before packets are judged again.
-        for order in self.disturb.orders() {
-            self.attached.order(order)?;
+        // A node is isolated before packets are judged again.
+        rules.send_orders(cx)?;
+        if rules.nemesis.rules().is_changed() {
+            rules.apply(cx)?;
         }
-        let Some(table) = self.sequence.changed.take() else { return Ok(()) };
-        self.tables.switches.replace(Arc::new(table));
-        self.order_table(TableCause::Bound)
-    }
-
-    /// Whether the rules and faults of all steps so far apply to packets.
-    fn is_in_force(&self) -> bool {
-        self.sequence.changed.is_none()
-            && self.tables.pending.is_empty()
-            && !self.disturb.awaits_silence()
-            && !self.disturb.awaits_host()
+        Ok(())
     }
 
     /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.
-    pub(super) fn stop_steps(&mut self, why: &str) {
-        if self.sequence.is_done || std::mem::replace(&mut self.sequence.is_stopped, true) {
+    pub(super) fn stop(&mut self, cx: &mut Context<'_>, why: &str) {
+        if self.is_done || std::mem::replace(&mut self.is_stopped, true) {
             return;
         }
-        let (t, steps) = (self.t(), &self.attached.table.steps.all);
-        let name = steps[self.sequence.next.saturating_sub(1)].name.clone();
-        let cause = format!("the steps were ended at `{name}`: {why}");
-        self.end.gaps.push(Gap::new(Missing::Steps, &cause, (t.as_secs_f64(), t.as_secs_f64())));
-        self.note_step(t, &name, format!("the steps end here: {why}"));
+        let (t, steps) = (cx.t(), &cx.attached.table.steps.all);
+        let name = steps[self.next.saturating_sub(1)].name.clone();
+        cx.add_gap(t, Missing::Steps, &format!("the steps were ended at `{name}`: {why}"));
+        cx.report(&Happened::rule(t, &name, &format!("the steps end here: {why}")));
     }
 
-    fn finish_steps(&mut self, t: Nanos, file: &Table) {
-        for step in self.sequence.open.clone() {
-            self.end_step(t, step, file);
+    fn finish(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
+        t: Nanos,
+        file: &Table,
+    ) {
+        for step in self.open.clone() {
+            self.end_step(cx, &mut rules.nemesis, t, step, file);
         }
-        if std::mem::take(&mut self.sequence.has_removed) {
-            self.sequence.waiting = Some(Waiting::for_healing(t));
-        } else {
+        if std::mem::take(&mut self.has_removed) {
+            self.waiting = Some(Waiting::for_healing(t));
+        } else if self.ending.is_empty() && rules.is_in_force() {
             // On a fleet, the counters are complete only once the last table is in force.
-            self.sequence.is_done = self.sequence.ending.is_empty() && self.is_in_force();
+            self.is_done = true;
+            rules.steps_are_done();
         }
     }
 
-    fn begin_step(&mut self, t: Nanos, index: usize, file: &Table) {
-        let step = &file.steps.all[index];
-        step.ends.iter().for_each(|ended| self.end_step(t, *ended, file));
+    fn begin_next(
+        &mut self,
+        cx: &mut Context<'_>,
+        nemesis: &mut Nemesis<'_>,
+        t: Nanos,
+        file: &Table,
+    ) {
+        let (index, step) = (self.next, &file.steps.all[self.next]);
+        self.next += 1;
+        step.ends.iter().for_each(|ended| self.end_step(cx, nemesis, t, *ended, file));
         let mut taken = 0;
         for (number, (name, who)) in (1..).zip(&step.names) {
-            let nodes = who.bits(&self.cast(step, number, file), taken);
-            (self.sequence.named[*name], taken) = (nodes, taken | nodes);
+            let nodes = who.bits(&self.bindings(step, number, file), taken);
+            (self.named[*name], taken) = (nodes, taken | nodes);
             let what = format!("`{}` is {}", file.steps.names[*name], names(file, nodes));
-            self.note_step(t, &step.name, what);
+            cx.report(&Happened::rule(t, &step.name, &what));
         }
-        let acts = step.act.as_ref().is_none_or(|act| self.act(t, step, act, file));
-        if !acts {
-            self.sequence.left_out.push(index);
+        if !self.act(cx, nemesis, t, step, file) {
+            self.left_out.push(index);
             if step.wait == Some(Wait::Commit { is_expected: true }) {
                 let cause = format!("`{}` had no nodes, so its `expect` was not judged", step.name);
-                self.end.gaps.push(Gap::new(
-                    Missing::Fault,
-                    cause,
-                    (t.as_secs_f64(), t.as_secs_f64()),
-                ));
+                cx.add_gap(t, Missing::Fault, &cause);
             }
-            return self.note_step(t, &step.name, "left out: it has no nodes now".into());
+            return cx.report(&Happened::rule(t, &step.name, "left out: it has no nodes now"));
         }
-        self.sequence.open.extend(step.act.as_ref().map(|_| index));
-        self.sequence.has_removed &= step.wait != Some(Wait::Healed);
-        self.begin_waiting(t, index, file);
+        self.open.extend(step.act.as_ref().map(|_| index));
+        self.has_removed &= step.wait != Some(Wait::Healed);
+        self.begin_waiting(nemesis, t, index, file);
     }
 
     /// Returns false if there is nothing to act on.
-    fn act(&mut self, t: Nanos, step: &Step, act: &Act, file: &Table) -> bool {
-        let cast = self.cast(step, 0, file);
-        match act {
-            Act::Rule(rule, sides) => {
-                let links = sides.links(&cast);
+    fn act(
+        &mut self,
+        cx: &mut Context<'_>,
+        nemesis: &mut Nemesis<'_>,
+        t: Nanos,
+        step: &Step,
+        file: &Table,
+    ) -> bool {
+        let bindings = self.bindings(step, 0, file);
+        match &step.act {
+            None => true,
+            Some(Act::Rule(rule, sides)) => {
+                let links = sides.links(&bindings);
                 let has_links = !links.is_empty();
                 if has_links {
-                    let rule = &mut self.table_of_steps(file).rules[*rule];
-                    (rule.links, rule.window) = (links, Window::ALWAYS);
+                    nemesis.begin_rule(t, *rule, Start::StepOnLinks(links));
                 }
                 has_links
             }
-            Act::Fault { fault, nodes, via } => {
-                let (nodes, via) = (nodes.bits(&cast, 0), via.as_ref().map(|it| it.bits(&cast, 0)));
+            Some(Act::Fault { fault, nodes, via }) => {
+                let (nodes, via) =
+                    (nodes.bits(&bindings, 0), via.as_ref().map(|it| it.bits(&bindings, 0)));
                 let nodes = if via == Some(0) { 0 } else { nodes };
                 let via = via.map(|bits| bits.trailing_zeros() as usize);
                 let removes = file.faults[*fault].action == ProcessAction::Remove;
-                self.sequence.has_removed |= removes && via.is_some();
-                self.disturb.begin(t, *fault, nodes, via) != 0
+                self.has_removed |= removes && via.is_some();
+                nemesis.begin_fault(t, *fault, nodes, via) != 0
             }
-            Act::PauseLoad => {
-                let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
-                self.sequence.load_pause = judge.map(|judge| judge.pause_load());
-                self.note_step(t, &step.name, "the clients wait".into());
+            Some(Act::PauseLoad) => {
+                self.load_pause = cx.judge().map(|judge| judge.pause_load());
+                cx.report(&Happened::rule(t, &step.name, "the clients wait"));
                 true
             }
         }
     }
 
     /// Ends the rule or the fault of a step, if it is in force.
-    fn end_step(&mut self, t: Nanos, index: usize, file: &Table) {
-        let Some(at) = self.sequence.open.iter().position(|open| *open == index) else { return };
-        self.sequence.open.remove(at);
-        match file.steps.all[index].act {
-            Some(Act::Rule(rule, _)) => {
-                self.table_of_steps(file).rules[rule].window = Window::NEVER;
-            }
-            Some(Act::Fault { fault, .. }) if !self.disturb.finish(t, fault) => {
-                self.sequence.ending.push(fault);
+    fn end_step(
+        &mut self,
+        cx: &mut Context<'_>,
+        nemesis: &mut Nemesis<'_>,
+        t: Nanos,
+        index: usize,
+        file: &Table,
+    ) {
+        let Some(at) = self.open.iter().position(|open| *open == index) else { return };
+        self.open.remove(at);
+        let step = &file.steps.all[index];
+        match step.act {
+            Some(Act::Rule(rule, _)) => nemesis.end_rule(rule),
+            Some(Act::Fault { fault, .. }) if !nemesis.end_fault(t, fault) => {
+                self.ending.push(fault);
             }
             Some(Act::PauseLoad) => {
-                let is_paused = self.sequence.open.iter().any(|i| file.steps.all[*i].pauses_load());
-                if self.sequence.load_pause.take_if(|_| !is_paused).is_some() {
-                    self.note_step(t, &file.steps.all[index].name, "the clients go on".into());
+                let is_paused = self.open.iter().any(|i| file.steps.all[*i].pauses_load());
+                if self.load_pause.take_if(|_| !is_paused).is_some() {
+                    cx.report(&Happened::rule(t, &step.name, "the clients go on"));
                 }
             }
             _ => {}
         }
     }
 
-    fn table_of_steps(&mut self, file: &Table) -> &mut Table {
-        self.sequence.changed.get_or_insert_with(|| file.clone())
-    }
-
     /// What words and names mean now. Each `part` of a step draws other nodes.
-    fn cast(&self, step: &Step, part: u64, file: &Table) -> Cast<'_> {
-        let (leader, choice) = (self.sequence.leader, binding::choice(&step.name, file.seed, part));
+    fn bindings(&self, step: &Step, part: u64, file: &Table) -> Bindings<'_> {
+        let (leader, choice) = (self.leader, binding::choice(&step.name, file.seed, part));
         let roles = ResolvedSides { leader, current: leader, candidate: None, choice };
-        Cast { roles, named: &self.sequence.named, nodes: file.nodes.len() }
-    }
-
-    fn note_step(&mut self, t: Nanos, step: &str, what: String) {
-        self.report_step(&Happened { what, ..Happened::rule(t, step, "") });
-    }
-
-    fn report_step(&mut self, happened: &Happened) {
-        self.status.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
-        self.announce(happened);
+        Bindings { roles, named: &self.named, nodes: file.nodes.len() }
     }
 }
 

@@ -1,14 +1,17 @@
 //! What steps wait for, and what follows if it does not come.
 
-use super::super::{Control, WAITING_MAX};
+use super::Sequence;
+use crate::control::WAITING_MAX;
+use crate::control::active_rules::ActiveRules;
+use crate::control::context::Context;
 use crate::engine::{Edge, Reached};
+use crate::nemesis::activation::Start;
 use crate::nemesis::host::Judge;
-use crate::nemesis::{Happened, Hosted};
-use crate::packet::LinkId;
+use crate::nemesis::{Happened, Hosted, Nemesis};
 use crate::results::facts::Fact;
 use crate::rules::Table;
+use crate::rules::table::NodeBits;
 use crate::rules::table::steps::{Act, Step, Wait};
-use crate::rules::table::{NodeBits, On, OpenSet, OpenSides, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
 use std::sync::Arc;
@@ -129,43 +132,35 @@ impl Drop for Healer {
     }
 }
 
-impl Control<'_> {
-    pub(super) fn begin_waiting(&mut self, t: Nanos, index: usize, file: &Table) {
+impl Sequence {
+    pub(super) fn begin_waiting(
+        &mut self,
+        nemesis: &mut Nemesis<'_>,
+        t: Nanos,
+        index: usize,
+        file: &Table,
+    ) {
         let step = &file.steps.all[index];
         let Some(wait) = step.wait.clone() else { return };
         let mut limit = step.within.unwrap_or(WAITING_MAX);
         match &wait {
             Wait::Packet(rule, sides) => {
-                let links = sides.links(&self.cast(step, u64::MAX, file));
+                let links = sides.links(&self.bindings(step, u64::MAX, file));
                 limit = if links.is_empty() { Nanos::ZERO } else { limit };
-                let rule = &mut self.table_of_steps(file).rules[*rule];
-                (rule.links, rule.window) = (links, Window::ALWAYS);
+                nemesis.begin_rule(t, *rule, Start::StepOnLinks(links));
             }
-            &Wait::Event(rule, event) => {
-                let members = file.members().len();
-                let all = OpenSet { named: (1 << members) - 1, ..OpenSet::default() };
-                let sides = OpenSides { from: all.clone(), to: all, ..OpenSides::default() };
-                let on =
-                    On { event, after: Nanos::ZERO, lasts: None, times: Some(1), fires: false };
-                let links = (0..file.links()).map(LinkId::at).filter(|link| {
-                    let (from, to) = link.ends(file.nodes.len());
-                    from != to
-                });
-                let rule = &mut self.table_of_steps(file).rules[rule];
-                (rule.links, rule.window) = (links.collect(), Window::ALWAYS);
-                (rule.on, rule.sides) = (Some(on), Some(sides));
-            }
+            &Wait::Event(rule, event) => nemesis.begin_rule(t, rule, Start::StepOnEvent(event)),
             // It has a limit of its own.
             Wait::Healed => limit = Nanos::MAX,
             Wait::Time | Wait::Commit { .. } => {}
         }
-        self.sequence.waiting = Some(Waiting::new(t, Some(index), wait, limit));
+        self.waiting = Some(Waiting::new(t, Some(index), wait, limit));
     }
 
     /// A packet has reached a breakpoint.
-    pub(in crate::control) fn reached(&mut self, reached: Reached) {
-        let (from, to) = reached.link.ends(self.attached.table.nodes.len());
-        if let Some(waiting) = &mut self.sequence.waiting
+    pub(in crate::control) fn reached(&mut self, table: &Table, reached: Reached) {
+        let (from, to) = reached.link.ends(table.nodes.len());
+        if let Some(waiting) = &mut self.waiting
             && matches!(waiting.wait, Wait::Packet(rule, _) if rule == usize::from(reached.rule))
         {
             (waiting.reached, waiting.reached_at) =
@@ -175,30 +170,35 @@ impl Control<'_> {
 
     /// An event has activated a breakpoint. No packet may reach it, so the event itself counts.
     pub(in crate::control) fn activated(&mut self, edge: Edge) {
-        if let Some(waiting) = self.sequence.waiting.as_mut().filter(|_| edge.active)
+        if let Some(waiting) = self.waiting.as_mut().filter(|_| edge.active)
             && let Wait::Event(rule, event) = waiting.wait
             && rule == usize::from(edge.rule)
         {
-            let sender = self.sequence.turned.filter(|_| !event.is_of_client());
+            let sender = self.event_node.filter(|_| !event.is_of_client());
             waiting.reached = Some([sender.map_or(0, |node| 1 << node.0), 0]);
             waiting.reached_at = Some(edge.at);
         }
     }
 
     /// Whether no step waits any more. Ends the one that has waited long enough.
-    pub(super) fn has_waited(&mut self, t: Nanos, file: &Table) -> bool {
-        let Some(mut waiting) = self.sequence.waiting.take() else { return true };
-        let Some(came) = self.has_come(t, &mut waiting) else {
-            self.sequence.waiting = Some(waiting);
+    pub(super) fn has_waited(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
+        t: Nanos,
+        file: &Table,
+    ) -> bool {
+        let Some(mut waiting) = self.waiting.take() else { return true };
+        let Some(came) = self.has_come(cx, rules, t, &mut waiting) else {
+            self.waiting = Some(waiting);
             return false;
         };
         if let Some(rule) = waiting.breakpoint() {
-            let rule = &mut self.table_of_steps(file).rules[rule];
-            (rule.window, rule.on, rule.sides) = (Window::NEVER, None, None);
-            self.sequence.named[..2].copy_from_slice(&waiting.reached.unwrap_or_default());
+            rules.nemesis.end_rule(rule);
+            self.named[..2].copy_from_slice(&waiting.reached.unwrap_or_default());
         }
         let Some(index) = waiting.step else { return true };
-        self.end_step(t, index, file);
+        self.end_step(cx, &mut rules.nemesis, t, index, file);
         let t = waiting.reached_at.unwrap_or(t).max(waiting.since);
         let (step, took) = (&file.steps.all[index], t.saturating_sub(waiting.since));
         let [from, to] = waiting.reached.unwrap_or_default().map(|it| file.names(it).concat());
@@ -212,7 +212,7 @@ impl Control<'_> {
             (_, false) => format!("no {word} within {seconds:.3} s"),
         };
         let expected = waiting.wait == Wait::Commit { is_expected: true };
-        let is_judged = !self.sequence.is_stopped;
+        let is_judged = !self.is_stopped;
         let fact = Fact::Waited {
             what: word.into(),
             took_ns: took.0,
@@ -220,57 +220,65 @@ impl Control<'_> {
             expected: expected && is_judged,
         };
         let nodes = [from, to].into_iter().filter(|name| !name.is_empty()).collect();
-        self.report_step(&Happened {
-            nodes,
-            ..Happened::rule(t, &step.name, &what).with(Some(fact))
-        });
-        let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
+        cx.report(&Happened { nodes, ..Happened::rule(t, &step.name, &what).with(Some(fact)) });
+        let judge = cx.judge();
         let may_end = waiting.wait == Wait::Healed || took > LONG_WAIT;
         if may_end && judge.is_some_and(|judge| judge.is_over()) {
-            self.sequence.next = file.steps.all.len();
+            self.next = file.steps.all.len();
         }
         if !came && (expected || step.within.is_none()) {
-            self.stop_steps(&what);
+            self.stop(cx, &what);
         }
         true
     }
 
     /// Whether what a step waits for has come; `None` while it may still come.
-    fn has_come(&mut self, t: Nanos, waiting: &mut Waiting) -> Option<bool> {
-        let judge = self.run.host.as_ref().and_then(|hosted| hosted.host.judge());
+    fn has_come(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &ActiveRules<'_>,
+        t: Nanos,
+        waiting: &mut Waiting,
+    ) -> Option<bool> {
+        let judge = cx.judge();
         let came = match waiting.wait {
             Wait::Healed => {
-                let healed = self.has_healed(waiting, judge)?;
-                return Some(healed.inspect_err(|why| self.stop_steps(why)).is_ok());
+                let healed = self.has_healed(rules, waiting, judge)?;
+                return Some(healed.inspect_err(|why| self.stop(cx, why)).is_ok());
             }
             Wait::Time => {
-                self.begin_counting(t, waiting)?;
+                self.begin_counting(rules, t, waiting)?;
                 t >= waiting.until
             }
             Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
             Wait::Commit { is_expected } => {
                 if is_expected && waiting.in_force_at.is_none() {
-                    self.begin_expecting(t, waiting)?;
+                    self.begin_expecting(cx, rules, t, waiting)?;
                 }
-                let now = self.is_in_force().then(|| self.t());
+                let now = rules.is_in_force().then(|| cx.t());
                 waiting.in_force_at = waiting.in_force_at.or(now);
-                let since = waiting.in_force_at.map(|at| self.attached.start + at);
+                let since = waiting.in_force_at.map(|at| cx.attached.start + at);
                 judge.zip(since).is_some_and(|(judge, since)| judge.has_committed(since))
             }
         };
-        (came || t >= waiting.until || self.sequence.is_stopped).then_some(came)
+        (came || t >= waiting.until || self.is_stopped).then_some(came)
     }
 
     /// Starts the time of `for` when the rules so far and the step's own fault are in force. `None`
     /// until then.
-    fn begin_counting(&self, t: Nanos, waiting: &mut Waiting) -> Option<()> {
-        if waiting.in_force_at.is_some() || self.sequence.is_stopped {
+    fn begin_counting(
+        &self,
+        rules: &ActiveRules<'_>,
+        t: Nanos,
+        waiting: &mut Waiting,
+    ) -> Option<()> {
+        if waiting.in_force_at.is_some() || self.is_stopped {
             return Some(());
         }
-        let act = waiting.step.and_then(|step| self.attached.table.steps.all[step].act.as_ref());
-        let is_open = |it| self.disturb.is_being_done(it) || self.disturb.is_compacting(it);
+        let act = waiting.step.and_then(|step| rules.nemesis.file().steps.all[step].act.as_ref());
+        let is_open = |it| rules.nemesis.is_being_done(it) || rules.nemesis.is_compacting(it);
         let is_pending = matches!(act, Some(Act::Fault { fault, .. }) if is_open(*fault));
-        (self.is_in_force() && !is_pending).then(|| {
+        (rules.is_in_force() && !is_pending).then(|| {
             waiting.until = t + waiting.until.saturating_sub(waiting.since);
             (waiting.since, waiting.in_force_at) = (t, Some(t));
         })
@@ -278,47 +286,54 @@ impl Control<'_> {
 
     /// Starts the time for an expected commit when all faults are done: an earlier write says
     /// nothing about them. `None` until then.
-    fn begin_expecting(&mut self, t: Nanos, waiting: &mut Waiting) -> Option<()> {
-        if self.is_in_force() && self.disturb.is_idle() {
+    fn begin_expecting(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &ActiveRules<'_>,
+        t: Nanos,
+        waiting: &mut Waiting,
+    ) -> Option<()> {
+        if rules.is_in_force() && rules.nemesis.is_idle() {
             (waiting.since, waiting.until) = (t, t + waiting.until.saturating_sub(waiting.since));
             return Some(());
         }
         if t >= waiting.since + WAITING_MAX {
-            self.stop_steps("its faults took too long, so its `expect` was not judged");
+            self.stop(cx, "its faults took too long, so its `expect` was not judged");
         }
-        self.sequence.is_stopped.then_some(())
+        self.is_stopped.then_some(())
     }
 
     fn has_healed(
         &self,
+        rules: &ActiveRules<'_>,
         waiting: &mut Waiting,
         judge: Option<Arc<dyn Judge>>,
     ) -> Option<Result<(), String>> {
-        if !self.is_in_force() || !self.sequence.ending.is_empty() || !self.disturb.is_idle() {
+        if !rules.is_in_force() || !self.ending.is_empty() || !rules.nemesis.is_idle() {
             return None;
         }
         let Some(judge) = judge else { return Some(Ok(())) };
         if waiting.healer.is_none() {
-            match Healer::start(judge, self.sequence.is_stopped) {
+            match Healer::start(judge, self.is_stopped) {
                 Ok(healer) => waiting.healer = Some(healer),
                 Err(why) => return Some(Err(why)),
             }
         }
         let healer = waiting.healer.as_mut()?;
-        healer.stop.store(self.sequence.is_stopped, Ordering::Relaxed);
+        healer.stop.store(self.is_stopped, Ordering::Relaxed);
         healer.result()
     }
 
     /// The run ends, whether or not all steps were taken.
-    pub(in crate::control) fn abandon_steps(&mut self) {
-        if !self.end.interrupted {
-            self.stop_steps("the time of the run is over");
+    pub(in crate::control) fn abandon(&mut self, cx: &mut Context<'_>, is_interrupted: bool) {
+        if !is_interrupted {
+            self.stop(cx, "the time of the run is over");
         }
-        if let Some(hosted) = &self.run.host
-            && self.sequence.waiting.as_ref().is_some_and(|it| it.healer.is_some())
+        if let Some(hosted) = &cx.run.host
+            && self.waiting.as_ref().is_some_and(|it| it.healer.is_some())
         {
             hosted.host.give_up();
         }
-        (self.sequence.waiting, self.sequence.load_pause) = (None, None);
+        (self.waiting, self.load_pause) = (None, None);
     }
 }

@@ -117,7 +117,7 @@ pub struct Who {
 
 /// What words and names mean when a step begins.
 #[derive(Clone, Copy, Debug)]
-pub struct Cast<'a> {
+pub struct Bindings<'a> {
     /// The leader, and the number that selects among nodes.
     pub roles: ResolvedSides,
     /// The nodes of each name.
@@ -126,7 +126,7 @@ pub struct Cast<'a> {
     pub nodes: usize,
 }
 
-impl Cast<'_> {
+impl Bindings<'_> {
     fn all(&self) -> NodeBits {
         (0..self.nodes).fold(0, |all, node| all | 1 << node)
     }
@@ -135,32 +135,33 @@ impl Cast<'_> {
 impl Who {
     /// Its nodes. Those that are `taken` are not drawn, and are not among `rest`.
     #[must_use]
-    pub fn bits(&self, cast: &Cast<'_>, taken: NodeBits) -> NodeBits {
-        let mut bits = self.names.iter().fold(0, |bits, name| bits | cast.named[*name]);
+    pub fn bits(&self, bindings: &Bindings<'_>, taken: NodeBits) -> NodeBits {
+        let mut bits = self.names.iter().fold(0, |bits, name| bits | bindings.named[*name]);
         bits |= self.set.named;
         for word in &self.set.words {
-            let among = if word.word.is_drawn() { cast.all() & !taken & !bits } else { cast.all() };
+            let among =
+                if word.word.is_drawn() { bindings.all() & !taken & !bits } else { bindings.all() };
             let one = OpenSet { named: 0, words: vec![*word], ..self.set.clone() };
-            bits |= one.bits(&cast.roles, among);
+            bits |= one.bits(&bindings.roles, among);
         }
-        if self.set.rest { bits | (cast.all() & !self.set.clients & !taken) } else { bits }
+        if self.set.rest { bits | (bindings.all() & !self.set.clients & !taken) } else { bits }
     }
 }
 
 impl Sides {
     /// The links; none if a side has no nodes.
     #[must_use]
-    pub fn links(&self, cast: &Cast<'_>) -> Vec<LinkId> {
+    pub fn links(&self, bindings: &Bindings<'_>) -> Vec<LinkId> {
         let (first, second) =
             if self.from.set.rest { (&self.to, &self.from) } else { (&self.from, &self.to) };
-        let one = first.bits(cast, 0);
-        let other = second.bits(cast, one);
+        let one = first.bits(bindings, 0);
+        let other = second.bits(bindings, one);
         let (from, to) = if self.from.set.rest { (other, one) } else { (one, other) };
         let masks = super::Masks { from, to, both: self.both };
-        let ids = || (0..cast.nodes).map(NodeId::at);
+        let ids = || (0..bindings.nodes).map(NodeId::at);
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let covered = pairs.filter(|(from, to)| from != to && masks.cover(*from, *to));
-        covered.map(|(from, to)| LinkId::new(from, to, cast.nodes)).collect()
+        covered.map(|(from, to)| LinkId::new(from, to, bindings.nodes)).collect()
     }
 }
 

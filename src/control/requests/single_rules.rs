@@ -3,14 +3,13 @@
 //! A new rule is appended to the table and switched on. A removed one is switched off and hidden.
 //! So no index changes, no rule is bound to a role again, and the result has the counts of all.
 
-use super::Control;
-use super::api::{Created, To};
-use super::evidence::EVIDENCE_MAX;
-use super::switching::TableCause;
-use super::waits::NO_CALL;
+use super::{invalid, refused};
+use crate::control::active_rules::ActiveRules;
+use crate::control::api::Created;
+use crate::control::context::Context;
+use crate::control::evidence::{EVIDENCE_MAX, EVIDENCE_POLL};
 use crate::kernel::control_socket::http::Response;
-use crate::kernel::control_socket::listener::Visitor;
-use crate::nemesis::binding::parked;
+use crate::kernel::poll;
 use crate::nemesis::discovered::cluster_of;
 use crate::rules::table::{Action, CLIENTS, RANDOM_RULES_MAX};
 use crate::rules::{Source, Table};
@@ -30,8 +29,6 @@ pub(super) struct SingleRules {
     added: Vec<Added>,
     /// The names of the rules that are hidden.
     removed: BTreeSet<String>,
-    /// Rules whose removal has to wait, with the request for it.
-    removing: Vec<(u64, Visitor, String)>,
 }
 
 struct Added {
@@ -45,8 +42,13 @@ struct Added {
 }
 
 impl SingleRules {
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
+    pub(super) fn hide(&mut self, name: String) {
+        self.removed.insert(name);
+    }
+
+    /// The rule that ends with the connection of this call.
+    pub(super) fn held_by(&self, call: u64) -> Option<String> {
+        self.added.iter().find(|added| added.held_by == Some(call)).map(|added| added.name.clone())
     }
 
     pub(super) fn is_removed(&self, name: &str) -> bool {
@@ -65,7 +67,7 @@ impl SingleRules {
     }
 }
 
-fn has(table: &Table, name: &str) -> bool {
+pub(super) fn has(table: &Table, name: &str) -> bool {
     table.rules.iter().any(|it| it.name == name) || table.faults.iter().any(|it| it.name == name)
 }
 
@@ -77,68 +79,52 @@ fn names_clients(rule: &Map<String, Value>) -> bool {
     ["from", "to", "between"].iter().filter_map(|key| rule.get(*key)).any(has_word)
 }
 
-fn refused(error: &Error) -> Response {
-    Response::error(409, &error.message, &error.hint)
-}
-
-impl Control<'_> {
-    /// Returns the response, or `None` if that waits until the rule is in force.
+impl SingleRules {
+    /// Puts the rule of call `id` into the table, or shows it again. Returns its name there.
     pub(super) fn add(
         &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
         id: u64,
-        by: Visitor,
-        rule: Created,
-    ) -> Result<Option<Response>, Error> {
-        let Created { fields: written, is_held } = rule;
+        Created { fields: written, is_held }: Created,
+    ) -> Result<String, Box<Response>> {
         let follows_event = written.contains_key("on");
         if let Some(key) = TIMES.iter().find(|key| written.contains_key(**key) && !follows_event) {
             let why = format!("a single rule starts at once, so it has no `{key}`");
-            return Ok(Some(Response::error(400, &why, "PUT /v1/rules loads rules with times")));
+            return Err(Response::error(400, &why, "PUT /v1/rules loads rules with times").into());
         }
-        if let Err(error) = self.attached.check_senders() {
-            return Ok(Some(refused(&error)));
-        }
-        if names_clients(&written)
-            && let Err(error) = self.find_client_ports()
-        {
-            return Ok(Some(refused(&error)));
+        cx.attached.check_senders().map_err(|error| refused(&error))?;
+        if names_clients(&written) {
+            self.find_client_ports(cx).map_err(|error| refused(&error))?;
         }
         let wish = written.get("name").and_then(Value::as_str).map(str::to_owned);
-        if let Some(name) = wish.clone().map(|name| self.single.meant(name))
-            && has(self.tables.switches.file(), &name)
-            && !self.single.is_removed(&name)
+        if let Some(name) = wish.clone().map(|name| self.meant(name))
+            && has(rules.nemesis.file(), &name)
+            && !self.is_removed(&name)
         {
             let why = format!("there is a rule `{name}` already");
-            return Ok(Some(Response::error(409, &why, "remove it first, or leave `name` out")));
+            return Err(Response::error(409, &why, "remove it first, or leave `name` out").into());
         }
         // A test that repeats a fault does not fill the table.
-        let is_same = |it: &Added| it.written == written && self.single.is_removed(&it.name);
-        let i = match self.single.added.iter().position(is_same) {
-            Some(i) => i,
-            None => match self.append(&written, wish.as_deref()) {
-                Ok(name) => {
-                    self.single.added.push(Added { name, written, held_by: None, at: self.t() });
-                    self.single.added.len() - 1
-                }
-                Err(response) => return Ok(Some(*response)),
-            },
-        };
-        self.single.added[i].held_by = is_held.then_some(id);
-        let name = self.single.added[i].name.clone();
-        self.single.removed.remove(&name);
-        let to = if follows_event { To::Auto } else { To::On };
-        let refusal = self.switch_and_wait(id, by, &name, to)?;
-        self.single.removed.extend(refusal.is_some().then_some(name));
-        Ok(refusal)
+        let is_same = |it: &Added| it.written == written && self.is_removed(&it.name);
+        let i = self.added.iter().position(is_same).unwrap_or(self.added.len());
+        if i == self.added.len() {
+            let name = Self::append(cx, rules, &written, wish.as_deref())?;
+            self.added.push(Added { name, written, held_by: None, at: cx.t() });
+        }
+        self.added[i].held_by = is_held.then_some(id);
+        self.removed.remove(&self.added[i].name);
+        Ok(self.added[i].name.clone())
     }
 
     /// Compiles a rule, and appends it to the table. Returns its name there.
     fn append(
-        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
         written: &Map<String, Value>,
         wish: Option<&str>,
     ) -> Result<String, Box<Response>> {
-        let file = Arc::clone(self.tables.switches.file());
+        let file = Arc::clone(rules.nemesis.file());
         let first = wish.map_or_else(|| described(written), str::to_owned);
         let numbered = (2..).map(|n| format!("{first} ({n})"));
         let name = std::iter::once(first.clone()).chain(numbered).find(|name| !has(&file, name));
@@ -150,46 +136,18 @@ impl Control<'_> {
             rule.insert("at".into(), "switch".into());
         }
         let text = format!("rules:\n  - {}\n{}", json!(rule), cluster_of(&file));
-        let compiled = (self.run.load)(Source::new("the rule", text).without_files());
-        let own = compiled.map_err(|report| Self::invalid(&report))?.table;
-        let mut appended = || {
-            self.refuse_steps(&own)?;
-            let all = joined(&file, &own)?;
-            self.disturb.admit(&own)?;
-            let former = self.tables.switches.clone();
-            self.tables.switches.replace(Arc::new(parked_after(&file, all.clone())));
-            self.order_table(TableCause::Bound).inspect_err(|_| self.tables.switches = former)?;
-            self.disturb.extend(&all)
-        };
-        appended().map(|()| name).map_err(|error| refused(&error).into())
-    }
-
-    pub(super) fn remove(
-        &mut self,
-        id: u64,
-        by: Visitor,
-        name: String,
-    ) -> Result<Option<Response>, Error> {
-        if self.single.is_removed(&name) || !has(self.tables.switches.file(), &name) {
-            return Ok(Some(self.unknown(&name)));
-        }
-        if self.disturb.is_beginning(&name) || self.awaits_packet(&name) {
-            self.single.removing.push((id, by, name));
-            return Ok(None);
-        }
-        self.check_client_ports();
-        let refusal = self.switch_and_wait(id, by, &name, To::Off)?;
-        self.single.removed.insert(name.clone());
-        // A process that has been killed stays so.
-        Ok(refusal.map(|_| Response::json(200, &self.switched_now(&name, by))))
+        let compiled = (cx.run.load)(Source::new("the rule", text).without_files());
+        let own = compiled.map_err(|report| invalid(&report))?.table;
+        let appended = joined(&file, &own).and_then(|all| rules.append(cx, &own, &all));
+        appended.map(|()| name).map_err(|error| refused(&error).into())
     }
 
     /// Lets rules act on the ports that the nodes have opened for clients by now.
-    fn find_client_ports(&mut self) -> Result<(), Error> {
-        let is_late = self.single.has_rule_on_clients();
-        for (at, node) in self.attached.find_client_ports()?.into_iter().filter(|_| is_late) {
-            let (name, at) = (self.name(node), at.socket_addr());
-            self.passed_unseen(format!(
+    fn find_client_ports(&self, cx: &mut Context<'_>) -> Result<(), Error> {
+        let is_late = self.has_rule_on_clients();
+        for (at, node) in cx.attached.find_client_ports()?.into_iter().filter(|_| is_late) {
+            let (name, at) = (cx.name(node), at.socket_addr());
+            cx.passed_unseen(format!(
                 "{name} has opened {at} during a rule on `clients`, which did not act there; let \
                  the node start before the rule"
             ));
@@ -198,41 +156,36 @@ impl Control<'_> {
     }
 
     /// Records a gap if rules on the clients have missed a port.
-    pub(super) fn check_client_ports(&mut self) {
-        if self.single.has_rule_on_clients()
-            && let Err(error) = self.find_client_ports()
+    pub(super) fn check_client_ports(&self, cx: &mut Context<'_>) {
+        if self.has_rule_on_clients()
+            && let Err(error) = self.find_client_ports(cx)
         {
-            self.passed_unseen(error.to_string());
+            cx.passed_unseen(error.to_string());
         }
     }
 
     /// Whether a rule that has to act was added so recently that its first packet may still come.
-    pub(super) fn awaits_packet(&self, name: &str) -> bool {
-        let is_recent = |it: &Added| it.name == name && self.t() < it.at + EVIDENCE_MAX;
-        let mut rules = self.attached.table.rules.iter().zip(&self.attached.counters.rules);
-        self.single.added.iter().any(is_recent)
-            && self.status.active(&self.attached.table).any(|active| active == name)
-            && rules.any(|(rule, counts)| {
+    pub(super) fn awaits_packet(
+        &self,
+        cx: &Context<'_>,
+        rules: &ActiveRules<'_>,
+        name: &str,
+    ) -> bool {
+        let is_recent = |it: &Added| it.name == name && cx.t() < it.at + EVIDENCE_MAX;
+        let mut counted = cx.attached.table.rules.iter().zip(&cx.attached.counters.rules);
+        self.added.iter().any(is_recent)
+            && rules.names(&cx.attached.table).any(|active| active == name)
+            && counted.any(|(rule, counts)| {
                 let is_required = !rule.optional && rule.trigger().is_none();
                 rule.name == name && is_required && counts.acted.get() == 0
             })
     }
 
-    /// The client of a call is gone.
-    pub(super) fn closed(&mut self, call: u64, by: Visitor) -> Result<(), Error> {
-        let own = self.single.added.iter().find(|added| added.held_by == Some(call));
-        own.map(|added| added.name.clone())
-            .map_or(Ok(()), |name| self.remove(NO_CALL, by, name).map(drop))
-    }
-
-    /// Tries the removals again that had to wait.
-    pub(super) fn go_on_removing(&mut self) -> Result<(), Error> {
-        for (id, by, name) in std::mem::take(&mut self.single.removing) {
-            if let Some(response) = self.remove(id, by, name)? {
-                self.answer(id, response);
-            }
+    /// At the end: waits until the rules that were just added have met a packet.
+    pub(super) fn await_packets(&self, cx: &Context<'_>, rules: &ActiveRules<'_>) {
+        while rules.names(&cx.attached.table).any(|name| self.awaits_packet(cx, rules, name)) {
+            poll::pause(EVIDENCE_POLL);
         }
-        Ok(())
     }
 }
 
@@ -286,11 +239,4 @@ fn joined(file: &Table, own: &Table) -> Result<Table, Error> {
         all.rules.push(rule);
     }
     Ok(all)
-}
-
-/// Parks only the new rules: those of `file` may be bound and active.
-fn parked_after(file: &Table, all: Table) -> Table {
-    let mut all = parked(all);
-    all.rules[..file.rules.len()].clone_from_slice(&file.rules);
-    all
 }

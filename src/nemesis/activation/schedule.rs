@@ -7,10 +7,10 @@ use crate::time::Nanos;
 /// An activation may always come into force this late, however short it is.
 const LATE_MAX: Nanos = Nanos::from_secs(2);
 
-/// What the schedule starts and ends.
+/// Something that starts and ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scheduled {
-    /// A rule whose links depend on roles, by its index in the table.
+pub enum Target {
+    /// A rule, by its index in the table. The schedule has those that depend on roles.
     Rule(usize),
     /// A fault, by its index.
     Fault(usize),
@@ -19,15 +19,15 @@ pub enum Scheduled {
 /// Something that has to be done now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// This has to become active, for the n-th time, from 0. Call [`Schedule::started`] once it is.
-    Start(Scheduled, u64),
+    /// This has to become active, for the n-th time, from 0.
+    Start(Target, u64),
     /// This has to end.
-    End(Scheduled),
+    End(Target),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Item {
-    what: Scheduled,
+    what: Target,
     window: Window,
     dynamic: bool,
     /// Whether a packet starts it, and not a time.
@@ -46,23 +46,22 @@ struct Item {
 }
 
 /// Everything that the verdict loop does not start by itself.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Schedule {
     items: Vec<Item>,
 }
 
 impl Schedule {
     /// Creates the schedule of a table.
-    #[must_use]
-    pub fn new(table: &Table) -> Self {
+    pub(super) fn new(table: &Table) -> Self {
         let rules = table.rules.iter().enumerate().filter(|(_, rule)| rule.words.is_some());
-        let rules = rules.map(|(i, rule)| (Scheduled::Rule(i), rule.window, true));
+        let rules = rules.map(|(i, rule)| (Target::Rule(i), rule.window, true));
         let faults = table.faults.iter().enumerate();
         let faults =
-            faults.map(|(i, fault)| (Scheduled::Fault(i), fault.window, fault.words.is_some()));
-        let item = |(what, window, dynamic): (Scheduled, Window, bool)| {
+            faults.map(|(i, fault)| (Target::Fault(i), fault.window, fault.words.is_some()));
+        let item = |(what, window, dynamic): (Target, Window, bool)| {
             let by_packet =
-                matches!(what, Scheduled::Fault(i) if table.rule_that_triggers(i).is_some());
+                matches!(what, Target::Fault(i) if table.rule_that_triggers(i).is_some());
             let next = start_after(window, Nanos::ZERO).filter(|_| !by_packet);
             let (planned_end, since, ready) = (Nanos::MAX, Nanos::ZERO, Nanos::ZERO);
             Item {
@@ -82,10 +81,10 @@ impl Schedule {
     }
 
     /// Adds what a table has after so many rules and faults.
-    pub fn extend(&mut self, table: &Table, rules: usize, faults: usize) {
+    pub(super) fn extend(&mut self, table: &Table, rules: usize, faults: usize) {
         let is_new = |item: &Item| match item.what {
-            Scheduled::Rule(i) => i >= rules,
-            Scheduled::Fault(i) => i >= faults,
+            Target::Rule(i) => i >= rules,
+            Target::Fault(i) => i >= faults,
         };
         let new = Self::new(table).items.into_iter().filter(is_new);
         // Their first times may have passed before they were added.
@@ -94,7 +93,7 @@ impl Schedule {
 
     /// Adapts the schedule to a table that comes into force at `t`. What would be active at `t`
     /// starts then, and what would have ended by then is skipped.
-    pub fn restart(&mut self, t: Nanos) {
+    pub(super) fn restart(&mut self, t: Nanos) {
         for item in self.items.iter_mut().filter(|item| !item.by_packet) {
             (item.next, item.ready) = (item.window.covering(t), t);
         }
@@ -125,7 +124,7 @@ impl Schedule {
 
     /// Records that `what` became active at `t`, maybe later than the file sets: its duration
     /// counts from `t`. Returns the window of this activation.
-    pub fn started(&mut self, what: Scheduled, t: Nanos) -> Window {
+    pub(super) fn started(&mut self, what: Target, t: Nanos) -> Window {
         let Some(item) = self.items.iter_mut().find(|item| item.what == what) else {
             return Window::NEVER;
         };
@@ -143,7 +142,7 @@ impl Schedule {
     }
 
     /// Records that `what` is in force since `t`, so that its length counts from there.
-    pub fn in_force(&mut self, what: Scheduled, t: Nanos) {
+    pub(super) fn in_force(&mut self, what: Target, t: Nanos) {
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
             item.ends = item.length().map(|length| t + length).or(item.ends);
             item.since = t;
@@ -151,14 +150,14 @@ impl Schedule {
     }
 
     /// Records that `what` still has to wait at `t`, for a leader or for another fault.
-    pub fn waits(&mut self, what: Scheduled, t: Nanos) {
+    pub(super) fn waits(&mut self, what: Target, t: Nanos) {
         self.items.iter_mut().filter(|item| item.what == what).for_each(|item| item.ready = t);
     }
 
     /// Whether something is still active that the file has ending before `what` begins. Two that
     /// repeat do not wait for each other: their delays would add up.
     #[must_use]
-    pub fn would_overtake(&self, what: Scheduled) -> bool {
+    pub fn would_overtake(&self, what: Target) -> bool {
         let Some(own) = self.items.iter().find(|item| item.what == what) else { return false };
         self.items.iter().any(|other| {
             other.length().is_some()
@@ -169,7 +168,7 @@ impl Schedule {
 
     /// How late `what` is if it comes into force at `t`, if it should be over by then.
     #[must_use]
-    pub fn missed_by(&self, what: Scheduled, t: Nanos) -> Option<Nanos> {
+    pub fn missed_by(&self, what: Target, t: Nanos) -> Option<Nanos> {
         let item = self.items.iter().find(|item| item.what == what)?;
         let late = t.saturating_sub(item.ready);
         (item.planned_end < Nanos::MAX && late > item.length()?.max(LATE_MAX)).then_some(late)
@@ -177,7 +176,7 @@ impl Schedule {
 
     /// What should be over at `t`, and has had less than half of its length: how much, of what.
     #[must_use]
-    pub fn cut_short(&self, t: Nanos) -> Vec<(Scheduled, Nanos, Nanos)> {
+    pub fn cut_short(&self, t: Nanos) -> Vec<(Target, Nanos, Nanos)> {
         let short = |item: &Item| {
             let (had, length) = (t.saturating_sub(item.since), item.length()?);
             let is_only = item.activation == 1;
@@ -188,47 +187,46 @@ impl Schedule {
     }
 
     /// Skips the activation that is due at `t`.
-    pub fn passed(&mut self, what: Scheduled, t: Nanos) {
+    pub(super) fn passed(&mut self, what: Target, t: Nanos) {
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
             item.next = start_after(item.window, t + Nanos(1)).filter(|_| !item.by_packet);
         }
     }
 
-    /// Records that the user switched it on at `t`, for `lasts` or without end.
-    pub fn switched_on(&mut self, what: Scheduled, t: Nanos, lasts: Option<Nanos>) {
+    /// Records that it started at `t`, and lasts until another time than the file sets.
+    pub(super) fn started_until(&mut self, what: Target, t: Nanos, until: Option<Nanos>) {
         self.started(what, t);
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
-            item.ends = Some(lasts.map_or(Nanos::MAX, |lasts| t + lasts));
+            item.ends = Some(until.unwrap_or(Nanos::MAX));
         }
     }
 
     /// Number of activations so far, of all items together.
-    #[must_use]
-    pub fn activations(&self) -> u64 {
+    pub(super) fn activations(&self) -> u64 {
         self.items.iter().map(|item| item.activation).sum()
     }
 
     /// Whether it has another start time.
     #[must_use]
-    pub fn is_coming(&self, what: Scheduled) -> bool {
+    pub fn is_coming(&self, what: Target) -> bool {
         self.items.iter().any(|item| item.what == what && item.next.is_some())
     }
 
     /// Its times according to the file.
     #[must_use]
-    pub fn window(&self, what: Scheduled) -> Option<Window> {
+    pub fn window(&self, what: Target) -> Option<Window> {
         self.items.iter().find(|item| item.what == what).map(|item| item.window)
     }
 
     /// When its activation ends, if it is active and ends by itself.
     #[must_use]
-    pub fn ends(&self, what: Scheduled) -> Option<Nanos> {
+    pub fn ends(&self, what: Target) -> Option<Nanos> {
         let item = self.items.iter().find(|item| item.what == what)?;
         item.ends.filter(|ends| *ends < Nanos::MAX)
     }
 
     /// Records that it ended.
-    pub fn ended(&mut self, what: Scheduled) {
+    pub(super) fn ended(&mut self, what: Target) {
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
             item.ready = item.ends.take().filter(|ends| *ends < Nanos::MAX).unwrap_or(item.ready);
         }
@@ -236,13 +234,13 @@ impl Schedule {
 
     /// Whether it is active now.
     #[must_use]
-    pub fn is_active(&self, what: Scheduled) -> bool {
+    pub fn is_active(&self, what: Target) -> bool {
         self.items.iter().any(|item| item.what == what && item.ends.is_some())
     }
 
     /// Whether it was ever active.
     #[must_use]
-    pub fn has_started(&self, what: Scheduled) -> bool {
+    pub fn has_started(&self, what: Target) -> bool {
         self.items.iter().any(|item| item.what == what && item.activation > 0)
     }
 
@@ -295,10 +293,12 @@ mod tests {
             words: Some(OpenSet::default()),
             optional: false,
         };
-        Schedule::new(&crate::nemesis::table_of(fault))
+        let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n";
+        let table = crate::rules::compile("one fault", text, &[]).expect("it is valid").table;
+        Schedule::new(&Table { faults: vec![fault], ..table })
     }
 
-    const IT: Scheduled = Scheduled::Fault(0);
+    const IT: Target = Target::Fault(0);
 
     fn s(seconds: u64) -> Nanos {
         Nanos::from_secs(seconds)
@@ -370,8 +370,8 @@ mod tests {
         let window = Window { at: Window::SWITCH, lasts: Some(s(3)), ..Window::ALWAYS };
         let mut schedule = schedule(window);
         assert_eq!((schedule.poll_at(), schedule.is_busy()), (None, false));
-        for (lasts, ends) in [(None, None), (Some(s(2)), Some(s(12)))] {
-            schedule.switched_on(IT, s(10), lasts);
+        for ends in [None, Some(s(12))] {
+            schedule.started_until(IT, s(10), ends);
             assert!(schedule.is_active(IT));
             assert_eq!((schedule.ends(IT), schedule.is_busy()), (ends, ends.is_some()));
         }

@@ -3,10 +3,11 @@
 //! The number of series is bounded: links of a large cluster and rules of a large file are left out
 //! beyond a limit, and a metric has the number of those left out.
 
-use super::Control;
+use super::View;
 use crate::control::api::metrics::{Labels, Metrics};
 use crate::datapath::arrived::Traffic;
 use crate::engine::counters::{Count, Counters, LinkCounts, RuleCounts, Totals};
+use crate::nemesis::activation::Leader;
 use crate::observe::Invariant;
 use crate::packet::{LinkId, NodeId};
 use crate::rules::Table;
@@ -18,66 +19,63 @@ const LINKS_MAX: usize = 1_024;
 /// The most rules, and the most faults, with series of their own.
 const RULES_MAX: usize = 1_000;
 
-impl Control<'_> {
-    /// All metrics.
-    pub(super) fn measure(&self) -> Metrics {
-        let mut metrics = Metrics::default();
-        self.about_the_run(&mut metrics);
-        let (table, counters) = (&self.attached.table, &self.attached.counters);
-        let traffic = |link: LinkId| self.attached.traffic(link);
-        links(&mut metrics, table, counters, &traffic);
-        let active: HashSet<String> = self.disturb.active().collect();
-        let faults = self.disturb.faults().map(|(_, fault)| fault.name.as_str());
-        let faults: Vec<_> = faults.map(|name| (name, active.contains(name))).collect();
-        let active = self.status.active(table).collect();
-        rules(&mut metrics, table, counters, &active, &faults);
-        metrics.counter("raftq_packets", "Packets between nodes.").is(self.attached.packets());
-        totals(&mut metrics, &counters.totals);
-        let losses = self.attached.losses();
-        let by = [("queue", losses.queue_dropped), ("buffer", losses.user_dropped)];
-        metrics
-            .counter("raftq_lost_packets", "Packets that the kernel dropped before raftq saw them.")
-            .all(by.map(|(by, n)| ([("full", by)], n)));
-        metrics
-    }
+/// All metrics.
+pub(in crate::control) fn measure(view: View<'_>) -> Metrics {
+    let mut metrics = Metrics::default();
+    about_the_run(view, &mut metrics);
+    let (table, counters) = (&view.cx.attached.table, &view.cx.attached.counters);
+    let traffic = |link: LinkId| view.cx.attached.traffic(link);
+    links(&mut metrics, table, counters, &traffic);
+    let active: HashSet<String> = view.rules.nemesis.active().collect();
+    let faults = view.rules.nemesis.faults().map(|(_, fault)| fault.name.as_str());
+    let faults: Vec<_> = faults.map(|name| (name, active.contains(name))).collect();
+    let active = view.rules.names(table).collect();
+    rules(&mut metrics, table, counters, &active, &faults);
+    metrics.counter("raftq_packets", "Packets between nodes.").is(view.cx.attached.packets());
+    totals(&mut metrics, &counters.totals);
+    let losses = view.cx.attached.losses();
+    let by = [("queue", losses.queue_dropped), ("buffer", losses.user_dropped)];
+    metrics
+        .counter("raftq_lost_packets", "Packets that the kernel dropped before raftq saw them.")
+        .all(by.map(|(by, n)| ([("full", by)], n)));
+    metrics
+}
 
-    fn about_the_run(&self, metrics: &mut Metrics) {
-        let table = &self.attached.table;
-        let version = env!("CARGO_PKG_VERSION");
-        metrics.info("raftq_build", "The running raftq.", [("version", version)]);
-        let labels = [
-            ("run", self.attached.run_id()),
-            ("protocol", table.protocol.map_or("", |protocol| protocol.name)),
-            ("scheduling", self.attached.urgency.name()),
-        ];
-        metrics.info("raftq_run", "The run, by the name of its control socket.", labels);
-        let age = self.t().as_secs_f64();
-        metrics.seconds("raftq_run_age", "Since the start of the rules' clock.", age);
-        let nodes = metrics.gauge("raftq_nodes", "Nodes of the cluster.");
-        nodes.is(table.nodes.len() as u64);
-        let leads = self.leads();
-        if let Some((leader, term)) = leads {
-            let name = |i: usize| [("node", table.nodes[i].name.as_str())];
-            let leads = |i: usize| u64::from(i == usize::from(leader.0));
-            metrics
-                .gauge("raftq_leader", "1 for the node that leads, if known.")
-                .all((0..table.nodes.len()).map(|i| (name(i), leads(i))));
-            if let Some(term) = term {
-                metrics.gauge("raftq_term", "The leader's term, if known.").is(term);
-            }
+fn about_the_run(view: View<'_>, metrics: &mut Metrics) {
+    let table = &view.cx.attached.table;
+    let version = env!("CARGO_PKG_VERSION");
+    metrics.info("raftq_build", "The running raftq.", [("version", version)]);
+    let labels = [
+        ("run", view.cx.attached.run_id()),
+        ("protocol", table.protocol.map_or("", |protocol| protocol.name)),
+        ("scheduling", view.cx.attached.urgency.name()),
+    ];
+    metrics.info("raftq_run", "The run, by the name of its control socket.", labels);
+    let age = view.cx.t().as_secs_f64();
+    metrics.seconds("raftq_run_age", "Since the start of the rules' clock.", age);
+    let nodes = metrics.gauge("raftq_nodes", "Nodes of the cluster.");
+    nodes.is(table.nodes.len() as u64);
+    if let Some(Leader { node: leader, term }) = view.rules.leader(view.cx) {
+        let name = |i: usize| [("node", table.nodes[i].name.as_str())];
+        let leads = |i: usize| u64::from(i == usize::from(leader.0));
+        metrics
+            .gauge("raftq_leader", "1 for the node that leads, if known.")
+            .all((0..table.nodes.len()).map(|i| (name(i), leads(i))));
+        if let Some(term) = term {
+            metrics.gauge("raftq_term", "The leader's term, if known.").is(term);
         }
-        if table.protocol.is_some() {
-            let all = Invariant::ALL.into_iter().zip(self.reported.violations);
-            metrics
-                .counter(
-                    "raftq_violations",
-                    "Violations of Raft's invariants on the wire, each up to 100.",
-                )
-                .all(all.map(|(invariant, n)| ([("invariant", invariant.word())], n)));
-        }
-        let warnings = self.attached.warnings.len() as u64;
-        metrics.counter("raftq_warnings", "Warnings that were reported.").is(warnings);
     }
+    if table.protocol.is_some() {
+        let all = Invariant::ALL.into_iter().zip(view.cx.events.violation_counts);
+        metrics
+            .counter(
+                "raftq_violations",
+                "Violations of Raft's invariants on the wire, each up to 100.",
+            )
+            .all(all.map(|(invariant, n)| ([("invariant", invariant.word())], n)));
+    }
+    let warnings = view.cx.attached.warnings.len() as u64;
+    metrics.counter("raftq_warnings", "Warnings that were reported.").is(warnings);
 }
 
 /// `traffic` has what arrived on a link.

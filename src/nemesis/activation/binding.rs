@@ -1,9 +1,8 @@
-//! Puts rules that depend on roles into a table, once their nodes are known. Pure.
+//! Rules that depend on roles: parks them, picks their random nodes, and describes their links.
 
 use crate::packet::LinkId;
 use crate::rules::Table;
 use crate::rules::table::Window;
-use crate::rules::table::binding::Bound;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The table with every rule that depends on roles parked: it is never active.
@@ -19,15 +18,6 @@ pub fn parked(mut table: Table) -> Table {
 #[must_use]
 pub fn choice(rule: &str, seed: u64, n: u64) -> u64 {
     xxh3_64_with_seed(rule.as_bytes(), seed ^ n)
-}
-
-/// The table with its `i`-th rule bound to links and actions, for one activation.
-#[must_use]
-pub fn bound(table: &Table, i: usize, to: Bound, window: Window) -> Table {
-    let mut table = table.clone();
-    let parked = &mut table.rules[i];
-    (parked.links, parked.actions, parked.window) = (to.links, to.actions, window);
-    table
 }
 
 /// What a rule was bound to, for people; `by` states how the leader is known.

@@ -1,0 +1,387 @@
+//! The loop of the main thread: waits for signals, reports and requests, and passes each to the
+//! part that owns its state.
+
+use super::active_rules::{ActiveRules, RuleSource};
+use super::after_rules::RulesEnded;
+use super::asked_roles::AskedRoles;
+use super::checks::Checks;
+use super::context::Context;
+use super::deadline::Deadline;
+use super::failover_waits::CutExtension;
+use super::node_restarts::{self, Absences};
+use super::remote::{self, Command};
+use super::requests::Requests;
+use super::signal_requests::SignalRequests;
+use super::steps::Sequence;
+use super::views::View;
+use super::{Progress, SETTLING, phases, status, suspend};
+use crate::attach::attached::address_changes::{LOOK_EVERY, RESTART};
+use crate::attach::outcome::Circumstances;
+use crate::datapath::mailbox::{Order, Report};
+use crate::engine::{Edge, Prepared, Silenced, Turned};
+use crate::kernel::poll::{self, Poller};
+use crate::kernel::process::heartbeat::priority::RaisedPriority;
+use crate::kernel::process::signals::SignalRequest;
+use crate::nemesis::calls::Calls;
+use crate::nemesis::{Happened, ON_WIRE};
+use crate::observe::Turn;
+use crate::results::facts::Fact;
+use crate::results::gap::Missing;
+use crate::time::Nanos;
+use raftq_common::{Error, clock};
+use std::io;
+use std::os::fd::AsFd;
+
+/// How often everything is checked that sends no event.
+const TICK: Nanos = Nanos::from_millis(100);
+
+/// The parts of the main thread.
+pub(super) struct Control<'a> {
+    pub(super) cx: Context<'a>,
+    pub(super) rules: ActiveRules<'a>,
+    pub(super) signals: SignalRequests<'a>,
+    pub(super) requests: Requests,
+    pub(super) sequence: Sequence,
+    pub(super) deadline: Deadline,
+    pub(super) checks: Checks,
+    pub(super) absences: Absences,
+    pub(super) asked_roles: AskedRoles,
+    pub(super) cut: CutExtension,
+    /// The time up to which phases were reported.
+    pub(super) phases_until: Option<Nanos>,
+}
+
+/// Why the loop has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    Over,
+    Interrupted,
+    Broken,
+}
+
+impl<'a> Control<'a> {
+    /// Runs until the rules are over. `early` are commands of the controller that came before the
+    /// rules' clock started, and `terminals` is how many terminals there were at the start.
+    pub(super) fn run<T>(
+        mut self,
+        early: Vec<Command>,
+        terminals: usize,
+        then: impl FnOnce(RulesEnded) -> T,
+    ) -> T {
+        let ending = self.run_loop(early, terminals).unwrap_or_else(|error| {
+            // The rules have acted until then, so the run has a result all the same.
+            self.cx.attached.warnings.push(error.to_string());
+            Ending::Broken
+        });
+        self.finish(ending, then)
+    }
+
+    fn run_loop(&mut self, mut early: Vec<Command>, terminals: usize) -> Result<Ending, Error> {
+        let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
+        let mut poller = self.poller().map_err(unable)?;
+        loop {
+            let now = clock::now_ns();
+            if self.deadline.has_come(&mut self.cx, &self.rules, &self.sequence, now) {
+                return Ok(Ending::Over);
+            }
+            let left = self.deadline.poll_at().map_or(TICK, |until| until.saturating_sub(now));
+            let due = self.next_due().map_or(TICK, |at| at.saturating_sub(now));
+            let tick = if self.cx.attached.is_expecting() { LOOK_EVERY } else { TICK };
+            poller.wait(left.min(tick).min(due).max(Nanos::from_millis(1))).map_err(unable)?;
+            while let Some(request) = self.signals.next() {
+                match request {
+                    SignalRequest::End => return Ok(Ending::Interrupted),
+                    // The terminal was closed, so the user cannot end raftq there.
+                    SignalRequest::Reload if super::terminals() < terminals => {
+                        return Ok(Ending::Interrupted);
+                    }
+                    SignalRequest::Reload => self.reload(),
+                    SignalRequest::Stop => self.suspend()?,
+                }
+            }
+            self.read_events()?;
+            self.requests.execute(&mut self.cx, &mut self.rules, self.deadline.at())?;
+            remote::execute_commands(&mut self.cx, &mut self.rules, std::mem::take(&mut early))?;
+            self.report_phases();
+            let (cx, rules) = (&mut self.cx, &mut self.rules);
+            rules.select_links(cx);
+            self.absences.follow(cx, rules, false)?;
+            rules.follow_schedule(cx)?;
+            if rules.nemesis.is_halted() {
+                return Ok(Ending::Over);
+            }
+            self.sequence.take_steps(cx, rules)?;
+            self.cut.follow(cx, rules)?;
+            self.requests.end_waits(cx, rules);
+            if let Some(ending) = self.check(clock::now_ns())? {
+                return Ok(ending);
+            }
+        }
+    }
+
+    fn poller(&self) -> io::Result<Poller> {
+        let mut poller = Poller::new()?;
+        let always = [self.signals.as_fd(), self.cx.attached.reports.bell.as_fd()];
+        let controller = self.cx.run.controller.map(|controller| controller.bell());
+        let optional = [self.requests.bell(), controller, self.calls().map(Calls::bell)];
+        for source in always.into_iter().chain(optional.into_iter().flatten()) {
+            poller.add(source)?;
+        }
+        Ok(poller)
+    }
+
+    /// What the clients of an experiment do.
+    fn calls(&self) -> Option<&'a Calls> {
+        self.cx.run.host.as_ref()?.host.calls()
+    }
+
+    /// When a fault or a step needs the main thread next, on the host's clock.
+    fn next_due(&self) -> Option<Nanos> {
+        let all = [self.rules.nemesis.poll_at(), self.sequence.poll_at(self.cx.t())];
+        all.into_iter().flatten().min().map(|at| self.cx.attached.start + at)
+    }
+
+    /// SIGHUP: reads the rule file again.
+    fn reload(&mut self) {
+        let cx = &mut self.cx;
+        let why = match (cx.run.reload)() {
+            Ok(compiled) => {
+                if !compiled.warnings.is_empty() {
+                    cx.status.show(&compiled.warnings.render(status::color()));
+                }
+                if compiled.table.probe != cx.attached.table.probe {
+                    cx.warn("`probe` has changed; raftq keeps the one it began with".into());
+                }
+                match self.rules.replace(cx, &compiled.table, RuleSource::File) {
+                    Ok(_) => return,
+                    Err(error) => error.to_string(),
+                }
+            }
+            Err(report) => {
+                cx.status.show(&report.render(status::color()));
+                "the file has errors".into()
+            }
+        };
+        cx.warn(format!("the rules were not read again, and the old ones stay active: {why}"));
+    }
+
+    /// Ctrl-Z.
+    fn suspend(&mut self) -> Result<(), Error> {
+        if let Some(pause) = suspend::stop(&mut self.cx, &mut self.rules, &self.signals)? {
+            // The clock kept running, so a pending table has come into force.
+            self.read_reports();
+            suspend::record_pause(&mut self.cx, &self.rules, pause);
+        }
+        Ok(())
+    }
+
+    /// Takes in what the clients, the verdict loop, the nodes and the observer have seen.
+    fn read_events(&mut self) -> Result<(), Error> {
+        if let Some(calls) = self.calls() {
+            let awaited = self.rules.awaited.events(&self.cx.attached.table, self.cx.t());
+            for (event, node) in calls.take(awaited) {
+                self.cx.attached.order(Order::Called(event, node))?;
+            }
+        }
+        self.read_reports();
+        if let Some(node) = self.asked_roles.follow(&mut self.cx)? {
+            self.sequence.event_at(node);
+        }
+        // The result has the evidence of a violation.
+        while let Some((invariant, said)) = self.cx.attached.alarm() {
+            let cx = &mut self.cx;
+            cx.events.violation_counts[invariant as usize] += 1;
+            cx.status.violated(&said);
+            let fact = Fact::Violated { invariant: invariant.word().into() };
+            cx.record(&Happened::rule(cx.t(), "invariants", &said).with(Some(fact)));
+            self.sequence.stop(cx, "an invariant is violated");
+        }
+        self.cx.attached.follow_wipes()
+    }
+
+    fn read_reports(&mut self) {
+        for report in std::mem::take(&mut self.cx.attached.early) {
+            self.read(report);
+        }
+        self.cx.attached.reports.open();
+        while let Some(report) = self.cx.attached.reports.take() {
+            self.read(report);
+        }
+    }
+
+    fn read(&mut self, report: Report) {
+        let (cx, rules) = (&mut self.cx, &mut self.rules);
+        if let Some(controller) = cx.run.controller {
+            controller.report(&report, &cx.attached);
+        }
+        match report {
+            // The controller applies the faults.
+            Report::Silenced(_) | Report::SilenceOver(..) if cx.run.controller.is_some() => {}
+            Report::Reached(reached) => self.sequence.reached(&cx.attached.table, reached),
+            Report::Edge(edge) => self.edge(edge),
+            Report::Adopted(at, active, former) => self.adopted(at, active, &former),
+            // The node has ended by itself, not by a fault.
+            Report::Silenced(Silenced { fault: RESTART, .. })
+            | Report::SilenceOver(RESTART, ..)
+            | Report::Started(_)
+            | Report::Drained(_) => {}
+            Report::Silenced(silenced) => {
+                rules.nemesis.isolated(&silenced);
+                self.requests.isolated(cx, &silenced);
+            }
+            Report::SilenceOver(fault, node, at) => rules.nemesis.isolation_over(fault, node, at),
+            Report::Turned(turned) => self.turned(turned),
+            Report::Moved(node, addresses) => {
+                if let Err(error) = node_restarts::moved_elsewhere(cx, rules, node, &addresses) {
+                    cx.passed_unseen(error.to_string());
+                }
+            }
+            Report::Warned(what) => cx.warn(what),
+            Report::Unseen(what) => cx.warn_of_gap(Missing::Host, what),
+            Report::Noted(at, rule, what) => {
+                if let Some(rule) = cx.attached.table.rules.get(usize::from(rule)) {
+                    cx.report(&Happened::rule(at, &rule.name, &what));
+                }
+            }
+        }
+    }
+
+    fn edge(&mut self, edge: Edge) {
+        let attached = &self.cx.attached;
+        let Some(rule) = attached.table.rules.get(usize::from(edge.rule)) else { return };
+        if rule.is_breakpoint() {
+            return self.sequence.activated(edge);
+        }
+        self.absences.active(rule, attached.table.nodes.len(), attached.start + edge.at);
+        self.rules.edge(&mut self.cx, edge);
+    }
+
+    fn adopted(&mut self, at: Nanos, active: Vec<u16>, former: &Prepared) {
+        for rule in self.rules.active(former.table()) {
+            self.absences.active(rule, former.table().nodes.len(), at);
+        }
+        let adopted = self.rules.adopted(&mut self.cx, at, active, former);
+        self.deadline.adopted(&self.cx, &self.rules, &adopted);
+        self.requests.adopted(&mut self.cx, &adopted);
+    }
+
+    /// A message showed that something changed, such as the leader.
+    fn turned(&mut self, turned: Turned) {
+        let cx = &mut self.cx;
+        cx.run.failovers.inspect(|watch| watch.turned(&turned));
+        self.sequence.event_at(turned.turn.as_message(turned.group).0);
+        let event = match turned.turn {
+            Turn::LeaderElected { node, term } => {
+                self.rules.nemesis.leader_seen(node, term);
+                Some((node, format!("leads in term {term}"), Fact::LeaderElected { term }))
+            }
+            Turn::ElectionStarted { node, term } => {
+                let what = format!("stands for election in term {term}");
+                Some((node, what, Fact::ElectionStarted { term }))
+            }
+            // These come with one of the others, or mean little to people.
+            Turn::TermChange { .. } | Turn::FirstEntry { .. } => None,
+        };
+        if let Some((node, what, fact)) = event {
+            let (nodes, what) = (vec![cx.name(node).into()], format!("{} {what}", cx.name(node)));
+            cx.say(turned.at, &what);
+            let happened = Happened::rule(turned.at, ON_WIRE, &what).with(Some(fact));
+            cx.record(&Happened { nodes, ..happened });
+        }
+        if cx.attached.table.has_decoder_program() && cx.attached.copies.is_some() {
+            // It fails only if the loop has ended, which is reported.
+            let _ = cx.attached.order(Order::Hear(Turned { at: Turned::WHEN_HEARD, ..turned }));
+        }
+    }
+
+    /// Reports phases when they begin and end. A phase itself does nothing, its rules do.
+    fn report_phases(&mut self) {
+        let t = self.cx.t();
+        for happened in phases::between(&self.cx.attached.table, self.phases_until.replace(t), t) {
+            self.cx.report(&happened);
+        }
+    }
+
+    /// Updates the status line and does the regular checks. Returns why the run has to end.
+    fn check(&mut self, now: Nanos) -> Result<Option<Ending>, Error> {
+        if self.cx.attached.is_broken() {
+            if self.cx.attached.was_taken_away() {
+                self.cx.warn(
+                    "the verdict loop stalled, and the guardian removed the rules: nothing was \
+                     disturbed from then on"
+                        .into(),
+                );
+            }
+            return Ok(Some(Ending::Broken));
+        }
+        if !self.update_status(now) {
+            return Ok(Some(Ending::Over));
+        }
+        // While a fault is being done, something is always due. The check still gets some time.
+        let due = self.next_due().map(|at| at.max(now + TICK));
+        self.checks.run_if_due(&mut self.cx, &self.rules, now, due).map(|()| None)
+    }
+
+    /// Returns whether the run continues.
+    fn update_status(&mut self, now: Nanos) -> bool {
+        let (t, cx) = (now.saturating_sub(self.cx.attached.start), &mut self.cx);
+        let table = &cx.attached.table;
+        let Some(beside) = cx.run.beside else {
+            cx.status.renew(now, t, &cx.attached, self.rules.names(table));
+            return true;
+        };
+        let left = self.deadline.at().map(|until| until.saturating_sub(now));
+        let share = self.deadline.at().map(|until| {
+            let all = until.saturating_sub(cx.attached.start).as_secs_f64();
+            if all > 0.0 { t.as_secs_f64() / all } else { 1.0 }
+        });
+        let (left, share) = self.sequence.share(table).map_or((left, share), |it| (None, Some(it)));
+        let leader = View::new(cx, &self.rules).leader().map(|(name, term)| (name.into(), term));
+        let progress = Progress { left, share, active: self.rules.all_names(table), leader };
+        let Some(line) = beside(&progress) else { return false };
+        if cx.status.is_due(now) {
+            cx.status.put_line(&line);
+        }
+        true
+    }
+
+    /// Reads reports until no table is pending: the counts to be read belong to the last table.
+    fn settle(&mut self) {
+        let limit = clock::now_ns() + SETTLING;
+        self.read_reports();
+        while !self.rules.is_adopted() && !self.cx.attached.is_broken() && clock::now_ns() < limit {
+            poll::pause(Nanos::from_millis(1));
+            self.read_reports();
+        }
+    }
+
+    /// Signals stay blocked, and the threads of the nemesis stay, until `then` has returned.
+    fn finish<T>(mut self, ending: Ending, then: impl FnOnce(RulesEnded) -> T) -> T {
+        // High priority until `detach`, which asks for it itself.
+        let hurry = RaisedPriority::begin();
+        let is_interrupted = ending == Ending::Interrupted;
+        self.sequence.abandon(&mut self.cx, is_interrupted);
+        self.settle();
+        let Self { mut cx, mut rules, requests, sequence, mut checks, mut absences, .. } = self;
+        if let Err(error) = absences.follow(&mut cx, &mut rules, true) {
+            cx.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
+        }
+        // This closes the control socket, so no rule is switched from here on.
+        requests.finish(&mut cx, &rules);
+        sequence.judge(&mut cx);
+        checks.run_last(&mut cx, &rules, is_interrupted);
+        cx.status.clear();
+        let t = cx.t();
+        let mut circumstances = Circumstances::of(&cx.attached, t.as_secs_f64());
+        checks.add_to(&mut circumstances);
+        cx.add_to(&mut circumstances);
+        circumstances.interrupted = is_interrupted;
+        circumstances.broken = ending == Ending::Broken;
+        if let Some(hosted) = cx.run.host.as_ref().filter(|_| is_interrupted) {
+            hosted.host.give_up();
+        }
+        let healing = rules.finish(&mut cx, t, &mut circumstances);
+        drop(hurry);
+        then(RulesEnded { attached: cx.attached, circumstances, healing })
+    }
+}

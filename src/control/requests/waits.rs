@@ -1,0 +1,142 @@
+//! Clients that wait for a leader, an event, or a fault of a process.
+
+use crate::control::active_rules::ActiveRules;
+use crate::control::api::Awaited;
+use crate::control::context::Context;
+use crate::control::views::View;
+use crate::kernel::control_socket::http::Response;
+use crate::time::Nanos;
+use raftq_common::clock;
+use serde_json::{Value, json};
+
+/// The id of a call that needs no response.
+pub(super) const NO_CALL: u64 = 0;
+
+#[derive(Default)]
+pub(super) struct Waits {
+    /// Each call, and when it gets a response at the latest.
+    waiting: Vec<(u64, Awaited, Nanos)>,
+    faults: Vec<FaultCall>,
+}
+
+/// A call that has added or removed a fault of a process. Its response waits until that is done.
+struct FaultCall {
+    id: u64,
+    rule: String,
+    /// Why it could not be done.
+    failure: Option<String>,
+    response: Option<Response>,
+}
+
+impl Waits {
+    /// Returns a refusal if raftq cannot see what the client waits for.
+    pub(super) fn wait_for(
+        &mut self,
+        cx: &Context<'_>,
+        rules: &ActiveRules<'_>,
+        id: u64,
+        awaited: Awaited,
+        within: Nanos,
+    ) -> Option<Response> {
+        let table = &cx.attached.table;
+        let unseen = |what: &str, hint| {
+            Some(Response::error(409, &format!("raftq cannot see {what}"), hint))
+        };
+        let awaited = match awaited {
+            Awaited::Leader(_) if table.protocol.is_none() && !rules.nemesis.can_ask() => {
+                return unseen("who leads", "give the cluster a `protocol`, or an adapter");
+            }
+            Awaited::Leader(Some(name)) if table.nodes.iter().all(|node| node.name != name) => {
+                let why = format!("there is no node `{name}`");
+                return Some(Response::error(404, &why, "GET /v1/status lists them"));
+            }
+            Awaited::Event(Some("election_started" | "leader_elected" | "violation"), _)
+                if table.protocol.is_none() =>
+            {
+                return unseen("Raft messages", "give the cluster a `protocol`");
+            }
+            Awaited::Event(kind, None) => Awaited::Event(kind, Some(cx.events.number)),
+            awaited => awaited,
+        };
+        self.waiting.push((id, awaited, clock::now_ns() + within));
+        None
+    }
+
+    /// Lets the response to a call wait until the fault with this name is done.
+    pub(super) fn wait_for_fault(&mut self, id: u64, rule: &str) {
+        if id != NO_CALL {
+            self.faults.push(FaultCall {
+                id,
+                rule: rule.to_owned(),
+                failure: None,
+                response: None,
+            });
+        }
+    }
+
+    /// That call was refused.
+    pub(super) fn forget(&mut self, id: u64) {
+        self.faults.retain(|call| call.id != id);
+    }
+
+    /// Keeps the response to a call that waits for its fault. Returns any other.
+    pub(super) fn hold(&mut self, id: u64, response: Response) -> Option<Response> {
+        let Some(call) = self.faults.iter_mut().find(|call| call.id == id) else {
+            return Some(response);
+        };
+        call.response = Some(response);
+        None
+    }
+
+    /// The calls whose wait is over, with their responses.
+    pub(super) fn over(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &ActiveRules<'_>,
+    ) -> Vec<(u64, Response)> {
+        for failed in cx.events.failed.drain(..) {
+            for call in self.faults.iter_mut().filter(|call| call.rule == failed.rule) {
+                call.failure = Some(format!("`{}` has failed on {}", call.rule, failed.what));
+            }
+        }
+        let (now, mut over) = (clock::now_ns(), Vec::new());
+        let is_done = |call: &mut FaultCall| call.response.is_some() && rules.nemesis.is_idle();
+        for FaultCall { id, failure, response, .. } in self.faults.extract_if(.., is_done) {
+            let hint = "the result is undecided; see docs/attach.md for process faults";
+            let failure = failure.map(|why| Response::error(409, &why, hint));
+            over.extend(failure.or(response).map(|response| (id, response)));
+        }
+        self.waiting.retain(|(id, awaited, until)| {
+            let (has_come, document) = state_of(cx, rules, awaited);
+            let is_over = has_come || now >= *until;
+            if is_over {
+                // Messages of indistinguishable nodes are not read.
+                let response = match if has_come { Ok(()) } else { cx.attached.check_senders() } {
+                    Ok(()) => Response::json(200, &document),
+                    Err(error) => Response::error(409, &error.message, &error.hint),
+                };
+                over.push((*id, response));
+            }
+            !is_over
+        });
+        over
+    }
+}
+
+fn state_of(cx: &Context<'_>, rules: &ActiveRules<'_>, awaited: &Awaited) -> (bool, Value) {
+    match awaited {
+        Awaited::Leader(other_than) => {
+            let leader = View::new(cx, rules).leader();
+            let leader = leader.filter(|(name, _)| other_than.as_deref() != Some(name));
+            let leader = leader.map(|(node, term)| json!({ "node": node, "term": term }));
+            (leader.is_some(), json!({ "leader": leader }))
+        }
+        Awaited::Event(kind, after) => {
+            let fits = |it: &&Value| {
+                it["n"].as_u64() > *after && kind.is_none_or(|kind| it["kind"] == kind)
+            };
+            let events: Vec<&Value> = cx.events.numbered.iter().filter(fits).collect();
+            (!events.is_empty(), json!({ "events": events }))
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Who leads, from the messages on the wire or else from what the nodes report.
+
+use super::activation::Leader;
+use super::host::Host;
+use crate::packet::NodeId;
+use crate::time::Nanos;
+use raftq_common::clock;
+
+/// After this time, all fresh reports of nodes are newer than a message.
+const REPORTED_WITHIN: Nanos = Nanos::from_secs(2);
+
+/// What the wire has shown of the leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Leadership {
+    seen: Option<Leader>,
+    /// From when the nodes' reports may overrule that, on the host's clock.
+    trusted_until: Nanos,
+}
+
+impl Leadership {
+    /// A message showed a new leader.
+    pub(super) fn elected(&mut self, node: NodeId, term: u64) {
+        self.seen = Some(Leader { node, term: Some(term) });
+        self.trusted_until = clock::now_ns() + REPORTED_WITHIN;
+    }
+
+    /// The process of a node is gone, so it does not lead any more.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.seen.take_if(|leader| leader.node == node);
+    }
+
+    /// The leader as read on the wire. The nodes are asked if there is none, or if it has since
+    /// reported that it follows in another term, as after a loss of all data. If the file names a
+    /// Raft group, the nodes may report on another one.
+    pub(super) fn leader(&self, host: Option<&Host>, has_group: bool) -> Option<Leader> {
+        let Some(host) = host else { return self.seen };
+        let is_former = |it: &Leader| {
+            let report = || host.reports().get(usize::from(it.node.0)).copied().flatten();
+            !has_group
+                && clock::now_ns() > self.trusted_until
+                && report()
+                    .is_some_and(|own| !own.leads && own.term.is_some() && own.term != it.term)
+        };
+        let asked = || host.leader().map(|node| Leader { node: NodeId::at(node), term: None });
+        self.seen.filter(|it| !is_former(it)).or_else(asked).or(self.seen)
+    }
+}
