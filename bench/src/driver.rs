@@ -2,12 +2,13 @@
 
 use crate::Fault;
 use crate::engine::{Binaries, Engine, Hook, Rules, rules_of_raftq};
-use crate::measure::{Bench, Contender, Flood, Lengths};
+use crate::measure::{Bench, Contender, Flood, Lengths, READER_CPU, SOURCE_CPU};
 use crate::report::Target::{AtLeast, AtMost, Below, Beside, Shown};
-use crate::report::{FIGURES, HEAD, Row, Target, TargetResult, write_into};
+use crate::report::{FIGURES, Row, Target, TargetResult, head, write_into};
 use crate::starts;
 use crate::world::World;
 use clap::Args;
+use clap::builder::ArgPredicate;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
@@ -28,7 +29,11 @@ pub(crate) struct Options {
     only: String,
     /// The engines to compare; without raftq, the C loop gets rules of the same shape
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = Engine::ALL)]
+    #[arg(default_value_if("against", ArgPredicate::IsPresent, "other,raftq"))]
     engines: Vec<Engine>,
+    /// Compare each figure with that of another raftq binary, instead of with its target
+    #[arg(long, value_name = "BINARY")]
+    against: Option<PathBuf>,
     #[arg(long, default_value = "target/release/raftq")]
     raftq: PathBuf,
     /// The accept-all loop, built from `bench/accept_all.c`
@@ -52,12 +57,13 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
     } else {
         PathBuf::new()
     };
-    let binaries = Binaries { raftq, c: built(&options.accept_all)? };
+    let other = options.against.as_deref().map(built).transpose()?;
+    let binaries = Binaries { raftq, other, c: built(&options.accept_all)? };
     let load = load_average();
     if load > 0.5 {
         eprintln!("raftq-bench: the load average is {load}: figures of a busy machine mislead");
     }
-    let worlds = (0..Engine::ALL.len()).map(World::make).collect::<Result<Vec<_>, _>>()?;
+    let worlds = (0..options.engines.len()).map(World::make).collect::<Result<Vec<_>, _>>()?;
     let world = &worlds[0];
     let rounds = options.rounds.unwrap_or(if options.quick { 2 } else { 8 });
     let lengths = if options.quick {
@@ -79,7 +85,8 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
         binaries: &binaries,
         lengths,
     };
-    print!("{HEAD}");
+    let head = head(&options.engines);
+    print!("{head}");
     let mut driver = Driver { options, rounds, rows: Vec::new() };
     driver.judged(&bench)?;
     if options.engines.contains(&Engine::Raftq) {
@@ -87,13 +94,13 @@ pub(crate) fn run(options: &Options) -> Result<u8, Fault> {
         driver.punctual(&bench)?;
     }
     if let Some(path) = &options.write {
-        let (date, table) = (&options.date, driver.rows.iter().map(Row::line).collect::<String>());
+        let (date, table) = (&options.date, driver.lines(&driver.rows));
         let how = format!(
             "Taken on {date} by `bench/run`: {}, load average\n{load} before it began. Medians and \
              mean ratios of {rounds} rounds, or twice as many of two engines.",
             machine()
         );
-        write_into(path, FIGURES, &format!("{how}\n\n{HEAD}{table}"))?;
+        write_into(path, FIGURES, &format!("{how}\n\n{head}{table}"))?;
     }
     let is = |which| driver.rows.iter().any(|row| row.result() == Some(which));
     Ok(match (options.check, is(TargetResult::Missed), is(TargetResult::Undecided)) {
@@ -124,9 +131,11 @@ impl Driver<'_> {
         if !wanted.iter().any(|(_, title, _)| title.contains(&self.options.only)) {
             return Ok(());
         }
-        let engines = engines.iter().filter(|it| self.options.engines.contains(it));
+        let engines = engines.iter().chain([&Engine::Other]);
+        let engines = engines.filter(|it| self.options.engines.contains(it));
         let mut all: Vec<Contender> = engines.map(|engine| (*engine, rules)).collect();
-        let mut rows: Vec<Row> = wanted.iter().map(|it| Row::new(it.1, it.2)).collect();
+        let mut rows: Vec<Row> =
+            wanted.iter().map(|it| Row::new(it.1, self.target(it.2))).collect();
         let mut without_backlog = 0;
         // Processes differ more than the turns of one do, and a round of two is short.
         let rounds = if all.len() == 2 { 2 * self.rounds } else { self.rounds };
@@ -144,9 +153,17 @@ impl Driver<'_> {
             }
         }
         rows[0].is_source_bound = 2 * without_backlog > rounds;
-        print!("{}", rows.iter().map(Row::line).collect::<String>());
+        print!("{}", self.lines(&rows));
         self.rows.append(&mut rows);
         Ok(())
+    }
+
+    fn target(&self, own: Target) -> Target {
+        if self.options.against.is_some() { Beside(Engine::Other) } else { own }
+    }
+
+    fn lines(&self, rows: &[Row]) -> String {
+        rows.iter().map(|row| row.line(&self.options.engines)).collect()
     }
 
     /// Packets that are queued.
@@ -168,9 +185,15 @@ impl Driver<'_> {
             (0, "TCP round trip of 200 B, p50, us", AtMost(C, 1.0)),
             (1, "TCP round trip of 200 B, p99, us", Beside(C)),
         ];
-        self.experiment(&Engine::ALL, (Rules::Many, &rows), |all| bench.ping(all, false))?;
+        self.experiment(&Engine::ALL, (Rules::Many, &rows), |all| bench.ping(all, &[]))?;
         let row = (1, "the same, reader with two busy processes, p99, us", AtMost(C, 0.3));
-        self.experiment(&Engine::ALL, (Rules::Many, &[row]), |all| bench.ping(all, true))?;
+        self.experiment(&Engine::ALL, (Rules::Many, &[row]), |all| {
+            bench.ping(all, &[READER_CPU; 2])
+        })?;
+        let row = (1, "the same, a busy process on each core, p99, us", Beside(C));
+        self.experiment(&Engine::ALL, (Rules::Many, &[row]), |all| {
+            bench.ping(all, &[SOURCE_CPU, READER_CPU])
+        })?;
         let row = (0, "64 connections, thousand round trips/s", AtLeast(C, 1.3));
         self.experiment(&Engine::ALL, (Rules::Many, &[row]), |all| bench.crowd(all))?;
         let row = (0, "one TCP stream over a bridge, Gbit/s", AtLeast(Engine::None, 0.95));
@@ -191,7 +214,7 @@ impl Driver<'_> {
         ];
         for (rules, how) in kinds {
             let title = format!("{how}: round trip, p50, us");
-            self.experiment(&both, (rules, &[(0, &title, time)]), |all| bench.ping(all, false))?;
+            self.experiment(&both, (rules, &[(0, &title, time)]), |all| bench.ping(all, &[]))?;
             let title = format!("{how}: 64 connections, thousand round trips/s");
             self.experiment(&both, (rules, &[(0, &title, work)]), |all| bench.crowd(all))?;
             if rules == Elsewhere {
@@ -217,12 +240,19 @@ impl Driver<'_> {
             (0, "lateness of 10 ms at 20,000/s, p50, us", Below(20.0, " us")),
             (1, "lateness of 10 ms at 20,000/s, p99, us", Below(250.0, " us")),
         ];
-        self.experiment(&alone, (Rules::Many, &rows), |_| Ok(vec![bench.lateness(false)?]))?;
+        self.experiment(&alone, (Rules::Many, &rows), |all| {
+            all.iter().map(|it| bench.lateness(it.0, false)).collect()
+        })?;
         let rows = [
             (0, "the same with a CPU hog, p50, us", Shown),
             (1, "the same with a CPU hog, p99, us", Shown),
         ];
-        self.experiment(&alone, (Rules::Many, &rows), |_| Ok(vec![bench.lateness(true)?]))?;
+        self.experiment(&alone, (Rules::Many, &rows), |all| {
+            all.iter().map(|it| bench.lateness(it.0, true)).collect()
+        })?;
+        if self.options.against.is_some() {
+            return Ok(());
+        }
         let starts = if self.options.quick { 10 } else { 100 };
         let row = (0, "packets that passed a rule after its start, of all starts", Below(0.0, ""));
         self.rounds = 1;

@@ -31,6 +31,8 @@ pub(crate) enum Engine {
     C,
     /// The accept-all loop under `SCHED_FIFO`
     CFifo,
+    /// The raftq of --against, with the same table
+    Other,
     /// raftq with a table of 64 rules
     Raftq,
 }
@@ -61,10 +63,18 @@ pub(crate) enum Rules {
     Elsewhere,
 }
 
-/// The two binaries that are compared.
+/// The binaries that are compared.
 pub(crate) struct Binaries {
     pub(crate) raftq: PathBuf,
+    pub(crate) other: Option<PathBuf>,
     pub(crate) c: PathBuf,
+}
+
+impl Binaries {
+    /// The raftq of an engine.
+    pub(crate) fn of(&self, engine: Engine) -> &Path {
+        self.other.as_ref().filter(|_| engine == Engine::Other).unwrap_or(&self.raftq)
+    }
 }
 
 /// A running engine. It ends when this value is dropped, and its rules are removed.
@@ -82,6 +92,7 @@ impl Engine {
             Self::None => "no queue",
             Self::C => "C",
             Self::CFifo => "C, FIFO",
+            Self::Other => "other",
             Self::Raftq => "raftq",
         }
     }
@@ -182,25 +193,25 @@ pub(crate) fn delay_table(world: &World) -> String {
 /// Starts raftq with a table and waits until it is attached.
 pub(crate) fn start_raftq(
     world: &World,
-    binaries: &Binaries,
+    raftq: &Path,
     hook: Hook,
     table: &str,
     cpu: impl Into<Option<usize>>,
 ) -> Result<Running, Fault> {
-    start_raftq_with(world, binaries, hook, table, cpu, &["--for", "10m"])
+    start_raftq_with(world, raftq, hook, table, cpu, &["--for", "10m"])
 }
 
 /// The same, with other options.
 pub(crate) fn start_raftq_with(
     world: &World,
-    binaries: &Binaries,
+    raftq: &Path,
     hook: Hook,
     table: &str,
     cpu: impl Into<Option<usize>>,
     options: &[&str],
 ) -> Result<Running, Fault> {
     let rules = world.file("rules.yaml", table)?;
-    let [raftq, rules] = [word(&binaries.raftq)?, word(&rules)?];
+    let [raftq, rules] = [word(raftq)?, word(&rules)?];
     let mut words = match hook {
         Hook::Nodes | Hook::Etcd => vec![],
         Hook::Bridge => vec!["ip", "netns", "exec", &world.hub],
@@ -225,14 +236,14 @@ pub(crate) fn start(
 ) -> Result<Running, Fault> {
     let fifo: &[&str] = match engine {
         Engine::None => return Ok(Running { child: None, installed: Vec::new() }),
-        Engine::Raftq => {
+        Engine::Raftq | Engine::Other => {
             let table = match table {
                 Rules::Many => long_table(hook, world),
                 Rules::Idle => hook.cluster(world) + "rules: []\n",
                 Rules::Reading => hook.cluster(world) + "  protocol: etcd\nrules: []\n",
                 Rules::Elsewhere => rule_elsewhere(hook, world),
             };
-            return start_raftq(world, binaries, hook, &table, cpu);
+            return start_raftq(world, binaries.of(engine), hook, &table, cpu);
         }
         Engine::C => &[],
         Engine::CFifo => &["chrt", "--fifo", "1"],
@@ -261,7 +272,7 @@ pub(crate) fn rules_of_raftq(
     binaries: &Binaries,
     hook: Hook,
 ) -> Result<Vec<String>, Fault> {
-    let running = start_raftq(world, binaries, hook, &long_table(hook, world), 1)?;
+    let running = start_raftq(world, &binaries.raftq, hook, &long_table(hook, world), 1)?;
     let saves: Result<Vec<_>, _> =
         hook.namespaces(world).into_iter().map(World::saved_firewall).collect();
     let saves = saves?;

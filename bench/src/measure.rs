@@ -131,17 +131,17 @@ impl Bench<'_> {
         Ok(measured.into_iter().map(figures).collect())
     }
 
-    /// TCP round trips of 200 bytes: p50 and p99 in microseconds. With `is_busy` the reader shares
-    /// another core with two processes that never sleep.
-    pub(crate) fn ping(&self, all: &[Contender], is_busy: bool) -> Result<Vec<[f64; 2]>, Fault> {
+    /// TCP round trips of 200 bytes: p50 and p99 in microseconds. Each core in `busy` gets a
+    /// process that never sleeps; then the reader has another core than client and server.
+    pub(crate) fn ping(&self, all: &[Contender], busy: &[usize]) -> Result<Vec<[f64; 2]>, Fault> {
         let world = &self.worlds[0];
-        let busy = |_| Child::load(world, READER_CPU, &world.n1, "spin 100");
-        let _busy = (0..2).filter(|_| is_busy).map(busy).collect::<Result<Vec<_>, _>>()?;
+        let spin = |cpu: &usize| Child::load(world, *cpu, &world.n1, "spin 100");
+        let _busy = busy.iter().map(spin).collect::<Result<Vec<_>, _>>()?;
         let load = |world: &World| {
             let echo = server(world, SOURCE_CPU, &world.n2, "echo 10.77.0.2:9000")?;
             Ok((Child::load(world, SOURCE_CPU, &world.n1, "ping 10.77.0.2:9000")?, vec![echo]))
         };
-        let cpu = if is_busy { READER_CPU } else { SOURCE_CPU };
+        let cpu = if busy.is_empty() { SOURCE_CPU } else { READER_CPU };
         let measured = self.compare((all, Hook::Nodes, Some(cpu)), load, |_| Ok(()))?;
         Ok(measured.iter().map(|(it, ())| [1, 2].map(|i| it.after[i] as f64 / 1e3)).collect())
     }
@@ -180,10 +180,11 @@ impl Bench<'_> {
 
     /// Lateness of a 10 ms delay at 20,000 packets a second, as raftq reports it: p50 and p99 in
     /// microseconds. `disturbed` puts a program that never sleeps on the reader's core.
-    pub(crate) fn lateness(&self, disturbed: bool) -> Result<[f64; 2], Fault> {
+    pub(crate) fn lateness(&self, of: Engine, disturbed: bool) -> Result<[f64; 2], Fault> {
         let world = &self.worlds[0];
         let table = engine::delay_table(world);
-        let running = engine::start_raftq(world, self.binaries, Hook::Nodes, &table, READER_CPU)?;
+        let running =
+            engine::start_raftq(world, self.binaries.of(of), Hook::Nodes, &table, READER_CPU)?;
         let _sink = server(world, SOURCE_CPU, &world.n2, "sink 10.77.0.2:9000")?;
         let hog = || Child::load(world, READER_CPU, &world.n1, "spin 100");
         let _other = disturbed.then(hog).transpose()?;

@@ -97,9 +97,9 @@ impl Row {
     }
 
     /// Its line in Markdown.
-    pub(crate) fn line(&self) -> String {
+    pub(crate) fn line(&self, columns: &[Engine]) -> String {
         let mut text = format!("| {} |", self.title);
-        for engine in Engine::ALL {
+        for &engine in columns {
             let _ = write!(text, " {} |", show(median(self.of(engine))));
         }
         let (engine, target) = match self.target {
@@ -121,10 +121,11 @@ impl Row {
 }
 
 /// The first lines of the table.
-pub(crate) const HEAD: &str = "\
-| figure | no queue | C | C, FIFO | raftq | ratio (95 %) | target | |
-|---|--:|--:|--:|--:|---|---|---|
-";
+pub(crate) fn head(columns: &[Engine]) -> String {
+    let titles: Vec<&str> = columns.iter().map(|engine| engine.title()).collect();
+    let (titles, rule) = (titles.join(" | "), "--:|".repeat(columns.len()));
+    format!("| figure | {titles} | ratio (95 %) | target | |\n|---|{rule}---|---|---|\n")
+}
 
 /// Replaces the text between the two markers of a file.
 pub(crate) fn write_into(path: &Path, markers: Markers, section: &str) -> Result<(), Fault> {
@@ -174,7 +175,7 @@ mod tests {
     #[test]
     fn a_target_is_met_or_missed_only_by_the_whole_interval() {
         let (low, high) = (Target::AtMost(Engine::C, 0.45), Target::AtLeast(Engine::C, 1.9));
-        let line = row(high, [1.4; 3]).line();
+        let line = row(high, [1.4; 3]).line(&Engine::ALL);
         assert!(line.ends_with("1.400 x C (1.400-1.400) | at least 1.9 | MISSED |\n"), "{line}");
         assert_eq!(row(low, [0.4; 3]).result(), Some(TargetResult::Met));
         assert_eq!(row(high, [1.8, 2.0, 2.2]).result(), Some(TargetResult::Undecided));

@@ -27,7 +27,7 @@ const CONTROL: &str = "127.0.0.1:9099";
 /// Starts a rule this many times, at 20,000 packets a second. Returns how many packets passed it
 /// after a start.
 pub(crate) fn unjudged(bench: &Bench, starts: u64) -> Result<f64, Fault> {
-    let (world, binaries) = (&bench.worlds[0], bench.binaries);
+    let (world, raftq) = (&bench.worlds[0], &bench.binaries.raftq);
     let table = two_nodes(world)
         + &format!(
             "rules:\n  - {{ name: cut, at: {EVERY_MS}ms, for: {ACTIVE_MS}ms, every: {EVERY_MS}ms, \
@@ -40,7 +40,7 @@ pub(crate) fn unjudged(bench: &Bench, starts: u64) -> Result<f64, Fault> {
     let length = (starts + 1) * EVERY_MS;
     let lasts = format!("{}ms", length + 10_000);
     let options = ["--for", lasts.as_str(), "--listen", CONTROL];
-    let running = start_raftq_with(world, binaries, Hook::Nodes, &table, READER_CPU, &options)?;
+    let running = start_raftq_with(world, raftq, Hook::Nodes, &table, READER_CPU, &options)?;
     let (earliest, latest) = clock_start()?;
     let seconds = length as f64 / 1e3;
     let source = format!("flood 10.77.0.1:39000 10.77.0.2:9000 {seconds} --rate {DELAY_RATE}");
