@@ -8,10 +8,11 @@ use super::run::{self, Job};
 use super::running::RunningArgs;
 use crate::control::status;
 use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
-use crate::experiment::replay::{Comparison, Recipe};
+use crate::experiment::replay::Comparison;
 use crate::experiment::verdict_text;
 use crate::kernel::terminal::color;
-use crate::results::verdict_stored::Summary;
+use crate::results::directory::SCENARIO;
+use crate::results::stored_run::StoredRun;
 use serde_json::json;
 use std::io;
 use std::path::PathBuf;
@@ -55,16 +56,16 @@ pub(super) struct ReplayArgs {
 
 /// Repeats the run, and prints the result and the comparison. The exit code is the new run's.
 pub(super) fn run(args: &ReplayArgs) -> ExitCode {
-    let recipe = Recipe::read(&args.run);
-    let read = recipe.and_then(|recipe| Ok((recipe.replacements(&args.run)?, recipe)));
+    let stored = StoredRun::at(&args.run);
+    let read = stored.recipe().and_then(|recipe| Ok((stored.replacements(&recipe)?, recipe)));
     let (replace, recipe) = match read {
         Ok(read) => read,
         Err(why) => return super::bad_input(&format!("raftq: {why}\n")),
     };
-    let recorded = Summary::read(&args.run).ok();
+    let recorded = stored.summary().ok();
     let application = recorded.and_then(|it| it.network.failovers.application);
     let job = Job {
-        scenario: Recipe::scenario_file(&args.run),
+        scenario: stored.path(SCENARIO),
         text: None,
         replace,
         out: args.out.clone(),

@@ -18,9 +18,10 @@ use crate::fleet::controller::Settings;
 use crate::kernel::control_socket::listener::Listen;
 use crate::kernel::process::rootless;
 use crate::kernel::terminal::color;
-use crate::results::directory::{Reserved, is_free};
+use crate::results::directory::{Reserved, SEED, is_free};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use crate::results::recipe::RunningOptions;
+use crate::results::stored_run::StoredRun;
 use crate::rules::{Report, SetArg, Source};
 use crate::scenario::{Replacements, Scenario, TopologyWord};
 use crate::time::Nanos;
@@ -358,7 +359,7 @@ pub(super) fn execute(experiment: Experiment) -> Result<(Summary, PathBuf), Erro
     let result = match experiment.run() {
         Ok(summary) => Ok((summary, experiment.directory)),
         Err(why) if why.is_interruption() => {
-            let note = if experiment.directory.join("seed").exists() {
+            let note = if StoredRun::at(&experiment.directory).has(SEED) {
                 report::around(&experiment.directory, "")
             } else {
                 String::new()

@@ -9,7 +9,8 @@ use crate::discover::names::Names;
 use crate::kernel::control_socket::http::Response;
 use crate::kernel::net::topology;
 use crate::packet::{Endpoint, NODES_MAX};
-use crate::results::verdict_stored::SUMMARY;
+use crate::results::directory::REPORT;
+use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::rules::table::Node;
 use crate::rules::{Inputs, Source};
@@ -210,7 +211,7 @@ impl Cluster {
     }
 
     fn judged(&self) -> Judged {
-        let text = fs::read_to_string(self.directory.join(SUMMARY)).unwrap_or_default();
+        let text = StoredRun::at(&self.directory).summary_text().unwrap_or_default();
         let (verdict, why) = match SessionSummary::read(&text) {
             Err(_) => {
                 let log = self.directory.with_extension(LOG);
@@ -239,7 +240,7 @@ impl Cluster {
                 (verdict, why.into_iter().chain(unchecked).collect())
             }
         };
-        let report = Some(self.directory.join("report.html")).filter(|path| path.exists());
+        let report = Some(self.directory.join(REPORT)).filter(|path| path.exists());
         let (tests, directory) = (self.tests.clone(), self.directory.clone());
         Judged { name: self.name.clone(), verdict, why, report, tests, directory }
     }

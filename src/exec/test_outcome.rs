@@ -7,16 +7,15 @@ use crate::control::status;
 use crate::report::{self, REPORT};
 use crate::results::event::ON_WIRE;
 use crate::results::facts::{Fact, ReportedRole};
-use crate::results::recorder::EVENTS;
-use crate::results::verdict_stored::{Finding, SUMMARY};
+use crate::results::stored_run::{Recorded, StoredRun};
+use crate::results::verdict_stored::Finding;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use raftq_harness::text::shown;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// The most events that a failed test gets: the latest ones.
 const EVENTS_MAX: usize = 30;
@@ -42,15 +41,6 @@ enum Outcome {
     Skipped,
     Passed,
     Failed,
-}
-
-/// A line of `events.jsonl`.
-#[derive(Deserialize)]
-struct Event {
-    t_ns: u64,
-    rule: String,
-    what: String,
-    fact: Option<Fact>,
 }
 
 /// The tests of one cluster.
@@ -98,15 +88,9 @@ impl Tests {
 
     /// The faults and elections since the last call, after the leader of that time.
     fn new_events(&mut self) -> io::Result<Vec<String>> {
-        let (mut file, mut bytes) = (File::open(self.directory.join(EVENTS))?, Vec::new());
-        file.seek(SeekFrom::Start(self.read))?;
-        file.read_to_end(&mut bytes)?;
+        let events = StoredRun::at(&self.directory).events_since(&mut self.read)?;
         let mut lines = Vec::from_iter(self.leader.clone());
-        for line in bytes.split_inclusive(|it| *it == b'\n').filter(|it| it.ends_with(b"\n")) {
-            self.read += line.len() as u64;
-            let Ok(Event { t_ns, rule, what, fact }) = serde_json::from_slice(line) else {
-                continue;
-            };
+        for Recorded { t_ns, rule, what, fact, .. } in events {
             let at = Nanos(t_ns).as_secs_f64();
             let line = |text: &str| format!("{at:7.3} s  {}", shown(text));
             let leads = matches!(fact, Some(Fact::Role { role: ReportedRole::Leader, .. }));
@@ -144,7 +128,7 @@ impl Tests {
     }
 
     fn amend(&self, verdict: CheckVerdict, of_run: RunVerdict, details: Vec<String>) {
-        let text = fs::read_to_string(self.directory.join(SUMMARY)).unwrap_or_default();
+        let text = StoredRun::at(&self.directory).summary_text().unwrap_or_default();
         // Without a summary no report says that anything holds.
         let Ok(mut summary) = SessionSummary::read(&text) else { return };
         let finding = |detail| Finding { check: TEST.into(), verdict, detail };

@@ -1,7 +1,7 @@
 //! Attaches to the network of an experiment before its nodes start, so that raftq reads each
 //! connection from its first byte.
 
-use super::{Experiment, PCAP, RunState, WIRE};
+use super::{Experiment, RunState};
 use crate::attach::attached::Attached;
 use crate::attach::node_starts::NodeStarts;
 use crate::attach::tls::PeerSecrets;
@@ -10,15 +10,13 @@ use crate::datapath::monitor;
 use crate::fleet::controller::Fleet;
 use crate::nemesis::binding::parked;
 use crate::packet::LinkId;
+use crate::results::directory::{PCAP, TRACE, WIRE};
 use crate::rules::{Report, Table};
 use crate::scenario::{Scenario, TopologyWord};
 use raftq_common::Error;
 use raftq_harness::cluster::Cluster;
 use std::net::SocketAddr;
 use std::sync::Arc;
-
-/// Name of the file with every packet of the fault phase.
-const TRACE: &str = "trace.jsonl";
 
 /// raftq while it reads the wire, before the rules start.
 pub(super) struct Attachment {

@@ -1,6 +1,7 @@
 //! The clients of an experiment: starts them, measures their rate, and collects their histories.
 
 use crate::experiment::Experiment;
+use crate::results::directory::{HISTORY, HISTORY_ONCE, numbered_history};
 use crate::scenario::Load as Spec;
 use crate::time::Nanos;
 use raftq_common::Error;
@@ -29,8 +30,7 @@ const MUTE: Duration = Duration::from_secs(2);
 /// The shortest time for which a request is tried before the run.
 const PREFLIGHT_MIN: Duration = Duration::from_secs(5);
 
-/// The history of the keys that are written once, and the writes per second to each node.
-const ONCE: &str = "history-once.jsonl";
+/// The writes per second to each node, of the keys that are written once.
 const ONCE_RATE: u32 = 10;
 
 /// All running loads. Dropping it stops them.
@@ -107,9 +107,9 @@ impl LoadResults {
 /// Path of the history of load `i`.
 pub(crate) fn path(run: &Experiment, i: usize) -> PathBuf {
     run.directory.join(match run.scenario.loads.len() {
-        loads if i == loads => ONCE.to_owned(),
-        1 => "history.jsonl".to_owned(),
-        _ => format!("history-{}.jsonl", i + 1),
+        loads if i == loads => HISTORY_ONCE.to_owned(),
+        1 => HISTORY.to_owned(),
+        _ => numbered_history(i + 1),
     })
 }
 
@@ -215,7 +215,7 @@ impl Loads {
             // Unless the run is in a hurry, each node gets the time for one read.
             let each = timeout.saturating_mul(u32::try_from(names.len()).unwrap_or(u32::MAX));
             let limit = if limit > MUTE { limit.max(each) } else { limit };
-            let read = if path.ends_with(ONCE) {
+            let read = if path.ends_with(HISTORY_ONCE) {
                 // Its many keys are read only behind the barrier.
                 Ok(true)
             } else {

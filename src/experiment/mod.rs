@@ -52,7 +52,7 @@ use crate::kernel::process::signals::Signals;
 use crate::nemesis::cluster_host::check_offered;
 use crate::nemesis::host::Host;
 use crate::results::commands;
-use crate::results::directory::{NODES, RunDirectory};
+use crate::results::directory::{NODES, RunDirectory, TLS_KEYS};
 use crate::results::recorder::Recorder;
 use crate::rules::Report;
 use crate::scenario::Scenario;
@@ -98,11 +98,7 @@ const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 /// The phase in which the directory is made and the nodes are started.
 const STARTING: &str = "starting";
 
-pub use crate::results::directory::{PCAP, WIRE};
 pub use fault_phase::HAPPENED_MAX;
-
-/// The file with the secrets of TLS, if the user has asked for it.
-pub const TLS_KEYS: &str = "tls-keys.log";
 
 /// An experiment, and its options.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]

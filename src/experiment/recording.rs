@@ -1,10 +1,9 @@
 //! The files that a run writes in addition to its histories.
 
 use super::Experiment;
-use crate::experiment::replay::RECIPE;
 use crate::experiment::verdict::Summary;
 use crate::nemesis::foreign::logs::NodeLogs;
-use crate::results::directory::{NODES, RunDirectory};
+use crate::results::directory::{NODES, RECIPE, RunDirectory, SEED};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::{EVENTS, Recorder};
 use crate::results::sampler::{Sampler, Watched};
@@ -74,7 +73,7 @@ impl Experiment {
     }
 
     fn fill(&self, directory: &RunDirectory) -> io::Result<()> {
-        directory.write("seed", &format!("{}\n", self.scenario.seed))?;
+        directory.write(SEED, &format!("{}\n", self.scenario.seed))?;
         for (name, text) in self.scenario.texts() {
             directory.write(name, &text)?;
         }

@@ -16,10 +16,10 @@ use crate::fleet::Pace;
 use crate::fleet::controller::Settings;
 use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use crate::nemesis::permission::ONLY_MINORITY;
-use crate::report::cause::records::happenings;
 use crate::results::facts::Fact;
 use crate::results::gap::Missing;
 use crate::results::outcome::{BAD_INPUT, HOLDS};
+use crate::results::stored_run::StoredRun;
 use crate::results::verdict_stored::Summary;
 use crate::results::verdicts::CheckVerdict;
 use crate::rules::Source;
@@ -311,8 +311,9 @@ impl Hunt {
         match &ended.result {
             Err(error) => {
                 let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
-                let is_at_start =
-                    !happenings(&ended.run()).any(|it| matches!(it.fact, Fact::Clock { .. }));
+                let is_at_start = !StoredRun::at(&ended.run())
+                    .facts()
+                    .any(|it| matches!(it.fact, Fact::Clock { .. }));
                 (is_at_start && ended.host.is_none() && space.leave_out_size(plan)).then(|| {
                     format!("no cluster of {nodes} nodes starts (see `node.sizes`): {why}")
                 })
@@ -323,7 +324,7 @@ impl Hunt {
                     Fact::Done { action, failed, .. } => *failed && action == "clock",
                     _ => false,
                 };
-                let why = happenings(&ended.run()).find(|it| has_failed(&it.fact))?.what;
+                let why = StoredRun::at(&ended.run()).facts().find(|it| has_failed(&it.fact))?.what;
                 let note = format!("later runs changed no clock, since that failed on {why}");
                 space.faults.remove(&Fault::Clock).then(|| whole_line(&note))
             }
@@ -494,7 +495,7 @@ fn doubt(summary: &Summary, run: &Path) -> Option<String> {
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)
-        || happenings(run).any(|it| is_done(it.fact));
+        || StoredRun::at(run).facts().any(|it| is_done(it.fact));
     open.map(|finding| finding.detail.clone())
         .or((summary.exit_code != HOLDS).then(warning))
         .or((!has_acted).then(|| "no fault acted".to_owned()))

@@ -3,10 +3,9 @@
 
 use super::runs::violated;
 use crate::observe::Event;
-use crate::report::cause::records::{Happening, happenings, wire, wire_lead_ns};
 use crate::report::cause::time_of;
 use crate::results::facts::Fact;
-use crate::results::verdict_stored::Summary;
+use crate::results::stored_run::{MessageFile, StoredRun, TimedFact};
 use crate::wire::Kind;
 use raftq_harness::check::Verdict;
 use raftq_harness::text::shown;
@@ -27,7 +26,8 @@ struct Row {
 }
 
 pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
-    let summary = Summary::read(run)?;
+    let run = StoredRun::at(run);
+    let summary = run.summary()?;
     let (names, start) = (&summary.timeline.nodes, summary.timeline.rules_start_ns.unwrap_or(0));
     let lane =
         |name: Option<&String>| names.iter().position(|own| Some(own) == name).map_or(0, |i| i + 1);
@@ -64,11 +64,10 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         end = time_of(&summary, check).unwrap_or(end);
         why = format!("{}\n{}", alarm.said, alarm.evidence.join("\n"));
     }
-    let mut before = messages(run, start.saturating_sub(wire_lead_ns(run)));
+    let mut before = run.messages().map(|file| messages(file, start)).unwrap_or_default();
     before.retain(|row| row.at <= end);
     rows.extend(before.drain(before.len().saturating_sub(MESSAGES_MAX)..));
-    for Happening { run_ns: at, rule, nodes, fact, .. } in
-        happenings(run).filter(|it| it.run_ns <= end)
+    for TimedFact { run_ns: at, rule, nodes, fact, .. } in run.facts().filter(|it| it.run_ns <= end)
     {
         let own = Some(lane(nodes.first())).map(|lane| (lane, lane));
         let (lanes, text) = match fact {
@@ -91,8 +90,9 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
     Ok(format!("{}\n\n{why}\n", lines.join("\n")))
 }
 
-/// The first message of each kind on each link in each term. Reading began at `start`.
-fn messages(run: &Path, start: u64) -> Vec<Row> {
+/// The first message of each kind on each link in each term.
+fn messages(file: MessageFile, rules_start: u64) -> Vec<Row> {
+    let start = rules_start.saturating_sub(file.header().lead_ns);
     let (mut shown, mut top) = (HashSet::new(), 0);
     let row = |event| {
         let Event::Seen(seen) = event else { return None };
@@ -119,7 +119,7 @@ fn messages(run: &Path, start: u64) -> Vec<Row> {
         };
         shown.insert((what, term, lanes)).then(row)
     };
-    wire(run).filter_map(row).collect()
+    file.valid_events().filter_map(row).collect()
 }
 
 impl Row {

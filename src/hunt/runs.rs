@@ -11,12 +11,12 @@ use crate::fleet::controller::Settings;
 use crate::fleet::controller::hunting::{Hunters, Returned};
 use crate::kernel::process::signals::Signals;
 use crate::report;
-use crate::report::cause::records::happenings;
 use crate::results::commands;
-use crate::results::directory::RunDirectory;
+use crate::results::directory::{RECIPE, RunDirectory, SCENARIO};
 use crate::results::facts::Fact;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
-use crate::results::recipe::{RECIPE, Recipe};
+use crate::results::recipe::Recipe;
+use crate::results::stored_run::StoredRun;
 use crate::results::verdict_stored::{Finding, Summary};
 use crate::results::verdicts::CheckVerdict;
 use crate::rules::table::ProcessAction;
@@ -47,8 +47,7 @@ const JUDGING: Duration = Duration::from_secs(60);
 /// The length of the faults of a scenario whose rules have no end, after the last of them began.
 const ENDLESS: Duration = Duration::from_secs(10);
 
-/// The scenario file of a run, and the copy of one that `raftq run` has refused.
-const SCENARIO: &str = "scenario.yaml";
+/// The copy of a scenario that `raftq run` has refused.
 const REFUSED: &str = "refused.yaml";
 
 /// Writes a file whole, or not at all.
@@ -205,7 +204,7 @@ impl<T> Runs<T> {
 
     fn returned(&self, Returned { number, host, code, errors }: Returned) -> Ended {
         let directory = self.directory.join(number.to_string());
-        let summary = Summary::read(&directory.join("run")).ok();
+        let summary = StoredRun::at(&directory.join("run")).summary().ok();
         let why = if code.is_some() {
             errors.trim_start_matches("raftq: ")
         } else {
@@ -242,7 +241,8 @@ impl Run {
         }
         let Some(late) = since(self.began).checked_sub(self.timeout) else { return false };
         if self.overdue_in.is_none() {
-            let phases = happenings(&self.directory.join("run")).filter_map(|it| match it.fact {
+            let facts = StoredRun::at(&self.directory.join("run")).facts();
+            let phases = facts.filter_map(|it| match it.fact {
                 Fact::Phase { phase } => Some(phase),
                 _ => None,
             });
@@ -260,7 +260,8 @@ impl Run {
     fn episodes(&mut self) -> u64 {
         if since(self.counted.0) >= COUNT_EVERY {
             let is_heal = |fact: Fact| matches!(fact, Fact::Waited { what, .. } if what == "heal");
-            let heals = happenings(&self.directory.join("run")).map(|it| is_heal(it.fact));
+            let facts = StoredRun::at(&self.directory.join("run")).facts();
+            let heals = facts.map(|it| is_heal(it.fact));
             self.counted = (now(), heals.map(u64::from).sum());
         }
         self.counted.1
@@ -281,7 +282,7 @@ impl Run {
 
     /// Its result. A scenario that it has refused is copied to `refused`, where errors point to.
     fn result(&mut self, refused: &Path) -> Result<Summary, Error> {
-        let summary = Summary::read(&self.directory.join("run")).ok();
+        let summary = StoredRun::at(&self.directory.join("run")).summary().ok();
         if let Some(phase) = &self.overdue_in {
             // What it has found until then counts.
             return summary.filter(|it| violated(it).next().is_some()).ok_or_else(|| {
@@ -366,12 +367,12 @@ impl Ended {
         fs::rename(self.run(), to).context(|| format!("cannot write {}", to.display()))?;
         // Another host must not decide what `raftq shrink` runs here, or what a browser does.
         if self.host.is_some() {
-            let recipe = Recipe::read(to).map_err(Error::new)?;
+            let recipe = StoredRun::at(to).recipe().map_err(Error::new)?;
             let (args, sets, without_sudo) = (Vec::new(), Vec::new(), !commands::is_under_sudo());
             let recipe =
                 Recipe { adapter: None, running: None, args, sets, without_sudo, ..recipe };
             write(&to.join(RECIPE), &recipe.text())?;
-            fs::copy(self.directory.join(SCENARIO), Recipe::scenario_file(to))
+            fs::copy(self.directory.join(SCENARIO), to.join(SCENARIO))
                 .context(|| format!("cannot write {}", to.display()))?;
         }
         write_report(to)

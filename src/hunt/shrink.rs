@@ -4,14 +4,13 @@ use super::runs::{Ended, Runs, first_line, violated, write, write_report};
 use super::violation_rate::{Trials, rounds_for};
 use super::{diagram, episodes, reductions, yaml};
 use crate::control::status::{self, Status};
-use crate::report::cause::records::happenings;
 use crate::report::cause::{figure, time_of};
 use crate::results::commands::privileged;
+use crate::results::directory::SCENARIO;
 use crate::results::facts::Fact;
 use crate::results::outcome::{HOLDS, UNDECIDED};
-use crate::results::recipe::Recipe;
 use crate::results::statistics::Rate;
-use crate::results::verdict_stored::Summary;
+use crate::results::stored_run::StoredRun;
 use crate::rules::table::steps::STEPS_MAX;
 use crate::scenario::Scenario;
 use raftq_common::Error;
@@ -80,7 +79,8 @@ impl Shrink {
         write_report(&run)?;
         let diagram = diagram::draw(&run, &search.check).map_err(Error::input)?;
         write(&self.out.join("diagram.txt"), &diagram)?;
-        let cause = figure(&run, &Summary::read(&run).map_err(Error::input)?, &search.check, None);
+        let summary = StoredRun::at(&run).summary().map_err(Error::input)?;
+        let cause = figure(&run, &summary, &search.check, None);
         cause.iter().try_for_each(|cause| write(&self.out.join("cause.txt"), cause))?;
         let out = self.out.display();
         let more = if is_smallest {
@@ -97,10 +97,10 @@ impl Shrink {
 
     /// The scenario of the run, and the check.
     fn read(&self) -> Result<(Value, String), Error> {
-        let replace = Recipe::read(&self.run).and_then(|recipe| recipe.replacements(&self.run));
-        let (scenario, _) =
-            Scenario::load(&Recipe::scenario_file(&self.run), &replace.map_err(Error::input)?)?;
-        let summary = Summary::read(&self.run).map_err(Error::input)?;
+        let run = StoredRun::at(&self.run);
+        let replace = run.recipe().and_then(|recipe| run.replacements(&recipe));
+        let (scenario, _) = Scenario::load(&run.path(SCENARIO), &replace.map_err(Error::input)?)?;
+        let summary = run.summary().map_err(Error::input)?;
         let checks: Vec<&str> = violated(&summary).map(|finding| finding.check.as_str()).collect();
         let is_meant =
             |check: &&&str| self.check.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(check));
@@ -132,7 +132,7 @@ impl Search<'_> {
     /// else all of it.
     fn first(&mut self, whole: &Value) -> Result<(Value, Trials), Error> {
         let all = episodes::split(whole).len();
-        let summary = Summary::read(&self.shrink.run).map_err(Error::input)?;
+        let summary = StoredRun::at(&self.shrink.run).summary().map_err(Error::input)?;
         let begun = episodes_begun(&self.shrink.run, time_of(&summary, &self.check));
         let begun = usize::try_from(begun).unwrap_or(all).clamp(1, all.max(1));
         let counts = std::iter::successors(Some(1), |count| Some(count * 2));
@@ -303,7 +303,7 @@ fn untried(best: &Value, check: &str, undone: &HashSet<Attempt>) -> Option<(Atte
 /// How many episodes a run has begun until this time of its clock. Steps go on for a while after a
 /// violation, since histories are not judged all the time.
 fn episodes_begun(run: &Path, until_ns: Option<u64>) -> u64 {
-    let waits = happenings(run).filter_map(|it| match it.fact {
+    let waits = StoredRun::at(run).facts().filter_map(|it| match it.fact {
         Fact::Waited { what, took_ns, .. } => until_ns
             .is_none_or(|until| it.run_ns.saturating_sub(took_ns) <= until)
             .then_some(what == "heal"),

@@ -5,9 +5,9 @@
 
 use crate::observe::{ClusterState, NodeState, Role, Seen, adopted_term};
 use crate::packet::NodeId;
-use crate::report::cause::records::Happening;
 use crate::report::cause::{Moment, replay};
 use crate::results::facts::{Effect, Fact};
+use crate::results::stored_run::TimedFact;
 use crate::results::timeline::Timeline;
 use crate::wire::Kind;
 use serde_json::Value;
@@ -103,7 +103,7 @@ impl Follower {
         self.reach(11, receiver.is_some_and(|node| term.is_some() && node.term > term));
     }
 
-    fn event(&mut self, event: &Happening, cluster: &ClusterState) {
+    fn event(&mut self, event: &TimedFact, cluster: &ClusterState) {
         let (at, rule) = (event.run_ns, event.rule.as_str());
         match &event.fact {
             Fact::Active { effect, links, .. } => {

@@ -6,10 +6,10 @@ use super::yaml;
 use crate::describe::proposal::{Proposal, propose, with_other};
 use crate::describe::recording::Recording;
 use crate::experiment::loads::missing;
-use crate::experiment::{PCAP, TLS_KEYS};
 use crate::observe::Event;
-use crate::report::cause::records::{self, happenings};
+use crate::results::directory::{PCAP, TLS_KEYS};
 use crate::results::facts::Fact;
+use crate::results::stored_run::{MessageFile, StoredRun};
 use crate::rules::{Source, protocol_in};
 use crate::wire::Protocol;
 use raftq_common::Error;
@@ -62,7 +62,7 @@ pub fn recording(run: &Path) -> Result<Recording, Error> {
 
 /// The longest time that such a run has waited for a write, in milliseconds.
 pub(super) fn failover_ms(run: &Path) -> u64 {
-    let waited = happenings(run).filter_map(|it| match it.fact {
+    let waited = StoredRun::at(run).facts().filter_map(|it| match it.fact {
         Fact::Waited { what, took_ns, came: true, .. } if what == "commit" => Some(took_ns),
         _ => None,
     });
@@ -87,7 +87,7 @@ pub(super) fn describe(adapter: &Adapter, out: &Path) -> Result<Proposal, Error>
 pub(super) fn complete(out: &Path, run: &Path) -> Option<(String, Protocol)> {
     let file = out.join(FILE);
     let (mut text, mut names) = (Source::read(&file).ok()?.text().to_owned(), Vec::new());
-    for event in records::wire(run) {
+    for event in StoredRun::at(run).messages().into_iter().flat_map(MessageFile::valid_events) {
         if let Event::Fit(fit) = event
             && let Some(longer) = with_other(&text, &fit.unlisted)
         {

@@ -4,7 +4,7 @@
 //! Everything before that is still shown.
 
 use super::clocks::{Clocks, micros, of_run, seconds, signed};
-use super::directory::{self, Unreadable, histories, is_run};
+use super::directory::{self, Unreadable};
 use super::events::{Events, SortedTimes};
 use super::history::{self, Histories};
 use super::logs::Logs;
@@ -12,27 +12,24 @@ use super::story::{
     AlarmInfo, ElectionInfo, FindingInfo, Micros, NodeLane, Phase, RuleSum, RunInfo, Span, Story,
     VERSION, VerdictInfo,
 };
-use super::summary::{self, Contradiction, Known};
-use super::trace::{self, Places, TRACE, Trace};
+use super::summary::{self, AnySummary, Contradiction};
+use super::trace::{self, Places, Trace};
 use super::wire::Wire;
 use super::{bands, lanes, time_points, violations};
 use crate::results::commands;
-use crate::results::directory::wire_in;
+use crate::results::directory::{EVENTS, TRACE};
 use crate::results::facts::{Fact, UNKNOWN_COUNT};
 use crate::results::outcome::{UNDECIDED, VIOLATED};
-use crate::results::recipe::Recipe;
-use crate::results::recorder::EVENTS;
+use crate::results::stored_run::StoredRun;
 use crate::results::wire_outcome::WireOutcome;
 use crate::wire::Kind;
-use raftq_harness::input;
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::Path;
 
 /// Builds the story of a run or of an attached session from its directory.
 pub fn read_story(directory: &Path) -> Result<Story, Unreadable> {
-    is_run(directory)?;
-    let mut builder = Builder::open(directory);
+    let mut builder = Builder::open(directory::open(directory)?);
     builder.read();
     Ok(builder.story())
 }
@@ -57,8 +54,8 @@ fn add_logs(story: &mut Story, logs: &Logs, nodes: &[String]) {
 
 /// A directory that is being read.
 struct Builder<'a> {
-    directory: &'a Path,
-    known: Option<Known>,
+    run: StoredRun<'a>,
+    summary: Option<AnySummary>,
     clocks: Clocks,
     events: Events,
     nodes: Vec<String>,
@@ -75,23 +72,23 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    fn open(directory: &'a Path) -> Self {
+    fn open(run: StoredRun<'a>) -> Self {
         let mut warnings = Vec::new();
-        let known = Known::read(directory).unwrap_or_else(|why| {
+        let summary = AnySummary::read(run).unwrap_or_else(|why| {
             warnings.push(format!("cannot read the summary: {why}"));
             None
         });
         let mut clocks = Clocks::default();
-        if let Some(start) = known.as_ref().and_then(|known| known.timeline().rules_start_ns) {
+        if let Some(start) = summary.as_ref().and_then(|it| it.timeline().rules_start_ns) {
             clocks.learn(start);
         }
-        let events = Events::read(directory, &mut clocks).unwrap_or_else(|e| {
+        let events = Events::read(run, &mut clocks).unwrap_or_else(|e| {
             warnings.push(format!("cannot read {EVENTS}: {e}"));
             Events::default()
         });
         Self {
-            directory,
-            known,
+            run,
+            summary,
             clocks,
             events,
             nodes: Vec::new(),
@@ -116,7 +113,7 @@ impl<'a> Builder<'a> {
         self.read_wire(&near);
         self.name_nodes();
         self.read_histories(&near);
-        let network = self.known.as_ref().map(Known::network);
+        let network = self.summary.as_ref().map(AnySummary::network);
         self.rules = match network {
             Some(network) => summary::rules(network, self.clocks),
             None => self.rules_by_events(),
@@ -125,7 +122,7 @@ impl<'a> Builder<'a> {
     }
 
     fn find_clock(&mut self) {
-        let Some(Known::Run(summary)) = &self.known else { return };
+        let Some(AnySummary::Run(summary)) = &self.summary else { return };
         if !self.clocks.are_known() {
             // An older raftq did not record it. The fault phase began only a moment earlier.
             self.clocks.learn(summary.faults_ns.0);
@@ -138,12 +135,11 @@ impl<'a> Builder<'a> {
     }
 
     fn read_wire(&mut self, near: &SortedTimes) {
-        let name = wire_in(self.directory);
-        let path = self.directory.join(name);
-        if !path.is_file() {
+        let name = self.run.messages_name();
+        if !self.run.has(name) {
             return;
         }
-        match Wire::read(&path, self.clocks, near) {
+        match Wire::read(self.run, self.clocks, near) {
             Ok(wire) => {
                 self.warnings.extend(wire.broken.as_ref().map(|why| format!("{name}: {why}")));
                 self.leave_out(wire.left_out, "messages");
@@ -164,12 +160,12 @@ impl<'a> Builder<'a> {
     }
 
     fn name_nodes(&mut self) {
-        let by_summary = self.known.as_ref().map(|known| known.timeline().nodes.clone());
+        let by_summary = self.summary.as_ref().map(|summary| summary.timeline().nodes.clone());
         let by_wire = || self.wire.as_ref().map(|wire| wire.nodes.clone());
         let by_events = || self.events.nodes().map(<[String]>::to_vec);
         let names = by_summary.filter(|names| !names.is_empty()).or_else(by_events);
         self.nodes = names.or_else(by_wire).unwrap_or_else(|| {
-            if let Some(Known::Run(summary)) = &self.known {
+            if let Some(AnySummary::Run(summary)) = &self.summary {
                 return (1..=summary.nodes).map(|i| format!("n{i}")).collect();
             }
             // Without a list of nodes, these are all nodes that events mention.
@@ -183,9 +179,9 @@ impl<'a> Builder<'a> {
     }
 
     fn read_histories(&mut self, near: &SortedTimes) {
-        let names = match &self.known {
-            Some(known) => known.histories(),
-            None => histories(self.directory),
+        let names = match &self.summary {
+            Some(summary) => summary.histories(),
+            None => self.run.history_names(),
         };
         let contradictions = self.contradictions();
         let lines = |(place, _, _, evidence): &Contradiction<'_>| {
@@ -198,12 +194,12 @@ impl<'a> Builder<'a> {
         let is_wanted = |call: &history::Wanted| wanted.contains(call);
         let mut all = Histories::new(&self.nodes);
         for name in &names {
-            all.read(self.directory, name, near, &is_wanted);
+            all.read(self.run, name, near, &is_wanted);
         }
         self.warnings.append(&mut all.errors);
         self.loads = std::mem::take(&mut all.loads);
-        if let Some(known) = &self.known {
-            known.count(&mut self.loads);
+        if let Some(summary) = &self.summary {
+            summary.count(&mut self.loads);
         }
         self.last = self.last.max(all.last);
         self.calls = all.finish(&is_wanted);
@@ -211,17 +207,17 @@ impl<'a> Builder<'a> {
     }
 
     fn contradictions(&self) -> Vec<Contradiction<'_>> {
-        self.known.as_ref().map(Known::contradictions).unwrap_or_default()
+        self.summary.as_ref().map(AnySummary::contradictions).unwrap_or_default()
     }
 
     fn read_trace(&mut self, near: &SortedTimes) {
-        if !self.directory.join(TRACE).is_file() {
+        if !self.run.has(TRACE) {
             return;
         }
         let rules: Vec<String> = self.rules.iter().map(|rule| rule.name.clone()).collect();
         let places = Places { nodes: &self.nodes, rules: &rules };
         let messages = self.wire.as_ref().map_or(&[][..], |wire| wire.messages.as_slice());
-        match Trace::read(self.directory, self.clocks, near, &places, messages) {
+        match Trace::read(self.run, self.clocks, near, &places, messages) {
             Ok(trace) => {
                 self.warnings.extend(trace.broken.clone());
                 self.leave_out(trace.left_out, "packets");
@@ -262,7 +258,8 @@ impl<'a> Builder<'a> {
     }
 
     fn length(&self) -> Micros {
-        let length = self.known.as_ref().map_or(0, |known| of_run(known.timeline().length_ns));
+        let length =
+            self.summary.as_ref().map_or(0, |summary| of_run(summary.timeline().length_ns));
         let on_wire = self.wire.as_ref().and_then(|wire| wire.span).map_or(0, |(_, last)| last);
         length.max(self.last).max(on_wire).max(time_points::last(&self.events.all)).max(1)
     }
@@ -279,7 +276,7 @@ impl<'a> Builder<'a> {
         let alarms = self.alarms();
         let nodes = self.lanes(&phases, length);
         let (evidence, blamed) = self.evidence();
-        let network = self.known.as_ref().map(Known::network);
+        let network = self.summary.as_ref().map(AnySummary::network);
         let messages = self.wire.as_ref().map_or(&[][..], |wire| wire.messages.as_slice());
         let messages_left = self.wire.as_ref().map(|wire| ("messages", wire.left_out));
         let packets_left = self.trace.as_ref().map(|trace| ("packets", trace.left_out));
@@ -290,13 +287,13 @@ impl<'a> Builder<'a> {
             run: self.run(length),
             verdict: self.verdict(),
             faults: self.faults(length),
-            unavailable: self.known.as_ref().map(Known::unavailable).unwrap_or_default(),
-            recovery: self.known.as_ref().and_then(Known::recovery),
+            unavailable: self.summary.as_ref().map(AnySummary::unavailable).unwrap_or_default(),
+            recovery: self.summary.as_ref().and_then(AnySummary::recovery),
             messages: trace::columns(messages, self.clocks, self.trace.as_ref()),
             kinds: Kind::ALL.iter().map(|kind| kind.word().to_owned()).collect(),
             links: network.map(|all| summary::links(all, &self.nodes)).unwrap_or_default(),
             totals: network.map(summary::totals).unwrap_or_default(),
-            files: directory::files(self.directory, &self.nodes),
+            files: directory::files(self.run, &self.nodes),
             phases,
             nodes,
             bands,
@@ -317,39 +314,39 @@ impl<'a> Builder<'a> {
             ..Story::default()
         };
         story.violations = violations::of(&story, &self.events.all);
-        if let (Some(Known::Run(summary)), Some(first)) = (&self.known, story.violations.first()) {
+        if let (Some(AnySummary::Run(summary)), Some(first)) =
+            (&self.summary, story.violations.first())
+        {
             let at = u64::try_from(first.at).ok().map(|at| at.saturating_mul(1_000));
-            let cause = super::cause::figure(self.directory, summary, &first.check, at);
+            let cause = super::cause::figure(self.run.directory(), summary, &first.check, at);
             story.verdict.cause = cause.unwrap_or_default();
         }
-        add_logs(&mut story, &Logs::read(self.directory, &self.nodes), &self.nodes);
+        add_logs(&mut story, &Logs::read(self.run, &self.nodes), &self.nodes);
         story
     }
 
     fn run(&self, length: Micros) -> RunInfo {
-        let shown = fs::canonicalize(self.directory).unwrap_or_else(|_| self.directory.to_owned());
+        let shown = self.run.directory();
+        let shown = fs::canonicalize(shown).unwrap_or_else(|_| shown.to_owned());
         let directory = shown.display().to_string();
-        let timeline = self.known.as_ref().map(Known::timeline);
+        let timeline = self.summary.as_ref().map(AnySummary::timeline);
         let by_events = self.events.run();
         let started = timeline.map(|timeline| timeline.started.clone());
         let started = started.filter(|started| !started.is_empty());
         let version = timeline.map(|timeline| timeline.raftq.clone()).filter(|v| !v.is_empty());
         let name = shown.file_name().map_or(String::new(), |n| n.to_string_lossy().into_owned());
-        let (scenario, adapter, seed, args) = match &self.known {
-            Some(Known::Run(run)) => {
+        let (scenario, adapter, seed, args) = match &self.summary {
+            Some(AnySummary::Run(run)) => {
                 let adapter = Some(run.adapter.clone());
                 (run.scenario.clone(), adapter, run.seed.to_string(), run.args.clone())
             }
-            Some(Known::Session(session)) => {
+            Some(AnySummary::Session(session)) => {
                 let seed = session.network.seed.to_string();
                 (session.rules.clone(), session.adapter.clone(), seed, Vec::new())
             }
-            None => {
-                let seed = input::document(&self.directory.join("seed")).unwrap_or_default();
-                (name, None, seed.trim().to_owned(), Vec::new())
-            }
+            None => (name, None, self.run.seed(), Vec::new()),
         };
-        let hosts = self.known.iter().flat_map(|known| &known.network().hosts);
+        let hosts = self.summary.iter().flat_map(|summary| &summary.network().hosts);
         RunInfo {
             hosts: hosts.map(ToString::to_string).collect(),
             scenario,
@@ -366,9 +363,9 @@ impl<'a> Builder<'a> {
     }
 
     fn repeat(&self, directory: &str) -> Vec<String> {
-        let recipe = Recipe::read(self.directory).ok();
+        let recipe = self.run.recipe().ok();
         let mut all = Vec::from_iter(recipe.map(|recipe| recipe.command(directory.as_ref())));
-        let wire = Some(wire_in(self.directory)).filter(|it| self.directory.join(it).is_file());
+        let wire = Some(self.run.messages_name()).filter(|name| self.run.has(name));
         for name in self.loads.iter().map(|load| load.history.as_str()).chain(wire) {
             all.push(commands::raftq(&["check", &format!("{directory}/{name}")]));
         }
@@ -380,13 +377,13 @@ impl<'a> Builder<'a> {
         let mut warnings = self.warnings.clone();
         let seen = self.wire_outcome().map_or(&[][..], |wire| &wire.warnings);
         warnings.extend(seen.iter().map(|warning| warning.said.clone()));
-        let Some(known) = &self.known else { return self.without_summary(warnings) };
-        warnings.extend(known.network().warnings.iter().cloned());
-        let (word, exit_code) = known.verdict();
-        let why = known.network().why.clone().unwrap_or_default();
-        let (findings, cause) = (known.findings(), String::new());
-        let failovers = crate::results::failover_text::text(&known.network().failovers);
-        let down_too_long_s = known.network().failovers.limit_passed_s();
+        let Some(summary) = &self.summary else { return self.without_summary(warnings) };
+        warnings.extend(summary.network().warnings.iter().cloned());
+        let (word, exit_code) = summary.verdict();
+        let why = summary.network().why.clone().unwrap_or_default();
+        let (findings, cause) = (summary.findings(), String::new());
+        let failovers = crate::results::failover_text::text(&summary.network().failovers);
+        let down_too_long_s = summary.network().failovers.limit_passed_s();
         VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers, down_too_long_s }
     }
 
@@ -414,7 +411,7 @@ impl<'a> Builder<'a> {
 
     /// The phases of the run, followed by the phases of its rules.
     fn phases(&self, length: Micros) -> Vec<Phase> {
-        let timeline = self.known.as_ref().map(Known::timeline);
+        let timeline = self.summary.as_ref().map(AnySummary::timeline);
         let mut phases: Vec<Phase> = timeline
             .map_or(&[][..], |timeline| timeline.phases.as_slice())
             .iter()
@@ -463,8 +460,8 @@ impl<'a> Builder<'a> {
     }
 
     fn faults(&self, length: Micros) -> Option<Span> {
-        if let Some(known) = &self.known {
-            return Some(known.faults(self.clocks));
+        if let Some(summary) = &self.summary {
+            return Some(summary.faults(self.clocks));
         }
         let all = &self.events.all;
         let clock = all.iter().find(|event| matches!(event.fact, Some(Fact::Clock { .. })))?;
@@ -494,12 +491,12 @@ impl<'a> Builder<'a> {
 
     fn wire_outcome(&self) -> Option<&WireOutcome> {
         let read = self.complete_wire().map(|wire| &wire.outcome);
-        read.or_else(|| self.known.as_ref()?.network().wire.as_ref())
+        read.or_else(|| self.summary.as_ref()?.network().wire.as_ref())
     }
 
     /// The record, unless the summary has judged messages that were left out of it.
     fn complete_wire(&self) -> Option<&Wire> {
-        self.wire.as_ref().filter(|it| !it.has_limit || it.missed == 0 || self.known.is_none())
+        self.wire.as_ref().filter(|it| !it.has_limit || it.missed == 0 || self.summary.is_none())
     }
 
     fn elections(&self) -> Vec<ElectionInfo> {
@@ -534,7 +531,7 @@ impl<'a> Builder<'a> {
                 nodes: one.nodes.iter().map(|node| usize::from(node.0)).collect(),
             };
             // The run may have had reasons to doubt an alarm that its record does not have.
-            let judged = self.known.as_ref().and_then(|known| known.network().wire.as_ref());
+            let judged = self.summary.as_ref().and_then(|summary| summary.network().wire.as_ref());
             let is_doubted = |one: &&super::wire::Alarm| {
                 let mut warnings = judged.iter().flat_map(|judged| &judged.warnings);
                 warnings.any(|it| it.said == one.said)

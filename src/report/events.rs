@@ -3,9 +3,8 @@
 use super::clocks::{Clocks, of_run};
 use super::story::Micros;
 use crate::results::facts::Fact;
-use crate::results::recorded::{self, Recorded};
+use crate::results::stored_run::{Recorded, StoredRun};
 use std::io;
-use std::path::Path;
 
 /// The most events that are read.
 const EVENTS_MAX: usize = 200_000;
@@ -41,9 +40,9 @@ pub(super) struct Events {
 
 impl Events {
     /// Reads the events, and sets the start of the rules' clock in `clocks` if it was unknown.
-    pub(super) fn read(directory: &Path, clocks: &mut Clocks) -> io::Result<Self> {
+    pub(super) fn read(run: StoredRun<'_>, clocks: &mut Clocks) -> io::Result<Self> {
         let (mut lines, mut events) = (Vec::new(), Self::default());
-        for line in recorded::read(directory)? {
+        for line in run.events()? {
             match line {
                 Some(line) if lines.len() < EVENTS_MAX => {
                     let is_clock = matches!(line.fact, Some(Fact::Clock { .. }));
@@ -120,7 +119,7 @@ mod tests {
             {\"t_ns\":9000,\"rule\":\"cu";
         std::fs::write(directory.path().join(EVENTS), lines).expect("a file");
         let mut clocks = Clocks::default();
-        let events = Events::read(directory.path(), &mut clocks).expect("readable");
+        let events = Events::read(StoredRun::at(directory.path()), &mut clocks).expect("readable");
         let times: Vec<Micros> = events.all.iter().map(|event| event.at).collect();
         assert_eq!(times, [500, 504, 509]);
         assert_eq!(events.nodes(), Some(&["n1".to_owned()][..]));

@@ -4,16 +4,13 @@ use super::clocks::{of_run, signed};
 use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::{Calls, ClientLane, ErrorCount, LoadInfo, Micros};
+use crate::results::stored_run::{End, Lines, StoredRun};
 use hdrhistogram::Histogram;
 use raftq_harness::history::{Call, Event, Function, Header, Kind};
-use raftq_harness::input::{self, Input};
 use raftq_harness::workloads::{self, Workload};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::sync::Arc;
 
 /// The most calls of a page, over all histories.
@@ -95,51 +92,36 @@ impl Histories {
     /// Reads one history. `matters` selects calls that are preferred when some must be left out.
     pub(super) fn read(
         &mut self,
-        directory: &Path,
+        run: StoredRun<'_>,
         name: &str,
         near: &SortedTimes,
         matters: &dyn Fn(&Wanted) -> bool,
     ) {
         // The history has an entry even if it cannot be read.
         self.loads.push(LoadInfo { history: name.to_owned(), ..LoadInfo::default() });
-        let error = match input::open(&directory.join(name)) {
-            Ok(file) => self.lines(BufReader::new(file), near, matters).err(),
-            Err(e) => Some(e.to_string()),
-        };
+        let lines = run.history(name).map_err(|e| e.to_string());
+        let error = lines.and_then(|lines| self.lines(lines, near, matters)).err();
         self.errors.extend(error.map(|why| format!("{name}: {why}")));
     }
 
     fn lines(
         &mut self,
-        mut file: BufReader<Input<File>>,
+        mut lines: Lines,
         near: &SortedTimes,
         matters: &dyn Fn(&Wanted) -> bool,
     ) -> Result<(), String> {
-        let mut line = String::new();
-        let mut number = 0;
-        let mut next = |line: &mut String| {
-            line.clear();
-            number += 1;
-            file.read_line(line).map(|n| (n > 0).then_some(number)).map_err(|e| e.to_string())
-        };
-        next(&mut line)?;
+        let line = lines.header().map_err(|e| e.to_string())?;
         let header: Header =
             serde_json::from_str(&line).map_err(|e| format!("invalid header: {e}"))?;
         let load =
             (self.loads.len() - 1, workloads::named(header.workload).map_err(|e| e.to_string())?);
         let mut open: FxHashMap<u64, Event> = FxHashMap::default();
         let mut tally = Tally::new();
-        let mut wrong = Ok(());
-        while let Some(number) = next(&mut line)? {
-            let event: Event = match serde_json::from_str(&line) {
+        let end = lines.parse(|number, line| {
+            let event: Event = match serde_json::from_str(line) {
                 Ok(event) => event,
-                // A killed run may end in half a line.
-                Err(_) if !line.ends_with('\n') => break,
-                Err(_) if line.trim().is_empty() => continue,
-                Err(e) => {
-                    wrong = Err(format!("line {number}: {e}; the lines before it are shown"));
-                    break;
-                }
+                Err(_) if line.trim().is_empty() => return Ok(()),
+                Err(e) => return Err(format!("line {number}: {e}")),
             };
             self.last = self.last.max(of_run(event.t));
             if event.kind == Kind::Invoke {
@@ -148,7 +130,13 @@ impl Histories {
                 tally.count(&begun, Some(&event));
                 self.call(load, &begun, Some(&event), near, matters);
             }
-        }
+            Ok(())
+        });
+        let wrong = match end {
+            End::Complete | End::Truncated(_) => Ok(()),
+            End::Invalid(why) => Err(format!("{why}; the lines before it are shown")),
+            End::Unreadable(_, e) => return Err(e.to_string()),
+        };
         // Sorted by their begin, so that the same file gives the same page.
         let mut rest: Vec<Event> = open.into_values().collect();
         rest.sort_by_key(|event| (event.t, event.process));
@@ -392,7 +380,12 @@ mod tests {
         std::fs::write(directory.path().join("history.jsonl"), text).expect("a file");
         let mut all = Histories::new(&["n1".into(), "n2".into()]);
         let matters = |wanted: &Wanted| *wanted == (0, 2, 2_000);
-        all.read(directory.path(), "history.jsonl", &SortedTimes::default(), &matters);
+        all.read(
+            StoredRun::at(directory.path()),
+            "history.jsonl",
+            &SortedTimes::default(),
+            &matters,
+        );
         let (loads, errors) = (all.loads.clone(), all.errors.clone());
         (all.finish(&matters), loads, errors)
     }
@@ -438,7 +431,12 @@ mod tests {
         let read = |max| {
             let mut all = Histories::new(&["n1".into()]);
             all.thin = Downsampled::new(max);
-            all.read(directory.path(), "history.jsonl", &SortedTimes::default(), &|_| false);
+            all.read(
+                StoredRun::at(directory.path()),
+                "history.jsonl",
+                &SortedTimes::default(),
+                &|_| false,
+            );
             assert_eq!(all.errors, Vec::<String>::new());
             all.finish(&|_| false)
         };

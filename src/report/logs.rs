@@ -2,14 +2,12 @@
 //! sizes (`logs.jsonl`), so that no timestamps of the tested system have to be parsed.
 
 use super::story::{LogLines, Micros, PanicInfo};
-use crate::results::directory::{NODES, is_plain};
-use crate::results::sampler::{LOGS, LogSize};
+use crate::results::stored_run::StoredRun;
 use raftq_harness::cluster::Panic;
-use raftq_harness::input;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::io::{Read, Seek, SeekFrom};
+use std::path::PathBuf;
 
 /// Logs are read in blocks of this many bytes, and a page has so many blocks of all nodes.
 const BLOCK: u64 = 8 << 10;
@@ -17,9 +15,6 @@ const BLOCKS_MAX: usize = 512;
 
 /// The longest line, in characters.
 const LINE_MAX: usize = 600;
-
-/// The most bytes of an index that are read.
-const INDEX_MAX: u64 = 512 << 20;
 
 /// The line in the place of those for which the page has no room.
 const LEFT_OUT: &str = "--- raftq: the next lines are only in the file";
@@ -42,25 +37,18 @@ struct Log {
 
 impl Logs {
     /// Reads the index. Without one, no line has a time.
-    pub(super) fn read(directory: &Path, nodes: &[String]) -> Self {
+    pub(super) fn read(run: StoredRun<'_>, nodes: &[String]) -> Self {
         let (mut sizes, mut until) = (BTreeMap::<String, Vec<_>>::new(), None);
-        let index = input::open(&directory.join(LOGS)).into_iter();
-        for line in index.flat_map(|file| {
-            BufReader::new(file.take(INDEX_MAX)).split(b'\n').map_while(Result::ok)
-        }) {
-            // The last line of a run that was killed may be cut.
-            let Ok(grown) = serde_json::from_slice::<LogSize>(&line) else { continue };
+        for grown in run.log_sizes() {
             let at = super::clocks::of_run(grown.run_ns);
             until = until.or(grown.is_last.then_some(at));
             sizes.entry(grown.node).or_default().push((at, grown.bytes));
         }
-        // A name that is a path could show files from outside this run.
-        let all =
-            nodes.iter().enumerate().filter(|(_, name)| is_plain(name)).map(|(node, name)| {
-                let path = directory.join(NODES).join(format!("{name}.log"));
-                Log { node, path, sizes: sizes.remove(name).unwrap_or_default() }
-            });
-        Self { all: all.filter(|log| log.path.is_file()).collect(), until }
+        let all = nodes.iter().enumerate().filter_map(|(node, name)| {
+            let sizes = sizes.remove(name).unwrap_or_default();
+            Some(Log { node, path: run.node_log(name)?, sizes })
+        });
+        Self { all: all.collect(), until }
     }
 
     /// The first panic of each node, the earliest first.
@@ -147,6 +135,8 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::results::directory::{LOGS, NODES};
+    use crate::results::sampler::LogSize;
     use std::fs;
 
     /// The logs of these nodes, each with a line at each of its times in milliseconds.
@@ -165,7 +155,7 @@ mod tests {
         }
         fs::write(directory.path().join(LOGS), index + "{\"run_ns\":9").expect("an index");
         let nodes: Vec<String> = all.iter().map(|(node, _)| (*node).to_owned()).collect();
-        let logs = Logs::read(directory.path(), &nodes);
+        let logs = Logs::read(StoredRun::at(directory.path()), &nodes);
         (directory, nodes, logs)
     }
 

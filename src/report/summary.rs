@@ -6,16 +6,15 @@ use super::story::{
     RecoveryInfo, RuleSum, Span, Total,
 };
 use crate::control::session::SessionSummary;
-use crate::experiment::verdict::{SUMMARY, Summary};
+use crate::experiment::verdict::Summary;
 use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome};
+use crate::results::stored_run::StoredRun;
 use crate::results::timeline::Timeline;
 use raftq_harness::check::{Evidence, Verdict};
-use raftq_harness::input;
-use std::path::Path;
 
 /// The summary of a run or of a session.
 #[derive(Debug)]
-pub(super) enum Known {
+pub(super) enum AnySummary {
     /// From `raftq run`.
     Run(Box<Summary>),
     /// From `raftq --rules`.
@@ -25,10 +24,10 @@ pub(super) enum Known {
 /// Evidence of one check: the index and the name of its history, the check, and the evidence.
 pub(super) type Contradiction<'a> = (usize, &'a str, &'a str, &'a Evidence);
 
-impl Known {
+impl AnySummary {
     /// Reads the summary; `None` if there is none. The error is one line.
-    pub(super) fn read(directory: &Path) -> Result<Option<Self>, String> {
-        let text = match input::document(&directory.join(SUMMARY)) {
+    pub(super) fn read(run: StoredRun<'_>) -> Result<Option<Self>, String> {
+        let text = match run.summary_text() {
             Ok(text) => text,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e.to_string()),
@@ -38,7 +37,7 @@ impl Known {
                 .map(|session| Some(Self::Session(Box::new(session))));
         }
         let plain = |why: String| why.lines().next().unwrap_or_default().to_owned();
-        Summary::read(directory).map(|summary| Some(Self::Run(Box::new(summary)))).map_err(plain)
+        run.summary().map(|summary| Some(Self::Run(Box::new(summary)))).map_err(plain)
     }
 
     /// Its clocks and phases. A summary from an older raftq has no nodes.

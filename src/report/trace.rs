@@ -9,15 +9,12 @@ use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::{Messages, Micros, Packets};
 use super::wire::Message;
-use raftq_harness::input;
+use crate::results::directory::TRACE;
+use crate::results::stored_run::{End, StoredRun};
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use std::borrow::Cow;
-use std::io::{self, BufRead, BufReader};
-use std::path::Path;
-
-/// The name of the file in a run's directory.
-pub(super) const TRACE: &str = "trace.jsonl";
+use std::io;
 
 /// The most packets of a page.
 const PACKETS_MAX: usize = 1_000_000;
@@ -121,13 +118,13 @@ impl Places<'_> {
 impl Trace {
     /// Reads the trace, and looks for the fates of these messages.
     pub(super) fn read(
-        directory: &Path,
+        run: StoredRun<'_>,
         clocks: Clocks,
         near: &SortedTimes,
         places: &Places<'_>,
         messages: &[Message],
     ) -> io::Result<Self> {
-        let mut file = BufReader::with_capacity(1 << 18, input::open(&directory.join(TRACE))?);
+        let lines = run.trace()?;
         let mut reading = Reading {
             thin: Downsampled::new(PACKETS_MAX),
             waiting: FxHashMap::default(),
@@ -135,28 +132,21 @@ impl Trace {
             near,
             missing: 0,
         };
-        let mut broken = None;
-        let (mut text, mut number) = (String::new(), 0_u64);
-        loop {
-            text.clear();
-            number += 1;
-            if file.read_line(&mut text)? == 0 {
-                break;
-            }
+        let end = lines.parse(|number, text| {
             // The last line counts what is missing, if the writer could not keep up.
-            if let Ok(missing) = serde_json::from_str::<Missing>(&text) {
+            if let Ok(missing) = serde_json::from_str::<Missing>(text) {
                 reading.missing += missing.lost + missing.answers_lost;
-                continue;
+                return Ok(());
             }
-            match serde_json::from_str::<Line<'_>>(&text) {
-                Ok(line) => reading.line(&line, clocks, places),
-                Err(_) if !text.ends_with('\n') => break,
-                Err(e) => {
-                    broken = Some(format!("{TRACE}: line {number}: {e}"));
-                    break;
-                }
-            }
-        }
+            let line = serde_json::from_str(text).map_err(|e| format!("line {number}: {e}"))?;
+            reading.line(&line, clocks, places);
+            Ok(())
+        });
+        let broken = match end {
+            End::Complete | End::Truncated(_) => None,
+            End::Invalid(why) => Some(format!("{TRACE}: {why}")),
+            End::Unreadable(_, e) => return Err(e),
+        };
         Ok(reading.finish(broken))
     }
 
@@ -340,8 +330,14 @@ mod tests {
         clocks.learn(1_000_000_000);
         let (nodes, rules) = (["n1".into(), "n2".into()], ["cut".into(), "slow \"ly\"".into()]);
         let places = Places { nodes: &nodes, rules: &rules };
-        Trace::read(directory.path(), clocks, &SortedTimes::default(), &places, messages)
-            .expect("readable")
+        Trace::read(
+            StoredRun::at(directory.path()),
+            clocks,
+            &SortedTimes::default(),
+            &places,
+            messages,
+        )
+        .expect("readable")
     }
 
     #[test]

@@ -6,16 +6,15 @@ use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::Micros;
 use crate::datapath::monitor;
-use crate::observe::file::{Header, Reader};
+use crate::observe::file::Header;
 use crate::observe::{ClusterState, NodeState};
 use crate::observe::{Event, Observer, Seen};
 use crate::packet::NodeId;
+use crate::results::stored_run::{End, StoredRun};
 use crate::results::wire_outcome::WireOutcome;
 use crate::time::Nanos;
 use crate::wire::Kind;
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, ErrorKind};
-use std::path::Path;
 
 /// The most messages of a page.
 pub(super) const MESSAGES_MAX: usize = 1_000_000;
@@ -87,12 +86,13 @@ pub(super) struct Wire {
 
 impl Wire {
     /// Reads the file. Fails, with one sentence, only if the first line cannot be read.
-    pub(super) fn read(path: &Path, clocks: Clocks, near: &SortedTimes) -> Result<Self, String> {
-        let mut file = monitor::record::open(path).map_err(|e| e.to_string())?;
-        let mut line = String::new();
-        file.read_line(&mut line).map_err(|e| e.to_string())?;
-        let mut reader = Reader::new(&line).map_err(|e| e.to_string())?;
-        let header = reader.header().clone();
+    pub(super) fn read(
+        run: StoredRun<'_>,
+        clocks: Clocks,
+        near: &SortedTimes,
+    ) -> Result<Self, String> {
+        let file = run.messages()?;
+        let header = file.header().clone();
         let mut reading = Reading {
             clocks,
             lead: Nanos(header.lead_ns),
@@ -108,29 +108,11 @@ impl Wire {
             candidates: BTreeMap::new(),
         };
         reading.observer.set_rules_start(reading.lead);
-        let mut broken = None;
-        loop {
-            line.clear();
-            match file.read_line(&mut line) {
-                Ok(0) => break,
-                Ok(_) => {}
-                // A killed run leaves a compressed file without its end.
-                Err(e) if e.kind() == ErrorKind::UnexpectedEof => break,
-                Err(e) => {
-                    broken = Some(e.to_string());
-                    break;
-                }
-            }
-            match reader.event(&line) {
-                Ok(event) => event.iter().for_each(|event| reading.see(event)),
-                // A killed run may end in half a line.
-                Err(_) if !line.ends_with('\n') => break,
-                Err(e) => {
-                    broken = Some(e.to_string());
-                    break;
-                }
-            }
-        }
+        let broken = match file.read(|event| reading.see(event)) {
+            End::Complete | End::Truncated(_) => None,
+            End::Invalid(why) => Some(why),
+            End::Unreadable(_, e) => Some(e.to_string()),
+        };
         Ok(reading.finish(header, broken))
     }
 }

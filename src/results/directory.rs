@@ -1,11 +1,10 @@
-//! The directory of a run or session: created for it, and removed if nothing was started.
+//! The directory of a run or session, and the names of its files. It is created for the run, and
+//! removed if nothing was started. `stored_run/` reads it.
 //!
 //! raftq removes only what it has created. A directory that the user created stays, with its owner
 //! and mode.
 
-use crate::results::junit::JUNIT;
 use crate::results::ownership;
-use crate::results::verdict_stored::SUMMARY;
 use raftq_common::clock;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,6 +12,48 @@ use std::fs;
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
+
+/// The result of the run.
+pub const SUMMARY: &str = "summary.json";
+
+/// The results of its checks, for CI.
+pub const JUNIT: &str = "junit.xml";
+
+/// What is needed to repeat the run, besides the scenario.
+pub const RECIPE: &str = "run.json";
+
+/// The copy of the scenario.
+pub const SCENARIO: &str = "scenario.yaml";
+
+/// The copy of the rule file, if the rules are not in the scenario.
+pub const RULES: &str = "rules.yaml";
+
+/// The copy of the cluster file of a session.
+pub const CLUSTER: &str = "cluster.yaml";
+
+/// The seed of all random decisions.
+pub const SEED: &str = "seed";
+
+/// The events, one per line.
+pub const EVENTS: &str = "events.jsonl";
+
+/// The history of a run with one load. With several, each has its number, as in `history-2.jsonl`.
+pub const HISTORY: &str = "history.jsonl";
+
+/// The history of the keys that are written once.
+pub const HISTORY_ONCE: &str = "history-once.jsonl";
+
+/// Every packet with its verdict, one per line.
+pub const TRACE: &str = "trace.jsonl";
+
+/// The sizes of the nodes' logs over time.
+pub const LOGS: &str = "logs.jsonl";
+
+/// The secrets of TLS, if the user has asked for them.
+pub const TLS_KEYS: &str = "tls-keys.log";
+
+/// The number of bytes that the run has written to a running cluster.
+pub const WRITTEN: &str = "written.json";
 
 /// The file of messages that were read on the wire, one per line, compressed.
 pub const WIRE: &str = "wire.jsonl.gz";
@@ -174,10 +215,16 @@ pub fn is_free(directory: &Path) -> Result<(), String> {
     }
 }
 
-/// The name of the file of messages in a run's directory.
+/// The name of the history of one of several loads, which are numbered from 1.
 #[must_use]
-pub fn wire_in(directory: &Path) -> &'static str {
-    if directory.join(WIRE_PLAIN).is_file() { WIRE_PLAIN } else { WIRE }
+pub fn numbered_history(number: usize) -> String {
+    format!("history-{number}.jsonl")
+}
+
+/// Whether a file of this name is a history.
+#[must_use]
+pub fn is_history(name: &str) -> bool {
+    name.strip_suffix(".jsonl").is_some_and(|stem| stem.starts_with("history"))
 }
 
 /// Whether a name is that of a file, without any directory.

@@ -11,13 +11,11 @@ use crate::results::outcome::{HOLDS, NEVER_MATCHED, Outcome};
 use crate::results::run_record::RUN;
 use crate::results::verdict_stored::{Finding, Summary};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use raftq_harness::input;
 use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
-/// The name of the file in a run's directory.
-pub const JUNIT: &str = "junit.xml";
+pub use super::directory::JUNIT;
 
 /// When a run was made, and how long it took.
 #[derive(Clone, Debug)]
@@ -62,13 +60,6 @@ pub fn document(suites: impl IntoIterator<Item = TestSuite>) -> String {
 pub fn write(directory: &Path, suite: TestSuite) -> Result<(), String> {
     let path = directory.join(JUNIT);
     std::fs::write(&path, document([suite])).map_err(|e| format!("{}: {e}", path.display()))
-}
-
-/// Reads the suites from a run's directory; none if the file is missing or cannot be read.
-#[must_use]
-pub fn read(directory: &Path) -> Option<Vec<TestSuite>> {
-    let text = input::document(&directory.join(JUNIT)).ok()?;
-    Report::deserialize_from_str(&text).ok().map(|report| report.test_suites)
 }
 
 /// A suite for a run that left no document.

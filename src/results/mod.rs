@@ -1,7 +1,8 @@
 //! The files of a run directory: their types, readers and writers.
 //!
 //! ```text
-//! directory                       names of files; creating and removing the directory
+//! directory                    names of files; creating and removing the directory
+//! stored_run/                  the reader of a directory
 //! ownership                    the owner of the files under sudo
 //! run_record gap               what was asked for, judged and missed; the verdict from that
 //! obligations                  what the user has declared, and whether it was observed
@@ -12,7 +13,7 @@
 //! hosts                        the hosts of a fleet
 //! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
 //! recorder facts event         events.jsonl
-//! recorded old_events          reading it, also as older releases wrote it
+//! old_events                   the facts that older releases did not record
 //! table                        tables for the terminal
 //! commands                     command lines for the user to paste
 //! sampler                      logs.jsonl, and the roles of nodes
@@ -36,12 +37,12 @@ pub(crate) mod old_events;
 pub mod outcome;
 pub mod ownership;
 pub(crate) mod recipe;
-pub mod recorded;
 pub mod recorder;
 pub(crate) mod repeat_stored;
 pub mod run_record;
 pub mod sampler;
 pub mod statistics;
+pub mod stored_run;
 pub mod summary;
 pub(crate) mod table;
 pub mod timeline;

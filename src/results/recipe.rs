@@ -5,27 +5,15 @@
 
 use super::capture::CaptureWord;
 use super::commands;
-use super::directory::is_plain;
 use crate::rules::SetArg;
-use crate::scenario::{Replacements, Scenario, TopologyWord};
+use crate::scenario::{Replacements, Scenario};
 use clap::ValueEnum;
 use raftq_harness::adapter::in_full;
-use raftq_harness::input;
 use serde::{Deserialize, Serialize};
-use std::io;
-use std::path::{Path, PathBuf};
-
-/// The name of the file in a run's directory.
-pub const RECIPE: &str = "run.json";
-
-/// The file with the scenario in a run's directory.
-const SCENARIO: &str = "scenario.yaml";
-
-/// The file with its rules, if they are separate.
-pub(crate) const RULES: &str = "rules.yaml";
+use std::path::Path;
 
 /// The version of the format. Other versions are refused.
-const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = 1;
 
 /// What is needed to repeat a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,79 +108,5 @@ impl Recipe {
     #[must_use]
     pub fn text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
-    }
-
-    /// Reads the recipe from a run's directory. The error is written for users, and suggests what
-    /// to do.
-    pub fn read(directory: &Path) -> Result<Self, String> {
-        let at = directory.display();
-        let path = directory.join(RECIPE);
-        let text = input::document(&path).map_err(|e| {
-            let why = match e.kind() {
-                io::ErrorKind::NotFound if !directory.exists() => {
-                    "there is no such directory".to_owned()
-                }
-                io::ErrorKind::NotADirectory => {
-                    "this is a file, not the directory of a run".to_owned()
-                }
-                io::ErrorKind::NotFound if directory.join(SCENARIO).is_file() => {
-                    let run = commands::quoted(&directory.to_string_lossy()).into_owned();
-                    return format!(
-                        "{at}: it has no {RECIPE}, since an older raftq made it\n  help: run it by \
-                         hand: raftq run {run}/{SCENARIO} --seed $(cat {run}/seed), with the \
-                         arguments of that run"
-                    );
-                }
-                io::ErrorKind::NotFound => {
-                    format!("it has no {RECIPE}: it is not the directory of a run")
-                }
-                _ => format!("cannot read {RECIPE} ({e})"),
-            };
-            format!(
-                "{at}: {why}\n  help: name a directory that `raftq run` has made, such as runs/*"
-            )
-        })?;
-        let recipe: Self = serde_json::from_str(&text)
-            .map_err(|e| format!("{}: it does not describe a run ({e})", path.display()))?;
-        if recipe.raftq_run != VERSION {
-            return Err(format!(
-                "{}: version {} of the format, made by raftq {}; this raftq reads {VERSION}",
-                path.display(),
-                recipe.raftq_run,
-                recipe.raftq
-            ));
-        }
-        Ok(recipe)
-    }
-
-    /// The scenario's file in a run's directory.
-    #[must_use]
-    pub fn scenario_file(directory: &Path) -> PathBuf {
-        directory.join(SCENARIO)
-    }
-
-    /// The replacements that turn the scenario's text into that of the run again.
-    pub fn replacements(&self, directory: &Path) -> Result<Replacements, String> {
-        let wrong = |what: &str, why: String| {
-            format!("{}: `{what}`: {why}", directory.join(RECIPE).display())
-        };
-        let topology = self.topology.as_ref().map(|word| TopologyWord::from_str(word, false));
-        let sets = self.sets.iter().map(|set| SetArg::parse(set));
-        if !is_plain(&self.scenario) {
-            let why = "it would name a directory elsewhere; use a name without `/`";
-            return Err(wrong("scenario", why.to_owned()));
-        }
-        let rules = directory.join(RULES);
-        Ok(Replacements {
-            adapter: self.adapter.clone(),
-            nodes: self.nodes,
-            topology: topology.transpose().map_err(|why| wrong("topology", why))?,
-            seed: Some(self.seed),
-            args: self.args.clone(),
-            sets: sets.collect::<Result<_, _>>().map_err(|why| wrong("sets", why))?,
-            name: Some(self.scenario.clone()),
-            rules: rules.is_file().then_some(rules),
-            names: Vec::new(),
-        })
     }
 }

@@ -16,8 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Name of the file in a run's directory.
-pub const EVENTS: &str = "events.jsonl";
+pub use super::directory::EVENTS;
 
 /// The `rule` of events of the run itself.
 pub const RUN: &str = "run";

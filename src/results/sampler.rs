@@ -18,8 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Name of the index of logs in a run's directory.
-pub const LOGS: &str = "logs.jsonl";
+pub use super::directory::LOGS;
 
 /// Sampling interval.
 const EVERY: Duration = Duration::from_millis(50);

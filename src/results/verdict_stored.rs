@@ -3,7 +3,6 @@
 //! Its schema is `docs/summary.schema.json`, generated from the types. Readers should ignore fields
 //! that they do not know: fields are added without a new version.
 
-use super::commands::quoted;
 use super::event::Happened;
 use super::gap::Gap;
 use super::outcome::Outcome;
@@ -15,19 +14,17 @@ use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
 use raftq_harness::cluster::Panic;
+use raftq_harness::schema;
 use raftq_harness::starvation::Starved;
 use raftq_harness::system::{Operation, Promise};
-use raftq_harness::{input, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
-use std::{fs, io};
 
+pub use super::directory::SUMMARY;
 pub use super::run_record::Finding;
-
-/// Name of the file in a run's directory.
-pub const SUMMARY: &str = "summary.json";
 
 /// The version of the format. It changes if a field is removed, or gets another meaning.
 pub const VERSION: u32 = 1;
@@ -36,13 +33,6 @@ pub const VERSION: u32 = 1;
 #[must_use]
 pub fn schema() -> String {
     schema::text(&schema::of_output::<Summary>("raftq summary"))
-}
-
-/// The fields that distinguish a summary of this version from other files.
-#[derive(Deserialize)]
-struct Head {
-    version: Option<u32>,
-    verdict: Option<serde::de::IgnoredAny>,
 }
 
 /// How long the cluster needed to accept writes again.
@@ -154,99 +144,11 @@ impl Summary {
         fs::write(&path, self.json())
             .map_err(|e| raftq_harness::Error::new(format!("{}: {e}", path.display())))
     }
-
-    /// Reads the file from a run's directory. The error is written for users, and suggests what to
-    /// do.
-    pub fn read(directory: &Path) -> Result<Self, String> {
-        let path = directory.join(SUMMARY);
-        let at = path.display();
-        let text = input::document(&path).map_err(|e| unreadable(directory, &e))?;
-        let run = directory.to_string_lossy();
-        let again = format!("help: run it again: raftq replay {}", quoted(&run));
-        let head: Head = serde_json::from_str(&text).map_err(|e| {
-            let why =
-                if e.is_eof() { "it ends too early, as if cut off" } else { "it is not JSON" };
-            format!("{at}: {why} ({e})\n  {again}")
-        })?;
-        match head {
-            Head { version: Some(VERSION), .. } => {}
-            Head { version: Some(other), .. } => {
-                return Err(format!(
-                    "{at}: version {other} of the format; this raftq reads {VERSION}\n  help: read \
-                     it with the raftq that wrote it, or {}",
-                    again.trim_start_matches("help: ")
-                ));
-            }
-            Head { version: None, verdict: Some(_) } => {
-                return Err(format!(
-                    "{at}: it has no version, since an older raftq made it\n  {again}"
-                ));
-            }
-            Head { version: None, verdict: None } => {
-                return Err(format!(
-                    "{at}: this is not the summary of a run\n  help: name a directory that `raftq \
-                     run` has made, such as runs/*"
-                ));
-            }
-        }
-        let mut summary: Self = serde_json::from_str(&text)
-            .map_err(|e| format!("{at}: this was not written by raftq ({e})\n  {again}"))?;
-        summary.directory = directory.display().to_string();
-        Ok(summary)
-    }
-}
-
-fn unreadable(directory: &Path, e: &io::Error) -> String {
-    let at = directory.display();
-    let help = "help: name a directory that `raftq run` has made, such as runs/*";
-    match e.kind() {
-        io::ErrorKind::NotFound if !directory.exists() => {
-            format!("{at}: there is no such directory\n  {help}")
-        }
-        io::ErrorKind::NotADirectory => {
-            format!("{at}: this is a file, not the directory of a run\n  {help}")
-        }
-        io::ErrorKind::NotFound => format!(
-            "{at}: it has no {SUMMARY}: the run did not finish, or it is not the directory of a \
-             run\n  help: raftq check {}/history*.jsonl judges the operations made until then",
-            quoted(&directory.to_string_lossy())
-        ),
-        _ => format!("{at}: cannot read {SUMMARY} ({e})\n  {help}"),
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn refused(text: Option<&str>) -> String {
-        let directory = tempfile::tempdir().expect("a directory");
-        if let Some(text) = text {
-            fs::write(directory.path().join(SUMMARY), text).expect("a file");
-        }
-        let why = Summary::read(directory.path()).expect_err("it is none");
-        assert!(why.contains(&directory.path().display().to_string()), "no place: {why}");
-        assert!(why.contains("\n  help: "), "no way out: {why}");
-        why
-    }
-
-    #[test]
-    fn what_is_no_summary_is_refused_with_the_place_and_a_hint() {
-        assert!(refused(None).contains("did not finish"));
-        assert!(refused(Some("")).contains("cut off"));
-        assert!(refused(Some("{ \"version\": 1,")).contains("cut off"));
-        assert!(refused(Some("verdict: holds")).contains("not JSON"));
-        assert!(refused(Some("{}")).contains("not the summary of a run"));
-        assert!(refused(Some("{ \"verdict\": \"holds\" }")).contains("older raftq"));
-        let newer = refused(Some("{ \"version\": 2, \"verdict\": \"holds\" }"));
-        assert!(newer.contains("version 2") && newer.contains("reads 1"), "{newer}");
-        let message = refused(Some("{ \"version\": 1, \"verdict\": \"holds\" }"));
-        assert!(message.contains("missing field `scenario`"), "{message}");
-        let missing = Summary::read(Path::new("/no/such/run")).expect_err("nothing is there");
-        assert!(missing.contains("no such directory"), "{missing}");
-        let file = Summary::read(Path::new("/etc/hostname")).expect_err("a file");
-        assert!(file.contains("this is a file"), "{file}");
-    }
 
     #[test]
     fn the_checked_in_schema_is_this_one() {

@@ -2,8 +2,9 @@
 //! their schema, and converted to `JUnit` test suites.
 
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite, XmlString};
-use raftq::experiment::verdict::{SUMMARY, Summary};
+use raftq::experiment::verdict::SUMMARY;
 use raftq::results::junit::{self, JUNIT, Made};
+use raftq::results::stored_run::StoredRun;
 use raftq::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_testkit::summary::{stored, strangers};
 use serde_json::{Value, json};
@@ -22,7 +23,7 @@ fn directory(name: &str) -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     fs::copy(path(name), directory.path().join(SUMMARY)).expect("a summary");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let summary = Summary::read(directory.path()).expect("new fields have defaults");
+        let summary = StoredRun::at(directory.path()).summary().expect("new fields have defaults");
         fs::write(directory.path().join(SUMMARY), summary.json()).expect("it");
         fs::write(path(name), summary.json()).expect("it");
     }
@@ -93,7 +94,7 @@ fn suite(name: &str, changes: &[(&str, Value)]) -> TestSuite {
     }
     let directory = tempfile::tempdir().expect("a directory");
     fs::write(directory.path().join(SUMMARY), document.to_string()).expect("a file");
-    let summary = Summary::read(directory.path()).expect("a summary");
+    let summary = StoredRun::at(directory.path()).summary().expect("a summary");
     let made = Made { began: "2026-11-27T02:00:00.5Z".into(), took: Duration::from_millis(14_250) };
     junit::write(directory.path(), junit::suite(&summary, &made)).expect("a file");
     let text = fs::read_to_string(directory.path().join(JUNIT)).expect("it");

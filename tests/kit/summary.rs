@@ -2,6 +2,7 @@
 
 use raftq::experiment::verdict;
 use raftq::experiment::verdict::Summary;
+use raftq::results::stored_run::StoredRun;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,7 @@ pub fn stored(directory: &Path) -> Summary {
     let document: Value = serde_json::from_str(&text).expect("JSON");
     let wrong = strangers(&document);
     assert!(wrong.is_empty(), "not as the schema says:\n{}\n{text}", wrong.join("\n"));
-    let summary = Summary::read(directory).expect("a summary");
+    let summary = StoredRun::at(directory).summary().expect("a summary");
     // A field that is only written, or only read, would be lost here.
     assert!(summary.json() == text, "read and written again it differs:\n{}", summary.json());
     summary

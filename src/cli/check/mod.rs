@@ -9,7 +9,7 @@ use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::judge::{NotJudged, judge};
 use crate::kernel::process::signals::{SignalRequest, Signals};
-use crate::results::directory::{WIRE, WIRE_PLAIN};
+use crate::results::directory::{WIRE, WIRE_PLAIN, is_history};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::verdicts::CheckVerdict;
 use crate::results::wire_outcome::WireOutcome;
@@ -181,8 +181,7 @@ fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
     let plain = |name: &str| name.strip_suffix(".gz").unwrap_or(name).to_owned();
     let is_raftq = |name: &&String| {
         let name = plain(name);
-        name == WIRE_PLAIN
-            || name.strip_suffix(".jsonl").is_some_and(|stem| stem.starts_with("history"))
+        name == WIRE_PLAIN || is_history(&name)
     };
     let found: Vec<PathBuf> = names.iter().filter(is_raftq).map(|name| given.join(name)).collect();
     if !found.is_empty() {

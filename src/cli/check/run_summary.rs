@@ -1,12 +1,11 @@
 //! What the summary of a run knows, and its histories and messages do not show.
 
 use crate::control::session::SessionSummary;
-use crate::results::directory::{WIRE, WIRE_PLAIN};
+use crate::results::directory::{SUMMARY, WIRE};
 use crate::results::gap::Missing;
-use crate::results::verdict_stored::{SUMMARY, Summary};
+use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
-use raftq_common::input;
 use raftq_harness::check::Judgement;
 use std::path::Path;
 
@@ -26,14 +25,15 @@ pub(super) fn objection(
     messages: Option<u64>,
 ) -> Option<(CheckVerdict, String)> {
     let undecided = |why| Some((CheckVerdict::Undecided, why));
-    let path = Some(directory.join(SUMMARY)).filter(|path| path.symlink_metadata().is_ok())?;
-    let text = match input::document(&path) {
+    let run = StoredRun::at(directory);
+    run.path(SUMMARY).symlink_metadata().ok()?;
+    let text = match run.summary_text() {
         Ok(text) => text,
         Err(e) => return undecided(format!("cannot read {SUMMARY}: {e}")),
     };
     let (verdict, findings, gaps, histories, network) = match SessionSummary::read(&text) {
         Ok(it) => (it.verdict, it.findings, Vec::new(), Vec::new(), it.network),
-        Err(_) => match Summary::read(directory) {
+        Err(_) => match run.summary() {
             Ok(it) => (it.verdict, it.findings, it.gaps, it.histories, it.network),
             Err(why) => return undecided(why),
         },
@@ -49,7 +49,7 @@ pub(super) fn objection(
     if let Some(gap) = gap.filter(|_| verdict != RunVerdict::Holds) {
         return undecided(format!("as the run found: {}", gap.cause));
     }
-    if network.wire.is_some() && [WIRE, WIRE_PLAIN].iter().all(|it| !directory.join(it).exists()) {
+    if network.wire.is_some() && !run.has(run.messages_name()) {
         return undecided(format!("{WIRE} is missing; copy the whole directory"));
     }
     // Earlier releases have counted in other ways.

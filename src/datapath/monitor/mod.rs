@@ -10,7 +10,7 @@
 pub mod counts;
 mod deliveries;
 mod message_reader;
-pub mod record;
+mod record;
 mod retention;
 mod ring;
 mod sink;

@@ -1,36 +1,19 @@
-//! The file of recorded messages (`core/observe/file.rs` has its lines). It is compressed with gzip
-//! if its name says so.
+//! Writes the file of recorded messages (`core/observe/file.rs` has its lines). It is compressed
+//! with gzip if its name says so.
 
 use crate::observe::Event;
 use crate::observe::file::{self, Header};
+use crate::results::stored_run::decompressed;
 use flate2::Compression;
-use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
-use raftq_harness::input::{self, Input};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufRead, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
-
-const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Lower levels leave more than a tenth of some protocols' lines.
 const LEVEL: Compression = Compression::new(7);
 
 const BUFFER: usize = 64 << 10;
-
-/// Opens a file, and decompresses it if it is in gzip format.
-pub fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
-    decompressed(input::open(path)?)
-}
-
-fn decompressed(file: impl Read + 'static) -> io::Result<Box<dyn BufRead>> {
-    let mut file = BufReader::with_capacity(BUFFER, file);
-    Ok(if file.fill_buf()?.starts_with(&GZIP) {
-        Box::new(BufReader::with_capacity(BUFFER, Input::new(MultiGzDecoder::new(file))))
-    } else {
-        Box::new(file)
-    })
-}
 
 /// A file that counts its bytes.
 struct Counting(File, u64);

@@ -125,11 +125,11 @@ impl Retention {
 
 #[cfg(test)]
 mod tests {
-    use super::super::record;
     use super::*;
     use crate::observe::Seen;
     use crate::observe::file::{self, Header};
     use crate::packet::NodeId;
+    use crate::results::stored_run::decompressed;
     use crate::wire::{Kind, Message, Way};
     use std::io::Read as _;
 
@@ -160,7 +160,8 @@ mod tests {
         retention.finish(&mut record);
         assert_eq!(record.finish(), None);
         let mut text = String::new();
-        record::open(&path).and_then(|mut it| it.read_to_string(&mut text)).expect("its lines");
+        let file = std::fs::File::open(&path).and_then(decompressed);
+        file.and_then(|mut it| it.read_to_string(&mut text)).expect("its lines");
         (path.metadata().expect("it exists").len(), file::read(&text).expect("events").1)
     }
 

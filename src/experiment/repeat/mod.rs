@@ -15,6 +15,7 @@ use crate::results::junit::{self, JUNIT};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use crate::results::run_record::RUN;
 use crate::results::statistics::Rate;
+use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use crate::time::Nanos;
 use std::collections::HashSet;
@@ -136,7 +137,8 @@ fn write_junit(plan: &Plan, repeat: &Repeat) -> Result<(), String> {
     let mut suites = Vec::new();
     for one in &repeat.runs {
         let missing = || vec![junit::missing(&one.directory, &one.describe())];
-        for mut suite in junit::read(&plan.directory.join(&one.directory)).unwrap_or_else(missing) {
+        let stored = StoredRun::at(&plan.directory.join(&one.directory)).test_suites();
+        for mut suite in stored.unwrap_or_else(missing) {
             suite.name = one.directory.as_str().into();
             // Jenkins and GitLab distinguish tests only by this and their names.
             for case in &mut suite.test_cases {

@@ -28,7 +28,7 @@ struct Fake {
 fn summary(name: &str, directory: &Path, change: impl FnOnce(&mut Summary)) -> Box<Summary> {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/summaries").join(name);
     fs::copy(stored, directory.join(SUMMARY)).expect("a summary");
-    let mut summary = Summary::read(directory).expect("a summary");
+    let mut summary = StoredRun::at(directory).summary().expect("a summary");
     change(&mut summary);
     fs::write(directory.join(SUMMARY), summary.json()).expect("it");
     let made = junit::Made { began: String::new(), took: std::time::Duration::from_secs(1) };
@@ -129,7 +129,7 @@ fn runs_are_counted_by_what_they_say_of_the_cluster() {
     }
 
     let document = fs::read_to_string(directory.path().join(JUNIT)).expect("a document");
-    let suites = junit::read(directory.path()).expect("suites");
+    let suites = StoredRun::at(directory.path()).test_suites().expect("suites");
     let names: Vec<&str> = suites.iter().map(|suite| suite.name.as_str()).collect();
     assert_eq!(names, ["demo-1", "demo-2", "demo-3", "demo-4", "demo-5"], "{document}");
     for suite in &suites {

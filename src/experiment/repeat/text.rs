@@ -3,8 +3,8 @@
 use crate::kernel::terminal::color::{TextStyle, paint};
 use crate::results::commands;
 use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::recipe::Recipe;
 use crate::results::repeat_stored::{One, Repeat};
+use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::RunVerdict;
 use raftq_harness::number::to_u32;
 use std::fmt::Write;
@@ -95,7 +95,8 @@ fn failing(text: &mut String, repeat: &Repeat, directory: &str, color: bool) {
         let _ = writeln!(text, "  {}, seed {}: {result}", one.directory, one.seed);
         if one.verdict == Some(RunVerdict::Violated) {
             let run = format!("{directory}/{}", one.directory);
-            let recipe = Recipe::read(run.as_ref()).map(|recipe| recipe.command(run.as_ref()));
+            let recipe =
+                StoredRun::at(run.as_ref()).recipe().map(|recipe| recipe.command(run.as_ref()));
             let command = recipe.unwrap_or_else(|_| commands::privileged(&["replay", &run]));
             let _ = writeln!(text, "    {command}");
         }

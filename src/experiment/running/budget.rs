@@ -3,7 +3,8 @@
 //! Removing a key does not free its space: etcd keeps each revision until a compaction, and takes
 //! no more writes above its quota. So every write counts, also in a series of runs.
 
-use raftq_common::input;
+use crate::results::directory::WRITTEN;
+use crate::results::stored_run::StoredRun;
 use raftq_harness::system::{Extra, Failure, Request};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -17,9 +18,6 @@ pub const SERIES_MAX: u64 = 256_000_000;
 
 /// What a write counts besides its key and value, for the prefix and the store's own fields.
 const OVERHEAD: u64 = 64;
-
-/// The file in which a run records its [`Usage`].
-const WRITTEN: &str = "written.json";
 
 /// How etcd, NATS and the kernel report a lack of space.
 const FULL: [&str; 5] = [
@@ -125,7 +123,7 @@ impl WriteBudget {
 
     /// Counts a run of another raftq. One that was killed counts like the largest so far.
     pub fn add_run(&self, directory: &Path) {
-        let text = input::document(&directory.join(WRITTEN)).unwrap_or_default();
+        let text = StoredRun::at(directory).text(WRITTEN).unwrap_or_default();
         let mut counts = self.counts();
         let estimate = Usage { bytes: counts.largest, is_full: false };
         counts.usage = serde_json::from_str(&text).unwrap_or(estimate);

@@ -5,7 +5,7 @@ use super::{Fleet, Settings};
 use crate::control::status;
 use crate::fleet::messages::{Finished, Pace, Part, RequestBody, Work, encode, error};
 use crate::fleet::validate;
-use crate::results::recipe::RULES;
+use crate::results::directory::RULES;
 use crate::time::Nanos;
 use raftq_bus::Queue;
 use raftq_common::{Error, clock};

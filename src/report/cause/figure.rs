@@ -1,10 +1,10 @@
 //! The last steps before a violation as text: after each the terms, roles and logs of all nodes, as
 //! in the figures of the Raft paper.
 
-use super::records::{Happening, happenings};
 use super::{Moment, replay};
 use crate::observe::{ClusterState, NodeState, Seen};
 use crate::results::facts::{Effect, Fact};
+use crate::results::stored_run::{StoredRun, TimedFact};
 use crate::results::verdict_stored::Summary;
 use crate::results::verdicts::CheckVerdict;
 use raftq_harness::check::Verdict;
@@ -51,7 +51,7 @@ pub fn figure(run: &Path, summary: &Summary, check: &str, at: Option<u64>) -> Op
     let finding = findings.find(|it| it.verdict == CheckVerdict::Violated && it.check == check)?;
     let start = summary.timeline.rules_start_ns?;
     let end = time_of(summary, check).or(at).unwrap_or(summary.faults_ns.1);
-    let has_steps = happenings(run).any(|it| matches!(it.fact, Fact::Waited { .. }));
+    let has_steps = StoredRun::at(run).facts().any(|it| matches!(it.fact, Fact::Waited { .. }));
     let mut figure =
         Figure { names: &summary.timeline.nodes, start, has_steps, ..Figure::default() };
     let mut last = None;
@@ -132,8 +132,8 @@ impl Figure<'_> {
         self.last.insert((from, to), text);
     }
 
-    fn event(&mut self, event: &Happening, cluster: &ClusterState) {
-        let Happening { run_ns, rule, what, nodes, fact } = event;
+    fn event(&mut self, event: &TimedFact, cluster: &ClusterState) {
+        let TimedFact { run_ns, rule, what, nodes, fact } = event;
         let line = match fact {
             _ if *run_ns < self.start => return,
             Fact::Active { does, links, sides, effect, .. } => {

@@ -1,12 +1,8 @@
 //! Goes through a run again, to show how the cluster got where it did.
 //!
-//! ```text
-//! records.rs  reads events and messages
-//! figure.rs   the last steps before a violation, each with a picture, as text
-//! ```
+//! `figure.rs` shows the last steps before a violation as text, each with a picture.
 
 mod figure;
-pub mod records;
 
 pub(super) use figure::between;
 pub use figure::{figure, time_of};
@@ -14,8 +10,8 @@ pub use figure::{figure, time_of};
 use crate::observe::file::Header;
 use crate::observe::{ClusterState, Event, Seen};
 use crate::results::facts::{Fact, NodeState};
+use crate::results::stored_run::{MessageFile, StoredRun, TimedFact};
 use crate::results::timeline::Timeline;
-use records::Happening;
 use std::path::Path;
 
 /// Something that has just happened.
@@ -24,19 +20,24 @@ pub enum Moment<'a> {
     /// A message was sent, at this time of the run's clock.
     Message(u64, &'a Seen),
     /// An event.
-    Event(&'a Happening),
+    Event(&'a TimedFact),
 }
 
 /// Passes the messages and events of a run to `see` in their order, each with the cluster after it.
 pub fn replay(run: &Path, timeline: &Timeline, mut see: impl FnMut(Moment<'_>, &ClusterState)) {
-    let header = records::wire_header(run).filter(|it| it.nodes.len() == timeline.nodes.len());
-    let lead_ns = header.as_ref().map_or(0, |it| it.lead_ns);
+    let run = StoredRun::at(run);
+    let messages = run.messages().ok();
+    let header = messages
+        .as_ref()
+        .map(MessageFile::header)
+        .filter(|it| it.nodes.len() == timeline.nodes.len());
+    let lead_ns = header.map_or(0, |it| it.lead_ns);
     let start = timeline.rules_start_ns.unwrap_or(0).saturating_sub(lead_ns);
     let mut cluster =
-        header.as_ref().map_or_else(|| ClusterState::new(timeline.nodes.len()), Header::cluster);
-    let mut events: Vec<Happening> = records::happenings(run).collect();
+        header.map_or_else(|| ClusterState::new(timeline.nodes.len()), Header::cluster);
+    let mut events: Vec<TimedFact> = run.facts().collect();
     events.sort_by_key(|event| event.run_ns);
-    let mut wire = records::wire(run).peekable();
+    let mut wire = messages.into_iter().flat_map(MessageFile::valid_events).peekable();
     let at = |event: &Event| start.saturating_add(event.at().unwrap_or_default().0);
     for event in &events {
         while let Some(line) = wire.next_if(|line| at(line) <= event.run_ns) {

@@ -6,6 +6,7 @@
 //! own.
 
 use super::{Group, Measured, Part, RunKind};
+use crate::results::directory::{RULES, SCENARIO};
 use std::collections::BTreeSet;
 
 /// The most runs of one kind that are shown next to each other, each as a group.
@@ -155,7 +156,7 @@ fn differ(a: &Group, b: &Group) -> Vec<String> {
     }));
     notes.extend(differences("versions of raftq", &|run| run.raftq.clone()));
     if !other_scenario {
-        for (i, name) in ["scenario.yaml", "rules.yaml"].into_iter().enumerate() {
+        for (i, name) in [SCENARIO, RULES].into_iter().enumerate() {
             let (a, b) = (of(a, &|run| run.texts[i].clone()), of(b, &|run| run.texts[i].clone()));
             if a != b && !a.is_empty() && !b.is_empty() {
                 notes.push(format!("{both}: {name} is not the same text"));

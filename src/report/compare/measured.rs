@@ -6,13 +6,14 @@
 
 use super::measure::{MEASURES, Reading};
 use crate::experiment::HAPPENED_MAX;
-use crate::experiment::replay::Recipe;
 use crate::experiment::verdict::{CUT_SHORT, Summary};
+use crate::results::directory::{RULES, SCENARIO};
 use crate::results::old_events;
 use crate::results::statistics::percentile;
+use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_harness::history::Kind;
-use raftq_harness::{input, workloads};
+use raftq_harness::workloads;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,10 +86,11 @@ pub(super) struct Called {
 impl Measured {
     /// Reads a run's directory. The error is for the user, and explains what to do.
     pub fn read(directory: &Path) -> Result<Self, String> {
-        let summary = Summary::read(directory)?;
+        let run = StoredRun::at(directory);
+        let summary = run.summary()?;
         let (mut calls, mut missing) = (Vec::new(), Vec::new());
         for (name, _) in &summary.histories {
-            match workloads::read_history(&directory.join(name)) {
+            match workloads::read_history(&run.path(name)) {
                 Ok(read) => {
                     let called = read.calls.iter().filter(|call| !call.is_final);
                     calls.extend(called.map(|call| Called {
@@ -113,9 +115,8 @@ impl Measured {
             ));
         }
         measured.missing = missing;
-        measured.texts =
-            ["scenario.yaml", "rules.yaml"].map(|name| input::document(&directory.join(name)).ok());
-        measured.raftq = Recipe::read(directory).ok().map(|recipe| recipe.raftq);
+        measured.texts = [SCENARIO, RULES].map(|name| run.text(name).ok());
+        measured.raftq = run.recipe().ok().map(|recipe| recipe.raftq);
         Ok(measured)
     }
 
@@ -280,7 +281,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
         std::fs::copy(stored, directory.path().join(SUMMARY)).expect("a summary");
-        Summary::read(directory.path()).expect("a summary")
+        StoredRun::at(directory.path()).summary().expect("a summary")
     }
 
     #[test]

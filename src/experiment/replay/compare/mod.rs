@@ -4,16 +4,15 @@
 //! as far as both runs went: by function, key and written value. The generation of a key, and the
 //! value that a compare-and-set expects, depend on the system's responses and are left out.
 
+use crate::results::directory::TRACE;
 use crate::results::facts::Fact;
-use crate::results::recorded::{self, Recorded};
+use crate::results::stored_run::{Lines, Recorded, StoredRun};
 use crate::time::Nanos;
 use raftq_harness::history::{Event, Function, Kind};
-use raftq_harness::input;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
-use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 /// Largest difference between two starts that count as the same: the main thread starts what
@@ -81,12 +80,14 @@ impl Comparison {
     /// Compares the directories of two runs.
     #[must_use]
     pub fn of(first: &Path, second: &Path) -> Self {
+        let of = first.display().to_string();
+        let (first, second) = (StoredRun::at(first), StoredRun::at(second));
         Self {
-            of: first.display().to_string(),
+            of,
             schedule: schedule(first, second),
             calls: calls(first, second),
             decisions: decisions(first, second),
-            verdicts: [first, second].map(verdict),
+            verdicts: [first, second].map(|run| run.verdict()),
         }
     }
 }
@@ -100,7 +101,7 @@ struct Edge {
 /// Starts and ends of a run in their order, by rule and kind of event.
 type Edges = BTreeMap<(String, String), Vec<Edge>>;
 
-fn schedule(first: &Path, second: &Path) -> Schedule {
+fn schedule(first: StoredRun<'_>, second: StoredRun<'_>) -> Schedule {
     let (was, is) = (edges(first), edges(second));
     let mut result = Schedule::default();
     for (key @ (rule, what), was) in &was {
@@ -143,11 +144,9 @@ impl Schedule {
     }
 }
 
-fn edges(directory: &Path) -> Edges {
+fn edges(run: StoredRun<'_>) -> Edges {
     let mut edges = Edges::new();
-    for Recorded { t_ns, rule, nodes, fact, .. } in
-        recorded::read(directory).into_iter().flatten().flatten()
-    {
+    for Recorded { t_ns, rule, nodes, fact, .. } in run.events().into_iter().flatten().flatten() {
         let Some(kind) = fact.as_ref().and_then(kind) else { continue };
         edges.entry((rule, kind.to_owned())).or_default().push(Edge { t: Nanos(t_ns), nodes });
     }
@@ -168,18 +167,14 @@ fn kind(fact: &Fact) -> Option<&str> {
     })
 }
 
-fn calls(first: &Path, second: &Path) -> Vec<Calls> {
-    let entries = std::fs::read_dir(first).into_iter().flatten().flatten();
-    let mut names: Vec<String> = entries
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| name.starts_with("history") && name.strip_suffix(".jsonl").is_some())
-        .collect();
+fn calls(first: StoredRun<'_>, second: StoredRun<'_>) -> Vec<Calls> {
+    let mut names = first.history_names();
     names.sort();
     names.into_iter().map(|name| calls_of(name, first, second)).collect()
 }
 
-fn calls_of(history: String, first: &Path, second: &Path) -> Calls {
-    let [was, is] = [first, second].map(|directory| by_client(&directory.join(&history)));
+fn calls_of(history: String, first: StoredRun<'_>, second: StoredRun<'_>) -> Calls {
+    let [was, is] = [first, second].map(|run| by_client(run, &history));
     let made = [&was, &is].map(|clients| clients.values().map(Vec::len).sum());
     let mut result =
         Calls { history, clients: 0, common: 0, alike: 0, made, differences: Vec::new() };
@@ -201,9 +196,9 @@ fn calls_of(history: String, first: &Path, second: &Path) -> Calls {
 }
 
 /// The operations of each client in order, without the final reads.
-fn by_client(history: &Path) -> BTreeMap<u64, Vec<String>> {
+fn by_client(run: StoredRun<'_>, history: &str) -> BTreeMap<u64, Vec<String>> {
     let mut clients = BTreeMap::<u64, Vec<String>>::new();
-    for line in lines(history).skip(1) {
+    for line in run.history(history).into_iter().flat_map(Lines::json::<Value>).flatten().skip(1) {
         let Ok(event) = serde_json::from_value::<Event>(line) else { continue };
         if event.kind == Kind::Invoke && !event.is_final {
             let client = event.client.unwrap_or(event.process);
@@ -226,13 +221,11 @@ fn called(event: &Event) -> String {
     format!("{} {place}{below} {value}", event.f.word()).to_lowercase()
 }
 
-fn decisions(first: &Path, second: &Path) -> Option<Decisions> {
-    const TRACE: &str = "trace.jsonl";
-    let paths = [first, second].map(|directory| directory.join(TRACE));
-    if !paths.iter().all(|path| path.is_file()) {
+fn decisions(first: StoredRun<'_>, second: StoredRun<'_>) -> Option<Decisions> {
+    if !first.has(TRACE) || !second.has(TRACE) {
         return None;
     }
-    let [was, is] = paths.map(|path| by_link(&path));
+    let [was, is] = [first, second].map(by_link);
     let decided = [&was, &is].map(|links| links.values().map(Vec::len).sum());
     let alike = was.iter().filter_map(|(link, was)| is.get(link).map(|is| (was, is)));
     let alike = alike.map(|(was, is)| was.iter().zip(is).take_while(|(a, b)| a == b).count());
@@ -240,9 +233,9 @@ fn decisions(first: &Path, second: &Path) -> Option<Decisions> {
 }
 
 /// What rules decided on each link, in order.
-fn by_link(trace: &Path) -> BTreeMap<[String; 2], Vec<[String; 2]>> {
+fn by_link(run: StoredRun<'_>) -> BTreeMap<[String; 2], Vec<[String; 2]>> {
     let mut links = BTreeMap::<_, Vec<_>>::new();
-    for line in lines(trace) {
+    for line in run.trace().into_iter().flat_map(Lines::json::<Value>).flatten() {
         let text = |key: &str| line[key].as_str().map(str::to_owned);
         let (Some(from), Some(to), Some(rule), Some(verdict)) =
             (text("from"), text("to"), text("rule"), text("verdict"))
@@ -252,20 +245,6 @@ fn by_link(trace: &Path) -> BTreeMap<[String; 2], Vec<[String; 2]>> {
         links.entry([from, to]).or_default().push([rule, verdict]);
     }
     links
-}
-
-fn verdict(directory: &Path) -> Option<String> {
-    let text = input::document(&directory.join("summary.json")).ok()?;
-    let summary: Value = serde_json::from_str(&text).ok()?;
-    summary["verdict"].as_str().map(str::to_owned)
-}
-
-/// The lines of a file that are JSON. None if there is no file. If a run was killed, its last line
-/// may be incomplete.
-fn lines(path: &Path) -> impl Iterator<Item = Value> {
-    let lines = input::open(path).ok().map(|file| BufReader::new(file).lines());
-    let lines = lines.into_iter().flatten().map_while(Result::ok);
-    lines.filter_map(|line| serde_json::from_str(&line).ok())
 }
 
 impl fmt::Display for Comparison {
