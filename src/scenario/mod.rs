@@ -3,7 +3,7 @@
 //! A scenario contains the system and its size, what clients do, the rules that disturb the system,
 //! and what is checked. Its rules are in the same file or in one of their own. They may name the
 //! nodes n1, n2 and so on, since raftq starts them. Scenarios are read by the same code as rule
-//! files (`document.rs`, `fields.rs`), so that every mistake is shown with its line, all at once.
+//! files (`yaml/reader.rs`), so that every mistake is shown with its line, all at once.
 //!
 //! `file.rs` has the values as written, `parse.rs` reads them; [`Scenario`] is their meaning.
 //! `tree.rs` gives them to programs that change scenarios.
@@ -16,13 +16,13 @@ mod tree;
 
 use crate::packet::Endpoint;
 use crate::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar;
 use crate::rules::{Clients, Compiled, Inputs, Probe, Report, SetArg, Source, Table};
 use crate::time::Nanos;
 use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
 use crate::yaml::document;
+use crate::yaml::reader::Reader;
 use file::{CheckWord, RulesAt, ScenarioFile};
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;

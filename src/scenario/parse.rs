@@ -6,11 +6,12 @@ use super::file::{
 };
 use super::{CLIENTS_MAX, Load, NODES_MAX};
 use crate::rules::At;
-use crate::rules::values::fields::{Object, Reader, is_word};
-use crate::rules::values::scalar::{self, Refused};
+use crate::rules::values::scalar;
 use crate::time::Nanos;
-use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
+use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::{Object, Reader};
+use crate::yaml::validate::{InvalidValue, did_you_mean, is_word};
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
 use raftq_harness::clients::Sticky;
@@ -357,7 +358,7 @@ fn sticky(reader: &mut Reader<'_>, node: &Node) -> Option<Sticky> {
 fn value_size(reader: &mut Reader<'_>, node: &Node) -> Option<At<u32>> {
     reader.scalar(node, "a size such as 64KiB", |text| match scalar::size(text)? {
         size @ ..=VALUE_MAX => Ok(to_u32(size)),
-        _ => Err(Refused {
+        _ => Err(InvalidValue {
             why: "this value is too large".into(),
             help: "write at most 8MiB".into(),
         }),
@@ -368,7 +369,7 @@ fn value_size(reader: &mut Reader<'_>, node: &Node) -> Option<At<u32>> {
 fn skew(reader: &mut Reader<'_>, node: &Node) -> Option<At<f64>> {
     reader.scalar(node, "an exponent such as 1.0", |text| match text.parse::<f64>() {
         Ok(skew) if (0.0..=5.0).contains(&skew) => Ok(skew),
-        _ => Err(Refused {
+        _ => Err(InvalidValue {
             why: format!("{} is not an exponent of Zipf's law", quote(text)),
             help: "write a number from 0 (evenly) to 5".into(),
         }),
@@ -386,10 +387,8 @@ fn mix(
         let Some(function) = known.iter().find(|f| is_word(&key.text, f.word())) else {
             let words: Vec<&str> = known.iter().map(Function::word).collect();
             let message = format!("this workload has no operation {}", quote(&key.text));
-            let help = match nearest(&key.text, words.iter().copied()) {
-                Some(near) => format!("did you mean {}?", quote(near)),
-                None => format!("it has {}", words.join(", ")),
-            };
+            let help = did_you_mean(&key.text, words.iter().copied())
+                .unwrap_or_else(|| format!("it has {}", words.join(", ")));
             reader.report(Diagnostic::error(message).at(key.span).help(help));
             continue;
         };

@@ -3,8 +3,7 @@
 //! A file is first checked against the schema of [`AdapterFile`], so that editors and raftq report
 //! the same errors, and a new section of that type needs no code here. Then it is checked for what
 //! a schema cannot express. Every variant is checked, even if it was not requested, by merging it
-//! alone into the plain file. Only the parts of JSON schema that `schemars` generates for our types
-//! are supported.
+//! alone into the plain file.
 
 use super::file::{AdapterFile, NodeFields};
 use super::get;
@@ -12,12 +11,16 @@ use super::package::Package;
 use super::program::numbers;
 use super::request::{RequestSpec, Way};
 use super::template::Templates;
-use super::texts::{Length, Template};
-use super::tree::{Form, Place, Tree};
-use super::variant;
+use super::texts::Template;
+use super::{tree, variant};
 use crate::{Error, Result, schema};
 use raftq_core::wire::described::{self, Mistake};
+use raftq_core::yaml::diagnostic::{Diagnostic, Sink, Span};
+use raftq_core::yaml::document::{self, Node};
+use raftq_core::yaml::reader::Reader;
+use raftq_core::yaml::schema::Schema;
 use raftq_core::yaml::source::Source;
+use raftq_core::yaml::validate::hint;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -39,15 +42,15 @@ const LISTED_MAX: usize = 20;
 /// A valid file, with the positions of its parts.
 pub(super) struct Checked {
     pub(super) file: AdapterFile,
-    tree: Tree,
-    origin: String,
+    tree: Node,
+    source: Source,
 }
 
 impl Checked {
     /// Formats an error about the part of the file at a path of keys.
     pub(super) fn wrong(&self, path: &[&str], why: &Error) -> String {
-        let (line, column) = self.tree.place(path);
-        format!("{}:{line}:{column}: {}: {why}", self.origin, path.join("."))
+        let at = tree::position(&self.source, self.tree.locate(path).start);
+        format!("{at}: {}: {why}", path.join("."))
     }
 }
 
@@ -59,41 +62,43 @@ pub(super) fn read(
     variants: &[&str],
     templates: &Templates,
 ) -> Result<Checked> {
-    let plain = Tree::read(text, origin)?;
+    let source = Source::new(origin, text);
+    let plain = tree::read(&source)?;
     let mut checker = Checker::new(templates, Path::new(origin).parent().unwrap_or(Path::new("")));
     checker.file(&plain);
-    let all = plain.get("variants").map(Tree::entries).unwrap_or_default();
+    let all = plain.get("variants").map(Node::entries).unwrap_or_default();
     let lines = |i: usize| {
-        let next = all.get(i + 1).map(|(_, at, _)| *at).or_else(|| plain.key_after("variants"));
-        all[i].1..next.unwrap_or((usize::MAX, 0))
+        let mut later = plain.entries().iter().skip_while(|(key, _)| key.text != "variants");
+        let next = all.get(i + 1).or_else(|| later.nth(1));
+        all[i].0.span.start..next.map_or(u32::MAX, |(key, _)| key.span.start)
     };
-    for (i, (name, _, change)) in all.iter().enumerate() {
+    for (i, (name, change)) in all.iter().enumerate() {
         let mut merged = plain.clone();
         variant::merge(&mut merged, change);
         let known = checker.found.clone();
         checker.file(&merged);
-        checker.blame(&known, name, &lines(i));
+        checker.blame(&known, &name.text, &lines(i));
     }
     let (mut merged, mut last) = (plain.clone(), None);
     for name in variants {
         // `etcd:3.5` means the variant `v3.5`.
-        let named = |name: &str| all.iter().position(|(own, ..)| own == name);
+        let named = |name: &str| all.iter().position(|(own, _)| own.text == name);
         last = named(name).or_else(|| named(&format!("v{name}")));
         match last {
-            Some(i) => variant::merge(&mut merged, &all[i].2),
+            Some(i) => variant::merge(&mut merged, &all[i].1),
             None => checker.no_variant(&plain, name),
         }
     }
     let known = checker.found.clone();
     let file = checker.file(&merged);
     if let Some(i) = last {
-        checker.blame(&known, &all[i].0, &lines(i));
+        checker.blame(&known, &all[i].0.text, &lines(i));
     }
-    checker.verdict(origin)?;
+    checker.verdict(&source)?;
     let file = file.ok_or_else(|| {
         Error::new(format!("{origin}: it matches the schema, but cannot be read"))
     })?;
-    Ok(Checked { file, tree: merged, origin: origin.to_owned() })
+    Ok(Checked { file, tree: merged, source })
 }
 
 /// Collects the errors in a file, sorted by position.
@@ -104,7 +109,8 @@ struct Checker<'t> {
     root: Value,
     /// The names of the secrets in the file that is being checked.
     secrets: Vec<String>,
-    found: BTreeSet<(Place, String)>,
+    /// The errors, each with its byte offset.
+    found: BTreeSet<(u32, String)>,
 }
 
 impl<'t> Checker<'t> {
@@ -114,13 +120,12 @@ impl<'t> Checker<'t> {
     }
 
     /// Checks a whole file. Returns it if there are no errors.
-    fn file(&mut self, tree: &Tree) -> Option<AdapterFile> {
-        let secrets = tree.get("secrets").map(Tree::entries).unwrap_or_default();
-        self.secrets = secrets.iter().map(|(name, ..)| name.clone()).collect();
+    fn file(&mut self, tree: &Node) -> Option<AdapterFile> {
+        let secrets = tree.get("secrets").map(Node::entries).unwrap_or_default();
+        self.secrets = secrets.iter().map(|(name, _)| name.text.clone()).collect();
         let before = self.found.len();
-        let root = self.root.clone();
-        self.value(tree, &root, "");
-        let mut json = tree.json();
+        self.structure(tree);
+        let mut json = tree.to_json();
         if let Some(description) = json.get_mut("protocol").filter(|it| it.is_object()) {
             self.description(tree, description);
         }
@@ -136,7 +141,7 @@ impl<'t> Checker<'t> {
             // type does not.
             Err(error) => {
                 if self.found.is_empty() {
-                    self.wrong(tree.at, "", &error.to_string());
+                    self.wrong(tree.span, "", &error.to_string());
                 }
                 None
             }
@@ -144,7 +149,7 @@ impl<'t> Checker<'t> {
     }
 
     /// Checks the description of a protocol, and adds its `.proto` files to it.
-    fn description(&mut self, tree: &Tree, description: &mut Value) {
+    fn description(&mut self, tree: &Node, description: &mut Value) {
         let load = |name: &str| {
             let source = Source::read(&self.directory.join(name)).map_err(|wrong| wrong.message)?;
             Ok(source.text().to_owned())
@@ -155,17 +160,17 @@ impl<'t> Checker<'t> {
         for Mistake { path, why } in compiled.err().unwrap_or_default() {
             let path: Vec<&str> =
                 ["protocol"].into_iter().chain(path.iter().map(String::as_str)).collect();
-            self.wrong(tree.place(&path), &path.join("."), &why);
+            self.wrong(tree.locate(&path), &path.join("."), &why);
         }
     }
 
-    fn wrong(&mut self, at: Place, path: &str, what: &str) {
+    fn wrong(&mut self, at: Span, path: &str, what: &str) {
         let of = if path.is_empty() { String::new() } else { format!("{path}: ") };
-        self.found.insert((at, format!("{of}{what}")));
+        self.found.insert((at.start, format!("{of}{what}")));
     }
 
     /// Moves errors that a variant causes outside its own lines to the variant's name.
-    fn blame(&mut self, known: &BTreeSet<(Place, String)>, name: &str, lines: &Range<Place>) {
+    fn blame(&mut self, known: &BTreeSet<(u32, String)>, name: &str, lines: &Range<u32>) {
         let new: Vec<_> = self.found.difference(known).cloned().collect();
         for (place, what) in new.into_iter().filter(|(place, _)| !lines.contains(place)) {
             self.found.insert((lines.start, format!("with the variant `{name}`: {what}")));
@@ -173,10 +178,10 @@ impl<'t> Checker<'t> {
         }
     }
 
-    fn verdict(&self, origin: &str) -> Result<()> {
+    fn verdict(&self, source: &Source) -> Result<()> {
         let mut message = String::new();
-        for ((line, column), what) in self.found.iter().take(LISTED_MAX) {
-            let _ = write!(message, "\n{origin}:{line}:{column}: {what}");
+        for (offset, what) in self.found.iter().take(LISTED_MAX) {
+            let _ = write!(message, "\n{}: {what}", tree::position(source, *offset));
         }
         match self.found.len() {
             0 => Ok(()),
@@ -187,120 +192,41 @@ impl<'t> Checker<'t> {
         }
     }
 
-    fn value(&mut self, tree: &Tree, schema: &Value, path: &str) {
-        if let Some(name) = schema["$ref"].as_str() {
-            let target = name.trim_start_matches("#/definitions/");
-            let target = self.root["definitions"][target].clone();
-            return self.value(tree, &target, path);
-        }
-        for part in schema["allOf"].as_array().into_iter().flatten() {
-            self.value(tree, part, path);
-        }
-        let words = words(schema);
-        match (&tree.form, expected_type(&tree.form, schema)) {
-            _ if schema["format"] == "templates" => self.templates_in(tree, path),
-            (Form::Map(_), _) if path == "protocol" => {}
-            (Form::Map(_), Some("object")) => self.map(tree, schema, path),
-            (Form::List(items), Some("array")) => self.list(tree, items, schema, path),
-            (Form::Text(text), _) if !words.is_empty() => {
-                if !words.contains(&text.as_str()) {
-                    let help = nearest(text, &words);
-                    self.wrong(tree.at, path, &format!("`{text}` is not valid here; {help}"));
-                }
-            }
-            (Form::Text(text), Some("string")) => self.text(tree, text, schema, path),
-            (Form::Plain(value), Some(kind)) if fits(value, schema, kind) => {}
-            (Form::Plain(value), _) if schema["format"] == "duration" && value.is_number() => {
-                let what = format!("this duration has no unit: write {value}s, or {value}ms");
-                self.wrong(tree.at, path, &what);
-            }
-            (_, None) if words.is_empty() => {}
-            (form, kind) => {
-                let kind = if words.is_empty() { kind.unwrap_or("string") } else { "string" };
-                let plain = kind == "string" && matches!(form, Form::Plain(v) if !v.is_null());
-                let help = if plain { "; put it in quotes" } else { "" };
-                let what = format!("expected {}, found {}{help}", called(kind), shown(form));
-                self.wrong(tree.at, path, &what);
-            }
-        }
-    }
-
-    fn map(&mut self, tree: &Tree, schema: &Value, path: &str) {
-        let empty = serde_json::Map::new();
-        let known = schema["properties"].as_object().unwrap_or(&empty);
-        let others = &schema["additionalProperties"];
-        let names = words(&schema["propertyNames"]);
-        let names = known.keys().map(String::as_str).chain(names).collect::<Vec<_>>();
-        for (key, at, value) in tree.entries() {
-            let below = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-            match known.get(key) {
-                Some(schema) => self.value(value, schema, &below),
-                None if !names.is_empty() && !names.contains(&key.as_str()) => {
-                    let help = nearest(key, &names);
-                    self.wrong(*at, path, &format!("unknown key `{key}`; {help}"));
-                }
-                None if others.is_object() => self.value(value, others, &below),
-                None => {}
-            }
-        }
-        let has = |key: &Value| key.as_str().is_some_and(|key| tree.get(key).is_some());
-        for key in schema["required"].as_array().into_iter().flatten() {
-            if !has(key) {
-                let key = key.as_str().unwrap_or_default();
-                let whole = if path.is_empty() { "an adapter" } else { path };
-                self.wrong(tree.at, "", &format!("{whole} needs `{key}`"));
-            }
-        }
-        self.exactly_one(tree, schema, path);
-    }
-
-    fn exactly_one(&mut self, tree: &Tree, schema: &Value, path: &str) {
-        let forms = schema["oneOf"].as_array().into_iter().flatten();
-        let keys: Vec<&str> = forms.filter_map(|form| form["required"][0].as_str()).collect();
-        let there: Vec<&str> = keys.iter().copied().filter(|key| tree.get(key).is_some()).collect();
-        if keys.is_empty() || there.len() == 1 {
-            return;
-        }
-        // Report the last key: it is the surplus one, because a variant's keys come after the
-        // file's own.
-        let last = there.iter().map(|key| tree.place(&[key])).max();
-        let at = last.unwrap_or(tree.at);
-        self.wrong(at, path, &format!("it needs exactly one of {}", keys.join(", ")));
-    }
-
-    fn list(&mut self, tree: &Tree, items: &[Tree], schema: &Value, path: &str) {
-        for (i, item) in items.iter().enumerate() {
-            self.value(item, &schema["items"], &format!("{path}[{}]", i + 1));
-        }
-        if schema["minItems"].as_u64().is_some_and(|least| (items.len() as u64) < least) {
-            self.wrong(tree.at, path, "this list is empty");
-        }
-    }
-
-    fn text(&mut self, tree: &Tree, text: &str, schema: &Value, path: &str) {
-        let read = match schema["format"].as_str() {
-            Some("template") => self.template(text),
-            Some("expression") => Templates::check_expression(text),
-            Some("duration") if Length::parse(text).is_none() => {
-                Err(Error::new(format!("`{text}` is not a duration such as 20s or 500ms")))
-            }
-            _ => Ok(()),
+    /// Checks a file against the schema.
+    fn structure(&mut self, tree: &Node) {
+        let mut sink = Sink::default();
+        let custom = |reader: &mut Reader<'_>, node: &Node, schema: &Value| {
+            self.format(reader, node, schema)
         };
-        if let Err(error) = read {
-            self.wrong(tree.at, path, &error.to_string());
+        let schema = Schema { root: &self.root, name: "an adapter", custom: &custom };
+        schema.check(&mut Reader::new(&mut sink), tree);
+        for error in sink.into_report(Vec::new()).errors() {
+            let help = error.help.as_ref().map_or(String::new(), |help| format!("; {help}"));
+            let (at, path) = (error.span.unwrap_or(tree.span), error.field.as_deref());
+            self.wrong(at, path.unwrap_or_default(), &format!("{}{help}", error.message));
         }
     }
 
-    /// Checks each text in a value as a template.
-    fn templates_in(&mut self, tree: &Tree, path: &str) {
-        match &tree.form {
-            Form::Text(text) => {
-                self.text(tree, text, &serde_json::json!({ "format": "template" }), path);
+    /// Checks templates and expressions. Returns whether the node needs no other check.
+    fn format(&self, reader: &mut Reader<'_>, node: &Node, schema: &Value) -> bool {
+        let results = match (schema["format"].as_str(), node.as_text()) {
+            (Some("templates"), _) | (Some("template"), Some(_)) => {
+                let texts = tree::texts(node, None).into_iter();
+                texts.map(|(text, node)| (self.template(text), node)).collect()
             }
-            Form::List(all) => all.iter().for_each(|it| self.templates_in(it, path)),
-            Form::Map(all) => all.iter().for_each(|it| self.templates_in(&it.2, path)),
-            Form::Plain(_) => {}
+            (Some("expression"), Some(text)) => vec![(Templates::check_expression(text), node)],
+            // `description` checks a protocol that is a map.
+            _ => {
+                let is_map = matches!(node.value, document::Value::Map(_));
+                return is_map && reader.current_field() == "protocol";
+            }
+        };
+        for (result, node) in results {
+            if let Err(error) = result {
+                reader.report(Diagnostic::error(error.to_string()).at(node.span));
+            }
         }
+        true
     }
 
     fn template(&self, text: &str) -> Result<()> {
@@ -317,25 +243,25 @@ impl<'t> Checker<'t> {
                  the top of the file"
             ))),
             Some(name) => {
-                let help = nearest(name, &known);
+                let help = hint(name, &known);
                 Err(Error::new(format!("there is no secret `{name}`; {help}")))
             }
         }
     }
 
     /// Checks what a schema cannot express.
-    fn meaning(&mut self, tree: &Tree, file: &AdapterFile) {
+    fn meaning(&mut self, tree: &Node, file: &AdapterFile) {
         self.has_no_data(tree, file);
         self.header_names(tree, &["headers"], &file.headers);
         self.header_names(tree, &["connect", "headers"], &file.connect.headers);
         let protos = file.proto.compile(self.directory).unwrap_or_else(|why| {
-            self.wrong(tree.place(&["proto"]), "proto", &why);
+            self.wrong(tree.locate(&["proto"]), "proto", &why);
             None
         });
         for name in file.node.files.keys().filter(|name| !is_inside(name)) {
             let what =
                 format!("`{name}` is outside the node's data directory; name a file inside it");
-            self.wrong(tree.place(&["node", "files", name]), "node.files", &what);
+            self.wrong(tree.locate(&["node", "files", name]), "node.files", &what);
         }
         self.packages(tree, file);
         self.kept_values(tree, file);
@@ -346,11 +272,11 @@ impl<'t> Checker<'t> {
             if let Some((protos, method)) = protos.as_ref().zip(ask.grpc.as_ref())
                 && let Err(why) = protos.method(method)
             {
-                self.wrong(tree.place(&here("grpc")), &name, &why);
+                self.wrong(tree.locate(&here("grpc")), &name, &why);
             }
             if ask.driver.is_some() && file.driver.is_none() {
                 let what = "there is no `driver` at the top of the file";
-                self.wrong(tree.place(&here("driver")), &name, what);
+                self.wrong(tree.locate(&here("driver")), &name, what);
             }
             self.only_with(tree, ask, &path);
             self.header_names(tree, &here("headers"), &ask.headers);
@@ -360,39 +286,30 @@ impl<'t> Checker<'t> {
                 && ask.driver.is_none()
                 && !matches!(path[..], [.., "status" | "members"] | ["connect", ..])
             {
-                self.wrong(tree.place(&path), "", &format!("{name} needs `answers`"));
+                self.wrong(tree.locate(&path), "", &format!("{name} needs `answers`"));
             }
         }
     }
 
     /// A misspelled name would otherwise make a step wait for the whole time of the start.
-    fn kept_values(&mut self, tree: &Tree, file: &AdapterFile) {
+    fn kept_values(&mut self, tree: &Node, file: &AdapterFile) {
         let steps = file.steps.iter().chain(&file.running.store.setup);
         let known = steps.flat_map(|step| step.keep.keys().map(String::as_str));
         let known: Vec<&str> = known.collect();
-        let mut open = vec![tree];
-        while let Some(tree) = open.pop() {
-            match &tree.form {
-                Form::Map(all) => open
-                    .extend(all.iter().filter(|it| it.0 != "variants").map(|(_, _, value)| value)),
-                Form::List(items) => open.extend(items),
-                Form::Text(text) => {
-                    let names = self.templates.fields_of("kept", text).unwrap_or_default();
-                    for name in names.iter().filter(|name| !known.contains(&name.as_str())) {
-                        let help = match &known[..] {
-                            [] => "add `keep` to a step".to_owned(),
-                            known => nearest(name, known),
-                        };
-                        self.wrong(tree.at, "", &format!("no step keeps `{name}`; {help}"));
-                    }
-                }
-                Form::Plain(_) => {}
+        for (text, node) in tree::texts(tree, Some("variants")) {
+            let names = self.templates.fields_of("kept", text).unwrap_or_default();
+            for name in names.iter().filter(|name| !known.contains(&name.as_str())) {
+                let help = match &known[..] {
+                    [] => "add `keep` to a step".to_owned(),
+                    known => hint(name, known),
+                };
+                self.wrong(node.span, "", &format!("no step keeps `{name}`; {help}"));
             }
         }
     }
 
-    fn packages(&mut self, tree: &Tree, file: &AdapterFile) {
-        let (at, path) = (tree.place(&["node", "packages"]), "node.packages");
+    fn packages(&mut self, tree: &Node, file: &AdapterFile) {
+        let (at, path) = (tree.locate(&["node", "packages"]), "node.packages");
         for url in file.node.packages.iter().filter(|url| Package::parse(url).is_none()) {
             let what = format!(
                 "`{url}` is not a package such as pkg:deb/debian/etcd-server or \
@@ -412,13 +329,13 @@ impl<'t> Checker<'t> {
         }
     }
 
-    fn node(&mut self, tree: &Tree, node: &NodeFields) {
+    fn node(&mut self, tree: &Node, node: &NodeFields) {
         if node.image.is_none() && node.program.0.is_empty() {
-            self.wrong(tree.place(&["node"]), "node", "`program` is missing, or an `image`");
+            self.wrong(tree.locate(&["node"]), "node", "`program` is missing, or an `image`");
         }
         if node.image.is_some() && !node.sidecars.is_empty() {
             let what = "a node from an image has one command; let that start the others";
-            self.wrong(tree.place(&["node", "sidecars"]), "node.sidecars", what);
+            self.wrong(tree.locate(&["node", "sidecars"]), "node.sidecars", what);
         }
         let largest = node.sizes.iter().max().map_or(1, |size| usize::from(*size));
         for (name, port) in &node.ports {
@@ -428,37 +345,37 @@ impl<'t> Checker<'t> {
                      \"{{{{ 9000 + node.index }}}}\"",
                     i + 1
                 );
-                self.wrong(tree.place(&["node", "ports", name]), "node.ports", &what);
+                self.wrong(tree.locate(&["node", "ports", name]), "node.ports", &what);
             }
         }
         if node.sizes.contains(&0) {
-            self.wrong(tree.place(&["node", "sizes"]), "node.sizes", "a cluster needs a node");
+            self.wrong(tree.locate(&["node", "sizes"]), "node.sizes", "a cluster needs a node");
         }
         let ports: Vec<&str> = node.ports.keys().map(String::as_str).collect();
         for name in node.peer_ports.iter().filter(|name| !node.ports.contains_key(*name)) {
-            let what = format!("`{name}` is not in node.ports; {}", nearest(name, &ports));
-            self.wrong(tree.place(&["node", "peer_ports"]), "node.peer_ports", &what);
+            let what = format!("`{name}` is not in node.ports; {}", hint(name, &ports));
+            self.wrong(tree.locate(&["node", "peer_ports"]), "node.peer_ports", &what);
         }
         let what = match &node.min_version {
             Some(least) if numbers(least).is_none() => "write a version such as \"3.4\"",
             Some(_) if node.version_args.is_empty() => "it needs node.version_args",
             _ => return,
         };
-        self.wrong(tree.place(&["node", "min_version"]), "node.min_version", what);
+        self.wrong(tree.locate(&["node", "min_version"]), "node.min_version", what);
     }
 
     /// Responses to `admin` calls cannot contain data, because nothing would use it.
-    fn has_no_data(&mut self, tree: &Tree, file: &AdapterFile) {
+    fn has_no_data(&mut self, tree: &Node, file: &AdapterFile) {
         for (what, call) in &file.admin {
             if call.answers.iter().any(|meaning| meaning.is.is_none()) {
                 let path = ["admin", what.word(), "answers"];
                 let key = format!("admin.{what}");
-                self.wrong(tree.place(&path), &key, "its responses have no data; write `is`");
+                self.wrong(tree.locate(&path), &key, "its responses have no data; write `is`");
             }
         }
     }
 
-    fn only_with(&mut self, tree: &Tree, ask: &RequestSpec, path: &[&str]) {
+    fn only_with(&mut self, tree: &Node, ask: &RequestSpec, path: &[&str]) {
         let has_headers = matches!(ask.way(), Way::Http | Way::Grpc);
         let has_socket = matches!(ask.way(), Way::Line | Way::Resp | Way::Grpc);
         for (key, there, with, fits) in [
@@ -468,27 +385,27 @@ impl<'t> Checker<'t> {
             ("stdin", ask.stdin.is_some(), "a command", ask.command.is_some()),
         ] {
             if there && !fits {
-                let at = tree.place(&[path, &[key]].concat());
+                let at = tree.locate(&[path, &[key]].concat());
                 self.wrong(at, &path.join("."), &format!("`{key}` can only be used with {with}"));
             }
         }
     }
 
-    fn header_names(&mut self, tree: &Tree, path: &[&str], headers: &BTreeMap<String, Template>) {
+    fn header_names(&mut self, tree: &Node, path: &[&str], headers: &BTreeMap<String, Template>) {
         for name in headers.keys().filter(|name| HeaderName::from_bytes(name.as_bytes()).is_err()) {
-            let at = tree.place(&[path, &[name]].concat());
+            let at = tree.locate(&[path, &[name]].concat());
             self.wrong(at, &path.join("."), &format!("`{name}` is not the name of a header"));
         }
     }
 
-    fn no_variant(&mut self, plain: &Tree, name: &str) {
-        let all = plain.get("variants").map(Tree::entries).unwrap_or_default();
-        let known: Vec<&str> = all.iter().map(|(name, ..)| name.as_str()).collect();
+    fn no_variant(&mut self, plain: &Node, name: &str) {
+        let all = plain.get("variants").map(Node::entries).unwrap_or_default();
+        let known: Vec<&str> = all.iter().map(|(name, _)| name.text.as_str()).collect();
         let what = match known.as_slice() {
             [] => format!("it has no variant `{name}`, or any other"),
-            known => format!("it has no variant `{name}`; {}", nearest(name, known)),
+            known => format!("it has no variant `{name}`; {}", hint(name, known)),
         };
-        self.wrong(plain.place(&["variants"]), "", &what);
+        self.wrong(plain.locate(&["variants"]), "", &what);
     }
 }
 
@@ -496,66 +413,4 @@ impl<'t> Checker<'t> {
 fn is_inside(path: &str) -> bool {
     let path = Path::new(path);
     path.file_name().is_some() && path.components().all(|part| matches!(part, Component::Normal(_)))
-}
-
-/// The type in a schema. Of several it is that of the value, or else the first.
-fn expected_type<'s>(form: &Form, schema: &'s Value) -> Option<&'s str> {
-    let Some(all) = schema["type"].as_array() else { return schema["type"].as_str() };
-    let own = if matches!(form, Form::List(_)) { "array" } else { "string" };
-    let fitting = all.iter().find(|it| **it == own && !matches!(form, Form::Plain(_)));
-    fitting.or(all.first())?.as_str()
-}
-
-/// The strings that a schema allows.
-fn words(schema: &Value) -> Vec<&str> {
-    let described = schema["oneOf"].as_array().into_iter().flatten();
-    let described = described.flat_map(|form| {
-        let plain = form["enum"].as_array().into_iter().flatten();
-        plain.chain(Some(&form["const"]))
-    });
-    let plain = schema["enum"].as_array().into_iter().flatten();
-    plain.chain(described).filter_map(Value::as_str).collect()
-}
-
-fn fits(value: &Value, schema: &Value, kind: &str) -> bool {
-    match kind {
-        "boolean" => value.is_boolean(),
-        "integer" => value.as_u64().is_some_and(|number| {
-            let at_most = schema["maximum"].as_f64().unwrap_or(f64::MAX);
-            number as f64 <= at_most
-        }),
-        "number" => value.is_number(),
-        _ => false,
-    }
-}
-
-fn called(kind: &str) -> &str {
-    match kind {
-        "object" => "a map",
-        "array" => "a list",
-        "boolean" => "true or false",
-        "integer" => "a whole number in range",
-        "number" => "a number",
-        _ => "text",
-    }
-}
-
-fn shown(form: &Form) -> String {
-    match form {
-        Form::Plain(Value::Null) => "nothing".to_owned(),
-        Form::Plain(value) => value.to_string(),
-        Form::Text(text) => format!("the text `{text}`"),
-        Form::List(_) => "a list".to_owned(),
-        Form::Map(_) => "a map".to_owned(),
-    }
-}
-
-/// Suggests the most similar known word, or lists all of them.
-fn nearest(word: &str, known: &[&str]) -> String {
-    let word = word.to_lowercase();
-    let close = known.iter().map(|known| (strsim::jaro_winkler(&word, known), known));
-    match close.max_by(|a, b| a.0.total_cmp(&b.0)) {
-        Some((likeness, known)) if likeness > 0.8 => format!("did you mean `{known}`?"),
-        _ => format!("there are {}", known.join(", ")),
-    }
 }

@@ -8,7 +8,7 @@ use super::ports::Port;
 use super::protos::Files;
 use super::request::RequestSpec;
 use super::secret::SecretFields;
-use super::texts::{Expression, Length, Template};
+use super::texts::{DurationText, Expression, Template};
 use super::tls::TlsFields;
 use crate::system::{Extra, Isolation, Operation, Promise};
 use raftq_common::host_fault::FileSystem;
@@ -157,10 +157,10 @@ pub(super) struct NodeFields {
     pub(super) peer_ports: Vec<String>,
     /// The longest time until all nodes follow one leader.
     #[serde(default = "twenty_seconds")]
-    pub(super) start_within: Length,
+    pub(super) start_within: DurationText,
     /// How long the system itself needs to accept writes again after all faults have ended. A
     /// scenario with a shorter limit waits this long.
-    pub(super) recovers_within: Option<Length>,
+    pub(super) recovers_within: Option<DurationText>,
 }
 
 /// A command that runs where the node runs, with its environment and its log.
@@ -195,7 +195,7 @@ pub(super) struct Step {
     pub(super) keep: BTreeMap<String, Expression>,
     /// How long one attempt may take.
     #[serde(default = "twenty_seconds")]
-    pub(super) timeout: Length,
+    pub(super) timeout: DurationText,
 }
 
 /// When a step is made.
@@ -268,7 +268,7 @@ pub(super) struct StatusFields {
     pub(super) term: Option<Expression>,
     /// How long a response may take, for systems whose status waits for unreachable peers.
     #[serde(default = "half_a_second")]
-    pub(super) timeout: Length,
+    pub(super) timeout: DurationText,
 }
 
 /// One operation: a request, what the system promises for it, and what the responses mean.
@@ -397,12 +397,12 @@ pub(super) enum Word {
     Unknown,
 }
 
-fn half_a_second() -> Length {
-    Length(Duration::from_millis(500))
+fn half_a_second() -> DurationText {
+    DurationText(Duration::from_millis(500))
 }
 
-fn twenty_seconds() -> Length {
-    Length(Duration::from_secs(20))
+fn twenty_seconds() -> DurationText {
+    DurationText(Duration::from_secs(20))
 }
 
 impl AdapterFile {
@@ -505,7 +505,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_of_time_are_read_as_people_type_them() {
+    fn durations_are_read_as_people_type_them() {
+        let parse = |text: &str| serde_json::from_value::<DurationText>(text.into()).ok();
         for (text, ms) in [
             ("20s", 20_000),
             ("500ms", 500),
@@ -513,11 +514,18 @@ mod tests {
             (" 1.5 min ", 90_000),
             ("1h", 3_600_000),
             ("20ms", 20),
+            (".5s", 500),
+            ("2.s", 2_000),
+            ("1m30s", 90_000),
+            ("0.50000000000000000000001s", 500),
+            ("9000h", 32_400_000_000),
         ] {
-            assert_eq!(Length::parse(text), Some(Length(Duration::from_millis(ms))), "{text}");
+            assert_eq!(parse(text), Some(DurationText(Duration::from_millis(ms))), "{text}");
         }
-        for text in ["", "20", "s", "5M", "-1s", "1.2.3s", "1e3s", "5 years"] {
-            assert_eq!(Length::parse(text), None, "{text}");
+        for text in
+            ["", "20", "s", "5M", "-1s", "1.2.3s", "1e3s", "5 years", "99999999999999999999h"]
+        {
+            assert_eq!(parse(text), None, "{text}");
         }
     }
 }

@@ -7,8 +7,8 @@ use prost_reflect::{
 };
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use raftq_core::wire::described::parsable_proto;
-use raftq_core::yaml::diagnostic::nearest;
 use raftq_core::yaml::source::Source;
+use raftq_core::yaml::validate::did_you_mean;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -121,10 +121,10 @@ impl Protos {
             (Some(one), Some(other)) => Err(format!("write {} or {}", one.0, other.0)),
             (None, _) => {
                 let last = name.rsplit('/').next().unwrap_or(name);
-                let help = nearest(last, self.methods.iter().map(|it| it.1.name())).map_or_else(
-                    || format!("there are {}", self.paths().collect::<Vec<_>>().join(", ")),
-                    |near| format!("did you mean `{near}`?"),
-                );
+                let help = did_you_mean(last, self.methods.iter().map(|it| it.1.name()))
+                    .unwrap_or_else(|| {
+                        format!("there are {}", self.paths().collect::<Vec<_>>().join(", "))
+                    });
                 Err(format!("no service has the method `{}`; {help}", shown(name)))
             }
         }

@@ -1,5 +1,6 @@
 //! The texts in an adapter file that have a format.
 
+use raftq_core::yaml::duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer};
 use std::borrow::Cow;
@@ -17,9 +18,9 @@ pub(super) struct Expression(pub(super) String);
 
 /// A duration, such as `10s` or `500ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Length(pub(super) Duration);
+pub(super) struct DurationText(pub(super) Duration);
 
-/// Texts whose format `check.rs` checks.
+/// Texts whose format is checked with the schema.
 macro_rules! text_of_a_format {
     ($($name:ident $format:literal)*) => {$(
         impl JsonSchema for $name {
@@ -38,31 +39,11 @@ macro_rules! text_of_a_format {
     )*};
 }
 
-text_of_a_format!(Template "template" Expression "expression" Length "duration");
+text_of_a_format!(Template "template" Expression "expression" DurationText "duration");
 
-impl Length {
-    /// Parses `10s`, `500 ms` or `1.5 min`, as in rule files. `M` is refused, because it may be a
-    /// typo for `ms`.
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let text = text.trim();
-        let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-        let unit = unit.trim_start();
-        let seconds = match unit.to_ascii_lowercase().as_str() {
-            _ if unit == "M" => return None,
-            "ms" => 1e-3,
-            "s" | "sec" | "seconds" => 1.0,
-            "m" | "min" | "minutes" => 60.0,
-            "h" | "hours" => 3600.0,
-            _ => return None,
-        };
-        let number: f64 = number.parse().ok()?;
-        Duration::try_from_secs_f64(number * seconds).ok().map(Self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Length {
+impl<'de> Deserialize<'de> for DurationText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Self::parse(&text).ok_or_else(|| serde::de::Error::custom("no duration"))
+        duration::parse(&text).map(Self).map_err(serde::de::Error::custom)
     }
 }

@@ -7,7 +7,7 @@
 //! observe      leaders, votes and Raft's invariants
 //! rules        YAML to a table
 //! wire         bytes to Raft messages
-//! yaml         the YAML reader, with positions
+//! yaml         parses and validates YAML, with positions
 //! packet time  parsed packet headers, ids, nanoseconds
 //! ```
 

@@ -49,12 +49,12 @@ pub use values::At;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Sink;
 use crate::yaml::document;
+use crate::yaml::reader::Reader;
 use compile::Given;
 use file::RuleFile;
 use locator::Locator;
 use std::path::Path;
 use std::sync::Arc;
-use values::fields::Reader;
 
 /// A table, and the warnings about it.
 #[derive(Clone, Debug, PartialEq)]

@@ -75,6 +75,55 @@ impl Node {
         matches!(&self.value, Value::Scalar { text, plain: true }
             if matches!(text.as_str(), "" | "~" | "null"))
     }
+
+    /// The text of a scalar, unless YAML gives it another type.
+    #[must_use]
+    pub fn as_text(&self) -> Option<&str> {
+        let Value::Scalar { text, plain } = &self.value else { return None };
+        (!plain || self.typed()?.is_string()).then_some(text)
+    }
+
+    /// The entries of a map; empty for other values.
+    #[must_use]
+    pub fn entries(&self) -> &[(Key, Self)] {
+        if let Value::Map(entries) = &self.value { entries } else { &[] }
+    }
+
+    /// The value of exactly this key, or the item of a list with this number from 1.
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        self.child(key).map(|(_, value)| value)
+    }
+
+    /// The position of the last key of a path that exists.
+    #[must_use]
+    pub fn locate(&self, path: &[impl AsRef<str>]) -> Span {
+        let mut found = (self.span, self);
+        for key in path {
+            let Some(child) = found.1.child(key.as_ref()) else { break };
+            found = child;
+        }
+        found.0
+    }
+
+    fn child(&self, key: &str) -> Option<(Span, &Self)> {
+        if let Value::List(items) = &self.value {
+            return items.get(key.parse::<usize>().ok()?.checked_sub(1)?).map(|it| (it.span, it));
+        }
+        self.entries().iter().find(|(own, _)| own.text == key).map(|(own, it)| (own.span, it))
+    }
+
+    /// Converts to JSON, with the types that YAML gives to scalars.
+    #[must_use]
+    pub fn to_json(&self) -> serde_json::Value {
+        match &self.value {
+            Value::Scalar { .. } => self.typed().unwrap_or_default(),
+            Value::List(items) => items.iter().map(Self::to_json).collect(),
+            Value::Map(all) => {
+                all.iter().map(|(key, it)| (key.text.clone(), it.to_json())).collect()
+            }
+        }
+    }
 }
 
 /// Reads the only document of a text. `None` if there is no tree; then `sink` has the reason.

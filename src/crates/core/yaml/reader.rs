@@ -3,18 +3,25 @@
 //! Each reader returns `None` after reporting; the caller continues with the next field, so that
 //! one reading finds every mistake.
 
-use super::scalar::{self, Refused};
-use super::{At, Chance, NodeSet, Range, Size, Times};
-use crate::rules::model::raft_conditions::Bounds;
-use crate::rules::model::roles::CURRENT_LEADER;
-use crate::time::Nanos;
-use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
-use crate::yaml::document::{Key, Node, Value};
-use crate::yaml::source::Source;
-use crate::yaml::typos;
-use crate::yaml::word::Word;
+use super::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
+use super::document::{Key, Node, Value};
+use super::source::Source;
+use super::typos;
+use super::validate::{self, InvalidValue, Spelling, is_word};
+use super::word::Word;
 use raftq_common::number::{to_u16, to_u32};
 use std::borrow::Cow;
+
+/// A value and where it was written.
+#[derive(Clone, Debug)]
+pub struct At<T> {
+    /// The value.
+    pub value: T,
+    /// Its position.
+    pub span: Span,
+}
+
+impl<T: Copy> Copy for At<T> {}
 
 /// Reads values, and knows the current rule and field.
 #[derive(Debug)]
@@ -33,17 +40,6 @@ pub struct Object<'n> {
     pub(crate) span: Span,
     /// Known keys that were probably intended by unknown ones.
     meant: Vec<&'static str>,
-}
-
-/// Whether a text is this word of the grammar, which is in lower case. Case is ignored, and `_`,
-/// `-` and a space are the same.
-#[must_use]
-pub fn is_word(text: &str, word: &str) -> bool {
-    let plain = |byte: u8| match byte {
-        b'-' | b' ' => b'_',
-        other => other.to_ascii_lowercase(),
-    };
-    text.len() == word.len() && text.bytes().map(plain).eq(word.bytes().map(plain))
 }
 
 impl<'n> Object<'n> {
@@ -80,9 +76,15 @@ impl<'a> Reader<'a> {
         let mut diagnostic = diagnostic;
         diagnostic.rule = self.rule.as_deref().map(Box::from);
         if !self.path.is_empty() {
-            diagnostic.field = Some(self.path.join(".").into());
+            diagnostic.field = Some(self.current_field().into());
         }
         self.sink.push(diagnostic);
+    }
+
+    /// The keys that lead to the current field, as in `do.delay.by`.
+    #[must_use]
+    pub fn current_field(&self) -> String {
+        self.path.join(".")
     }
 
     /// Reads one field of an object, if it is there.
@@ -187,35 +189,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A duration such as `10s`.
-    pub fn duration(&mut self, node: &Node) -> Option<At<Nanos>> {
-        self.scalar(node, "a duration such as 10s", scalar::duration)
-    }
-
-    /// A duration, or a range from which one is drawn.
-    pub(crate) fn range(&mut self, node: &Node) -> Option<At<Range>> {
-        self.scalar(node, "a duration such as 10s", scalar::range)
-    }
-
-    pub(crate) fn chance(&mut self, node: &Node) -> Option<At<Chance>> {
-        let chance = |text: &str| scalar::percentage(text).map(Chance);
-        self.scalar(node, "a percentage such as 33%", chance)
-    }
-
-    /// A share that may be 0.
-    pub(crate) fn share(&mut self, node: &Node) -> Option<At<Chance>> {
-        let share = |text: &str| scalar::share(text).map(Chance);
-        self.scalar(node, "a percentage such as 33%", share)
-    }
-
-    /// A number of bytes, at least 1.
-    pub(crate) fn size(&mut self, node: &Node) -> Option<At<Size>> {
-        self.scalar(node, "a number of bytes such as 16KiB", |text| scalar::size(text).map(Size))
-    }
-
     /// A whole number between two bounds.
     pub fn whole(&mut self, node: &Node, least: u64, most: u64) -> Option<At<u64>> {
-        self.scalar(node, "a whole number", |text| scalar::whole(text, least, most))
+        self.scalar(node, "a whole number", |text| validate::whole(text, least, most))
     }
 
     /// A whole number from 1.
@@ -240,7 +216,7 @@ impl<'a> Reader<'a> {
         self.scalar(node, "true or false", |text| match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" => Ok(true),
             "false" | "no" | "off" => Ok(false),
-            _ => Err(Refused {
+            _ => Err(InvalidValue {
                 why: format!("{} is not true or false", quote(text)),
                 help: "write true or false".to_owned(),
             }),
@@ -259,64 +235,8 @@ impl<'a> Reader<'a> {
         all: impl IntoIterator<Item = (&'w str, T), IntoIter: Clone>,
     ) -> Option<At<T>> {
         let all = all.into_iter();
-        let words = || all.clone().map(|(word, _)| word);
-        let choice = words().collect::<Vec<_>>().join(" or ");
-        self.scalar(node, &choice, |text| {
-            let known = all.clone().find(|(word, _)| is_word(text, word));
-            known.map(|(_, value)| value).ok_or_else(|| Refused {
-                why: format!("{} is not valid here", quote(text)),
-                help: match nearest(text, words()) {
-                    Some(near) => format!("did you mean {}?", quote(near)),
-                    None => format!("write {choice}"),
-                },
-            })
-        })
-    }
-
-    /// The name of a node, or a list of them.
-    pub fn node_names(&mut self, node: &Node) -> Option<Vec<String>> {
-        Some(self.node_set(node)?.names.into_iter().map(|name| name.value).collect())
-    }
-
-    pub(crate) fn node_set(&mut self, node: &Node) -> Option<NodeSet> {
-        let names = self.one_or_list(node, Self::set_word)?;
-        Some(NodeSet { names, span: node.span })
-    }
-
-    /// A name, or `leader: current`.
-    fn set_word(&mut self, node: &Node) -> Option<At<String>> {
-        let follows =
-            |entries: &[(Key, Node)]| entries.iter().any(|(key, _)| is_word(&key.text, "leader"));
-        if !matches!(&node.value, Value::Map(entries) if follows(entries)) {
-            return self.text(node);
-        }
-        let object = self.object(node, "a node set", &["leader"])?;
-        self.field(&object, "leader", |reader, value| {
-            let words = "current, or a name instead of the whole";
-            reader.scalar(value, words, |text| {
-                let word = is_word(text, "current").then(|| CURRENT_LEADER.to_owned());
-                word.ok_or_else(|| Refused {
-                    why: format!("{} is not valid here", quote(text)),
-                    help: "write { leader: current } for the node that leads at any time, or \
-                           `leader` for the one that leads as the rule becomes active"
-                        .to_owned(),
-                })
-            })
-        })
-    }
-
-    /// A number, or a comparison with one.
-    pub(crate) fn bounds(&mut self, node: &Node) -> Option<At<Bounds>> {
-        self.scalar(node, "a number, or a comparison such as \">3\"", scalar::bounds)
-    }
-
-    /// A number of activations.
-    pub(crate) fn times(&mut self, node: &Node) -> Option<At<Times>> {
-        if matches!(&node.value, Value::Scalar { text, .. } if is_word(text, "unlimited")) {
-            return Some(At { value: Times::Unlimited, span: node.span });
-        }
-        let number = self.count(node)?;
-        Some(At { value: Times::Number(number.value), span: number.span })
+        let choice = all.clone().map(|(word, _)| word).collect::<Vec<_>>().join(" or ");
+        self.scalar(node, &choice, |text| validate::word(text, all, Spelling::Relaxed))
     }
 
     /// A single value, or a list of such values; not empty.
@@ -346,7 +266,7 @@ impl<'a> Reader<'a> {
         &mut self,
         node: &Node,
         what: &str,
-        read: impl FnOnce(&str) -> Result<T, Refused>,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> Option<At<T>> {
         let Value::Scalar { text, .. } = &node.value else {
             let message = format!("expected {what}, found {}", kind(node));
@@ -355,13 +275,11 @@ impl<'a> Reader<'a> {
         };
         match read(text) {
             Ok(value) => Some(At { value, span: node.span }),
-            Err(Refused { why, help }) => {
-                // For example a quote from a word CPU, which is no quote in YAML.
-                let (why, help) = match typos::look_alike(text) {
-                    Some(typo) => (typo.wrong, typo.help),
-                    None => (why, help),
-                };
-                self.report(Diagnostic::error(why).at(node.span).help(help));
+            Err(invalid) => {
+                // For example a typographic quote, which is no quote in YAML.
+                let typo =
+                    typos::look_alike(text).map(|typo| InvalidValue::new(typo.wrong, typo.help));
+                self.report(typo.unwrap_or(invalid).at(node.span));
                 None
             }
         }

@@ -2,10 +2,10 @@
 
 use crate::rules::model::format::{percent, share};
 use crate::rules::model::random::ALWAYS;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::{At, Chance};
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt::Write as _;

@@ -5,11 +5,11 @@ use super::{
     Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
     Written, is_short,
 };
-use crate::rules::values::fields::Reader;
-use crate::rules::values::scalar::Refused;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::InvalidValue;
 use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -102,8 +102,8 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
 }
 
 /// Reads `0..4`, or `7` for `7..8`.
-fn byte_range(text: &str) -> Result<(u16, u16), Refused> {
-    let refuse = |why: &str| Refused {
+fn byte_range(text: &str) -> Result<(u16, u16), InvalidValue> {
+    let refuse = |why: &str| InvalidValue {
         why: why.to_owned(),
         help: "write a range such as 0..4, from the first byte to the one after the last"
             .to_owned(),

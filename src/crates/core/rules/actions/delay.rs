@@ -6,7 +6,6 @@ use super::{
 };
 use crate::rules::model::format::{percent, share};
 use crate::rules::model::random::Distribution;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::shared_data::Collected;
@@ -14,6 +13,7 @@ use crate::rules::values::{At, Chance};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

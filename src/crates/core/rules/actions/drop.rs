@@ -2,9 +2,9 @@
 
 use super::{Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written};
 use crate::rules::values::At;
-use crate::rules::values::fields::Reader;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use serde::{Deserialize, Serialize};
 
 use crate::yaml::word::words;

@@ -5,12 +5,12 @@ use super::{
     Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
     Written, is_short,
 };
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::time::Nanos;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::number::{to_u8, to_u32};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -6,12 +6,13 @@ use super::{
 };
 use crate::rules::model::raft_conditions::Event;
 use crate::rules::values::At;
-use crate::rules::values::fields::Reader;
-use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::scalar::{self, show};
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{nearest, quote};
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::InvalidValue;
 use crate::yaml::word::{Word, words};
 use schemars::{JsonSchema, json_schema};
 use serde::{Deserialize, Serialize};
@@ -146,7 +147,7 @@ fn until(reader: &mut Reader<'_>, node: &Node) -> Option<At<WrittenUntil>> {
             return scalar::duration(text).map(WrittenUntil::Time);
         }
         let near = nearest(text, events());
-        Err(Refused {
+        Err(InvalidValue {
             why: format!("{} is not a time or an event", quote(text)),
             help: near.map_or_else(
                 || {

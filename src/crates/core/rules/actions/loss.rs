@@ -7,11 +7,11 @@ use super::{
 };
 use crate::rules::model::format::{percent, share};
 use crate::rules::model::random::Loss;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

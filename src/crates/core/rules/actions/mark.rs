@@ -3,11 +3,11 @@
 use super::{
     Action, Describe, Grammar, Properties, RuleNames, ValueForm, WithoutValue, Written, is_short,
 };
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, scalar};
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -26,12 +26,13 @@ mod stall;
 mod trigger;
 
 use super::values::At;
-use super::values::fields::{Reader, is_word};
 use super::values::schema_forms::forms;
 use super::values::shared_data::Collected;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::is_word;
 use host_faults::HostFault;
 use process_action::ProcessAction;
 use schemars::{Schema, SchemaGenerator, json_schema};

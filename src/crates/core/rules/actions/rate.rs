@@ -4,13 +4,14 @@ use super::{
     Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
     Written, is_short,
 };
-use crate::rules::values::fields::Reader;
-use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::scalar::{self, show};
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Bits, Size};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::InvalidValue;
 use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -181,9 +182,11 @@ fn bits(reader: &mut Reader<'_>, node: &Node) -> Option<At<Bits>> {
 
 fn signed(reader: &mut Reader<'_>, node: &Node) -> Option<At<i32>> {
     reader.scalar(node, "a number of bytes", |text| {
-        text.parse::<i32>().ok().filter(|n| n.unsigned_abs() <= 65_535).ok_or_else(|| Refused {
-            why: "this is not a number of bytes".to_owned(),
-            help: "write a whole number from -65535 to 65535".to_owned(),
+        text.parse::<i32>().ok().filter(|n| n.unsigned_abs() <= 65_535).ok_or_else(|| {
+            InvalidValue {
+                why: "this is not a number of bytes".to_owned(),
+                help: "write a whole number from -65535 to 65535".to_owned(),
+            }
         })
     })
 }

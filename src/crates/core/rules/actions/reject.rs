@@ -5,9 +5,9 @@ use super::{
     is_short,
 };
 use crate::rules::values::At;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use crate::yaml::word::words;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -5,11 +5,11 @@ use super::{
     Action, Describe, Grammar, Needs, Properties, RuleNames, State, ValueForm, WithoutValue,
     Written, is_short,
 };
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Chance};
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -7,13 +7,13 @@ use super::{
     Written, is_short,
 };
 use crate::rules::model::random::Distribution;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
 use crate::rules::values::schema_forms::short_or_long;
 use crate::rules::values::{At, Range, Size};
 use crate::time::Nanos;
 use crate::yaml::diagnostic::{Diagnostic, Span};
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -4,11 +4,11 @@ use super::{
     Action, Describe, Grammar, Needs, Properties, RuleNames, ValueForm, WithoutValue, Written,
 };
 use crate::rules::values::At;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 

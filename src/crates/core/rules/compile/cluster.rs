@@ -6,10 +6,10 @@ use crate::rules::locator::{Deployment, Located, Locator, Wanted};
 use crate::rules::model::names::unfit_name;
 use crate::rules::table::{Node, NodeBits, Place};
 use crate::rules::values::address;
-use crate::rules::values::fields::is_word;
 use crate::wire::Protocol;
 use crate::wire::protocol::UsualPorts;
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
+use crate::yaml::validate::is_word;
 use std::collections::HashMap;
 
 /// Reads the nodes of a cluster. A node with a mistake keeps its name, so that rules that name it

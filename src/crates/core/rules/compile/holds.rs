@@ -6,7 +6,8 @@ use crate::rules::actions::{Written, WrittenUntil};
 use crate::rules::file::At;
 use crate::rules::table::{Action, Rule, Until};
 use crate::time::Nanos;
-use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
+use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
+use crate::yaml::validate::did_you_mean;
 use raftq_common::number::to_u16;
 
 /// Finds the rules whose end a hold waits for. Reports holds that hold nothing or never end.
@@ -67,11 +68,8 @@ fn wait_for(compiled: &mut [Compiled<'_>], i: usize, other: &str) -> Option<Diag
     }
     let Some(found) = found else {
         let names = compiled.iter().map(|c| c.rule.name.as_str());
-        let near = nearest(other, names);
-        let help = near
-            .map_or("name a rule of this file that acts on packets".to_owned(), |near| {
-                format!("did you mean {}?", quote(near))
-            });
+        let help = did_you_mean(other, names)
+            .unwrap_or_else(|| "name a rule of this file that acts on packets".to_owned());
         return Some(Diagnostic::error(format!("there is no rule {}", quote(other))).help(help));
     };
     let actions = compiled[i].rule.actions.iter_mut();

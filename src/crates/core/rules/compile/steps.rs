@@ -9,9 +9,9 @@ use crate::rules::file::steps::{Awaited, StepEntry};
 use crate::rules::file::{At, Between, NodeSet, Range, RuleEntry, RuleFile};
 use crate::rules::table::steps::{Act, ENDS, ROUND, STEPS_MAX, Sides, Step, Steps, Wait, Who};
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Window};
-use crate::rules::values::fields::is_word;
 use crate::rules::values::shared_data::Collected;
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
+use crate::yaml::validate::is_word;
 use std::collections::HashSet;
 
 /// The steps so far.

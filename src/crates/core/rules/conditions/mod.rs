@@ -6,12 +6,12 @@
 pub(super) mod packet;
 
 use super::model::raft_conditions::{Bounds, MessageFilter, Role};
-use super::values::fields::{Object, Reader};
 use super::values::schema_forms::Kinds;
 use super::values::{At, Chance};
 use crate::packet::Proto;
 use crate::wire::Kind;
 use crate::yaml::document::Node;
+use crate::yaml::reader::{Object, Reader};
 use crate::yaml::word::words;
 use packet::{
     ContainsFields, ContainsSchema, Dialled, EcnWords, FlagWords, Flags, PacketConditions,

@@ -5,11 +5,11 @@ use crate::rules::model::format::bounds;
 use crate::rules::model::pattern::{PATTERN_MAX, Pattern};
 use crate::rules::model::raft_conditions::Bounds;
 use crate::rules::values::At;
-use crate::rules::values::fields::{Reader, is_word};
-use crate::rules::values::scalar::Refused;
 use crate::rules::values::schema_forms::forms;
-use crate::yaml::diagnostic::{Diagnostic, nearest, quote};
+use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::{InvalidValue, did_you_mean, is_word};
 use crate::yaml::word::words;
 use raftq_common::number::to_u16;
 use schemars::{JsonSchema, json_schema};
@@ -156,21 +156,19 @@ pub(super) fn flags(reader: &mut Reader<'_>, node: &Node) -> Option<At<Flags>> {
     Some(At { value: flags, span: node.span })
 }
 
-fn unknown(text: &str, name: &str) -> Refused {
+fn unknown(text: &str, name: &str) -> InvalidValue {
     let words = || FLAGS.iter().map(|(word, _)| *word);
-    Refused {
+    InvalidValue {
         why: format!("unknown TCP flag {}", quote(text)),
-        help: match nearest(name, words()) {
-            Some(near) => format!("did you mean {}?", quote(near)),
-            None => format!("the flags are {}", words().collect::<Vec<_>>().join(", ")),
-        },
+        help: did_you_mean(name, words())
+            .unwrap_or_else(|| format!("the flags are {}", words().collect::<Vec<_>>().join(", "))),
     }
 }
 
 pub(super) fn ecn(reader: &mut Reader<'_>, node: &Node) -> Option<At<u8>> {
     let codes = reader.one_or_list(node, |reader, node| {
         reader.scalar(node, "a word about congestion such as ce", |text| {
-            ECN.iter().position(|word| is_word(text, word)).ok_or_else(|| Refused {
+            ECN.iter().position(|word| is_word(text, word)).ok_or_else(|| InvalidValue {
                 why: format!("{} is not valid here", quote(text)),
                 help: format!("the words are {}", ECN.join(", ")),
             })
@@ -201,7 +199,7 @@ fn bytes(reader: &mut Reader<'_>, node: &Node) -> Option<At<Vec<u8>>> {
     // A quoted value is always a text.
     let plain = matches!(node.value, Value::Scalar { plain: true, .. });
     reader.scalar(node, "a text, or bytes such as 0x0a1b", |text| {
-        let refuse = |why: &str| Refused {
+        let refuse = |why: &str| InvalidValue {
             why: why.to_owned(),
             help: format!("write 1 to {PATTERN_MAX} bytes: a text, or pairs of digits behind 0x"),
         };

@@ -9,10 +9,11 @@ use super::{
 };
 use crate::rules::model::names::{NAME_MAX, unfit_name};
 use crate::rules::table::Window;
-use crate::rules::values::fields::{Object, Reader, is_word, kind};
 use crate::rules::{actions, conditions};
 use crate::yaml::diagnostic::{Diagnostic, quote};
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::{Object, Reader, kind};
+use crate::yaml::validate::is_word;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 

@@ -1,11 +1,11 @@
 //! Reads `probe`: a URL, a command, or a map with one of them and its times.
 
 use crate::rules::model::probe::{Probe, ProbeTarget};
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::Reader;
 use schemars::json_schema;
 
 pub(super) const KEYS: &[&str] = &["url", "command", "timeout", "every", "max_downtime"];

@@ -2,11 +2,11 @@
 
 use crate::rules::load;
 use crate::rules::values::At;
-use crate::rules::values::fields::{Object, Reader};
 use crate::wire::described::{self, Mistake};
 use crate::wire::{Protocol, protocols};
-use crate::yaml::diagnostic::{Diagnostic, Span};
+use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::{Object, Reader};
 
 /// Reads the name or the description of a protocol.
 pub fn protocol(reader: &mut Reader<'_>, node: &Node) -> Option<At<Protocol>> {
@@ -25,21 +25,10 @@ pub fn protocol(reader: &mut Reader<'_>, node: &Node) -> Option<At<Protocol>> {
         .and_then(|()| described::compile(&description));
     let report = |mistakes: Vec<Mistake>| {
         for Mistake { path, why } in mistakes {
-            reader.report(Diagnostic::error(why).at(place(node, &path)));
+            reader.report(Diagnostic::error(why).at(node.locate(&path)));
         }
     };
     compiled.map_err(report).ok().map(|value| At { value, span: node.span })
-}
-
-/// The position of the last of these keys that is there.
-fn place(mut node: &Node, path: &[String]) -> Span {
-    let mut span = node.span;
-    for key in path {
-        let Value::Map(entries) = &node.value else { break };
-        let Some((own, value)) = entries.iter().find(|(own, _)| own.text == *key) else { break };
-        (span, node) = (own.span, value);
-    }
-    span
 }
 
 /// The protocol in any kind of file.

@@ -6,11 +6,12 @@ use crate::rules::actions::Actions;
 use crate::rules::conditions::{self, Where};
 use crate::rules::table::Event;
 use crate::rules::table::steps::STEPS_MAX;
-use crate::rules::values::fields::{Object, Reader, is_word, kind};
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::{Node, Value};
+use crate::yaml::reader::{Object, Reader, kind};
+use crate::yaml::validate::is_word;
 use crate::yaml::word::Word;
 use schemars::{Schema, json_schema};
 

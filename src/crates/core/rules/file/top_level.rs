@@ -3,8 +3,8 @@
 use super::earlier_hunts::is_from_earlier_hunt;
 use super::parse::{FILE_KEYS, cluster, named_sets, phases, rules};
 use super::{RuleFile, probe, steps};
-use crate::rules::values::fields::{Object, Reader};
 use crate::yaml::document::Node;
+use crate::yaml::reader::{Object, Reader};
 
 /// Reads a whole rule file. `None` if the text is not even a map.
 pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {

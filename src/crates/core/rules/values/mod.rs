@@ -1,25 +1,18 @@
 //! Single values of rule files, with their places.
 
 pub(crate) mod address;
-pub mod fields;
+mod readers;
 pub mod scalar;
 pub(crate) mod schema_forms;
 pub(crate) mod shared_data;
+
+pub use crate::yaml::reader::At;
 
 use crate::packet::Proto;
 use crate::time::Nanos;
 use crate::wire::Kind;
 use crate::yaml::diagnostic::Span;
 use crate::yaml::word::words;
-
-/// A value and where it was written.
-#[derive(Clone, Debug)]
-pub struct At<T> {
-    /// The value.
-    pub value: T,
-    /// Its position.
-    pub span: Span,
-}
 
 /// The entries of a map whose keys are names, in the order of the file.
 pub(crate) type Named<T> = Vec<(At<String>, T)>;
@@ -55,8 +48,6 @@ pub(crate) enum Times {
     Number(u32),
     Unlimited,
 }
-
-impl<T: Copy> Copy for At<T> {}
 
 /// A probability, as a fraction of 2^32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,111 +5,41 @@
 use super::Range;
 use crate::rules::model::raft_conditions::Bounds;
 use crate::time::Nanos;
+use crate::yaml::duration;
+use crate::yaml::validate::{InvalidValue, decimal_comma};
 use raftq_common::number::{to_u32, to_u64};
-
-/// Why a scalar is refused, and what to write instead.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
-    /// What is wrong.
-    pub why: String,
-    /// What to write instead.
-    pub help: String,
-}
 
 /// The longest duration: a year. No rule needs more, and sums of a few cannot overflow.
 const LONGEST: Nanos = Nanos::from_secs(365 * 24 * 3600);
 
-/// The names of each unit of time, and its size. The first name is the one that raftq prints.
-const UNITS: [(&[&str], u64); 6] = [
-    (&["ns", "nsec", "nsecs", "nanosecond", "nanoseconds"], 1),
-    (&["us", "µs", "μs", "usec", "usecs", "microsecond", "microseconds"], 1_000),
-    (&["ms", "msec", "msecs", "millisecond", "milliseconds"], 1_000_000),
-    (&["s", "sec", "secs", "second", "seconds"], 1_000_000_000),
-    (&["m", "min", "mins", "minute", "minutes"], 60_000_000_000),
-    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000_000_000),
-];
-
-/// The size of a unit of time. Case is ignored, but `M` is refused: minutes, or a mistyped `ms`.
-fn unit_of_time(unit: &str) -> Option<u64> {
-    let small = unit.to_lowercase();
-    let named = UNITS.iter().find(|(names, _)| names.contains(&small.as_str()));
-    named.filter(|_| unit != "M").map(|(_, size)| *size)
-}
-
-/// Reads `10s`, `1.5s`, `1m30s` or `20 ms`.
-pub(crate) fn duration(text: &str) -> Result<Nanos, Refused> {
-    let refuse = |why: &str, help: &str| Refused { why: why.to_owned(), help: help.to_owned() };
-    let text = text.trim();
-    if text.starts_with('-') {
-        let help = format!("write {}", text.trim_start_matches('-'));
-        return Err(refuse("a duration cannot be negative", &help));
-    }
-    let shape = || {
-        if text.contains(',') {
-            return decimal_comma();
-        }
-        refuse("this is not a duration", "write a number and its unit, such as 10s")
-    };
-    if text == "0" {
-        return Ok(Nanos::ZERO);
-    }
-    if text.is_empty() {
-        return Err(shape());
-    }
-    let mut rest = text;
-    let mut total: u128 = 0;
-    while !rest.is_empty() {
-        let (number, behind) = decimal(rest).ok_or_else(shape)?;
-        let behind = behind.trim_start();
-        let ends = |c: char| c.is_ascii_digit() || c == '.' || c.is_whitespace();
-        let (unit, next) = behind.split_at(behind.find(ends).unwrap_or(behind.len()));
-        if unit.is_empty() {
-            return Err(refuse(
-                "this duration has no unit",
-                &format!("write {text}s for seconds, or {text}ms for milliseconds"),
-            ));
-        }
-        if unit.starts_with(',') {
-            return Err(decimal_comma());
-        }
-        let size = unit_of_time(unit).ok_or_else(|| Refused {
-            why: format!("{} is not a unit of time", crate::yaml::diagnostic::quote(unit)),
-            help: "units are ns, us, ms, s, m (minutes) and h".to_owned(),
-        })?;
-        total = total.saturating_add(number.times(u128::from(size)));
-        rest = next.trim_start();
-    }
-    match u64::try_from(total).map(Nanos) {
-        Ok(nanos) if nanos <= LONGEST => Ok(nanos),
-        _ => Err(refuse("this duration is longer than a year", "write at most 8760h")),
-    }
-}
-
-/// A comma may separate decimals or thousands, so it is refused.
-fn decimal_comma() -> Refused {
-    Refused {
-        why: "this number has a comma".to_owned(),
-        help: "write decimals with a point, such as 20.5ms, and thousands without a separator"
-            .to_owned(),
+/// Reads a duration of at most a year.
+pub(crate) fn duration(text: &str) -> Result<Nanos, InvalidValue> {
+    match Nanos::from(duration::parse(text)?) {
+        nanos if nanos <= LONGEST => Ok(nanos),
+        _ => Err(duration::too_long()),
     }
 }
 
 /// Reads a duration, or `5s..10s`.
-pub(crate) fn range(text: &str) -> Result<Range, Refused> {
+pub(crate) fn range(text: &str) -> Result<Range, InvalidValue> {
     let Some((low, high)) = text.split_once("..") else {
         let fixed = duration(text)?;
         return Ok(Range { low: fixed, high: fixed });
     };
+    // The third point of `50ms...5s` must not become that of `.5s`.
+    if high.starts_with('.') {
+        return Err(duration::malformed(text));
+    }
     let (low, high) = (low.trim_end(), high.trim_start());
     if low.is_empty() || high.is_empty() {
-        return Err(Refused {
+        return Err(InvalidValue {
             why: "this range has only one end".to_owned(),
             help: "write both, such as 5s..10s".to_owned(),
         });
     }
     let range = Range { low: duration(low)?, high: duration(high)? };
     if range.low > range.high {
-        return Err(Refused {
+        return Err(InvalidValue {
             why: "this range ends before it begins".to_owned(),
             help: format!("write {high}..{low}"),
         });
@@ -152,19 +82,19 @@ const SIZES: Units = &[
 ];
 
 /// Reads `100mbit` or `100mbit/s` as bits per second. `100mbps` is refused: in tc it means bytes.
-pub(crate) fn bits(text: &str) -> Result<u64, Refused> {
+pub(crate) fn bits(text: &str) -> Result<u64, InvalidValue> {
     let bare = text.strip_suffix("/s").unwrap_or(text);
     let help = "write a number of bits a second, such as 100mbit";
     sized(bare, RATES, u128::from(u64::MAX / 16), "this is not a rate", help)
 }
 
 /// Reads `16KiB` as bytes.
-pub fn size(text: &str) -> Result<u64, Refused> {
+pub fn size(text: &str) -> Result<u64, InvalidValue> {
     sized(text, SIZES, 1 << 40, "this is not a number of bytes", "write such as 1500, 64KiB or 1MB")
 }
 
-fn sized(text: &str, units: Units, most: u128, why: &str, help: &str) -> Result<u64, Refused> {
-    let refuse = |why: &str| Refused { why: why.to_owned(), help: help.to_owned() };
+fn sized(text: &str, units: Units, most: u128, why: &str, help: &str) -> Result<u64, InvalidValue> {
+    let refuse = |why: &str| InvalidValue { why: why.to_owned(), help: help.to_owned() };
     let (number, unit) = decimal(text.trim()).ok_or_else(|| refuse(why))?;
     let unit = unit.trim().to_ascii_lowercase();
     let Some((_, size)) = units.iter().find(|(name, _)| *name == unit) else {
@@ -178,19 +108,19 @@ fn sized(text: &str, units: Units, most: u128, why: &str, help: &str) -> Result<
 }
 
 /// Reads `0x10` or `16`.
-pub(crate) fn mark(text: &str) -> Result<u32, Refused> {
+pub(crate) fn mark(text: &str) -> Result<u32, InvalidValue> {
     let number = match text.strip_prefix("0x") {
         Some(digits) => u32::from_str_radix(digits, 16),
         None => text.parse(),
     };
-    number.map_err(|_| Refused {
+    number.map_err(|_| InvalidValue {
         why: "this is not a mark".to_owned(),
         help: "write a number of at most 32 bits, such as 0x10".to_owned(),
     })
 }
 
 /// Reads a percentage that may be 0.
-pub(crate) fn share(text: &str) -> Result<u64, Refused> {
+pub(crate) fn share(text: &str) -> Result<u64, InvalidValue> {
     match decimal(text.trim()) {
         Some((number, unit)) if number.digits == 0 && unit.trim() == "%" => Ok(0),
         _ => percentage(text),
@@ -198,8 +128,8 @@ pub(crate) fn share(text: &str) -> Result<u64, Refused> {
 }
 
 /// Reads `33%` or `0.5 %` as a share of 2^32.
-pub(crate) fn percentage(text: &str) -> Result<u64, Refused> {
-    let refuse = |why: &str, help: String| Refused { why: why.to_owned(), help };
+pub(crate) fn percentage(text: &str) -> Result<u64, InvalidValue> {
+    let refuse = |why: &str, help: String| InvalidValue { why: why.to_owned(), help };
     let text = text.trim();
     let write = || "write a percentage, such as 33%".to_owned();
     if text.starts_with('-') {
@@ -238,33 +168,13 @@ pub(crate) fn percentage(text: &str) -> Result<u64, Refused> {
     Ok(to_u64(share))
 }
 
-/// Reads digits, which `_` may separate.
-pub(crate) fn whole(text: &str, least: u64, most: u64) -> Result<u64, Refused> {
-    let text = &text.trim().replace('_', "");
-    let range = || {
-        if most == u64::MAX {
-            format!("write a whole number, {least} or more")
-        } else {
-            format!("write a whole number from {least} to {most}")
-        }
-    };
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(Refused { why: "this is not a whole number".to_owned(), help: range() });
-    }
-    match text.parse() {
-        Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ => Err(Refused { why: "this number is out of range".to_owned(), help: range() }),
-    }
-}
-
 /// Reads `3`, `=3`, `>3`, `>=3`, `<3`, `<=3` or `3..5`.
-pub(crate) fn bounds(text: &str) -> Result<Bounds, Refused> {
+pub(crate) fn bounds(text: &str) -> Result<Bounds, InvalidValue> {
     if let Some((least, most)) = text.split_once("..") {
         let number = |text: &str| text.trim().parse::<u64>().ok();
         return match (number(least), number(most)) {
             (Some(least), Some(most)) if least <= most => Ok(Bounds { least, most }),
-            _ => Err(Refused {
+            _ => Err(InvalidValue {
                 why: "this is not a range of numbers".to_owned(),
                 help: "write the smaller number first, such as 3..5; both belong to the range"
                     .to_owned(),
@@ -276,12 +186,12 @@ pub(crate) fn bounds(text: &str) -> Result<Bounds, Refused> {
     let help = || "write a number, or in quotes \">3\", \">=3\", \"<3\" or \"<=3\"".to_owned();
     let number = number.trim_start();
     if number.is_empty() || !number.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(Refused {
+        return Err(InvalidValue {
             why: "this is not a number or a comparison".to_owned(),
             help: help(),
         });
     }
-    let out_of_range = || Refused { why: "no number meets this".to_owned(), help: help() };
+    let out_of_range = || InvalidValue { why: "no number meets this".to_owned(), help: help() };
     let number: u64 = number.parse().map_err(|_| out_of_range())?;
     let bounds = match sign {
         "" | "=" => Some((number, number)),
@@ -291,7 +201,7 @@ pub(crate) fn bounds(text: &str) -> Result<Bounds, Refused> {
         "<" => number.checked_sub(1).map(|most| (0, most)),
         _ => {
             let why = format!("{} is not a comparison", crate::yaml::diagnostic::quote(sign));
-            return Err(Refused { why, help: help() });
+            return Err(InvalidValue { why, help: help() });
         }
     };
     let (least, most) = bounds.ok_or_else(out_of_range)?;
@@ -312,7 +222,7 @@ impl Decimal {
 
 /// A decimal number at the start of a text, and the rest of the text.
 fn decimal(text: &str) -> Option<(Decimal, &str)> {
-    // More digits have no effect in nanoseconds, and could overflow.
+    // More digits could overflow.
     const DIGITS_MAX: usize = 18;
     const DECIMALS_MAX: usize = 12;
     let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
@@ -381,6 +291,8 @@ mod tests {
             ("1 min 30 sec", 90_000_000_000),
             ("5 minutes", 300_000_000_000),
             ("3µs", 3_000),
+            (".5s", 500_000_000),
+            ("1.s", 1_000_000_000),
         ] {
             assert_eq!(duration(text), Ok(Nanos(ns)), "{text}");
             assert_eq!(duration(&show(Nanos(ns))), Ok(Nanos(ns)), "{text} shown and read");
@@ -393,12 +305,13 @@ mod tests {
     #[test]
     fn durations_that_are_none() {
         for text in
-            ["", " ", "s", "10", "10 5s", "-1s", "1,5s", "5M", "1.s", ".5s", "9000h", "5 years"]
+            ["", " ", "s", "10", "10 5s", "-1s", "1,5s", "5M", ".s", "5s.5s", "9000h", "5 years"]
         {
             assert!(duration(text).is_err(), "{text}");
         }
         assert!(duration("99999999999999999999999999999s").is_err());
         assert!(duration(&"999999999999999h".repeat(100_000)).is_err());
+        assert!(range("50ms...5s").is_err());
     }
 
     #[test]

@@ -6,11 +6,12 @@ use super::{
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
-use crate::rules::values::fields::Reader;
-use crate::rules::values::scalar::{self, Refused, show};
+use crate::rules::values::scalar::{self, show};
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
+use crate::yaml::validate::InvalidValue;
 use crate::yaml::word::words;
 use raftq_common::Result;
 use raftq_common::host_fault::Skew;
@@ -101,7 +102,7 @@ fn signed(
     reader: &mut Reader<'_>,
     node: &Node,
     what: &str,
-    amount: fn(&str) -> Result<u64, Refused>,
+    amount: fn(&str) -> Result<u64, InvalidValue>,
 ) -> Option<i64> {
     let read = |text: &str| match text.strip_prefix('-') {
         Some(rest) => amount(rest.trim_start()).map(|it| -it.cast_signed()),

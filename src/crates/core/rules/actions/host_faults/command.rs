@@ -4,10 +4,10 @@ use super::{
     Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark, is_period, period,
 };
 use crate::rules::actions::{Grammar, WithoutValue, Written, is_short};
-use crate::rules::values::fields::Reader;
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::Result;
 use raftq_common::host_fault::Script;
 use schemars::json_schema;

@@ -7,10 +7,10 @@ use super::{
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
 use crate::rules::values::Chance;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::show;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::Result;
 use raftq_common::host_fault::WHOLE;
 use schemars::json_schema;

@@ -5,11 +5,11 @@ use super::{
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::values::Size;
-use crate::rules::values::fields::Reader;
 use crate::rules::values::scalar::{self, show};
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use crate::yaml::word::{Word, all_words};
 use raftq_common::Result;
 use raftq_common::host_fault::{Damage, Effect, FileDamage, IoFault, Operation};

@@ -5,8 +5,8 @@ use super::{
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::Size;
-use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::Result;
 use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};

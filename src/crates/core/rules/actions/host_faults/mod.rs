@@ -34,9 +34,9 @@ pub mod power_failure;
 mod request;
 
 use super::Grammar;
-use crate::rules::values::fields::Reader;
 use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::Result;
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 use serde::{Deserialize, Serialize};

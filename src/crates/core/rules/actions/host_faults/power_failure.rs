@@ -2,8 +2,8 @@
 
 use super::{Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
-use crate::rules::values::fields::Reader;
 use crate::yaml::document::Node;
+use crate::yaml::reader::Reader;
 use raftq_common::Result;
 use serde::{Deserialize, Serialize};
 

@@ -22,8 +22,8 @@ use super::path::Root;
 use super::value::Format;
 use crate::wire::message::Kind;
 use crate::wire::{Invariant, Invariants, Quirks};
-use crate::yaml::diagnostic::nearest;
 use crate::yaml::document::{self, Node};
+use crate::yaml::validate::{self, Spelling};
 pub use framing::locate_decoder;
 pub use proto::{inline_proto_files, parsable_proto};
 use raftq_common::text::shown;
@@ -179,11 +179,8 @@ impl<'v> Parser<'v> {
 
     fn word<T: Copy>(&mut self, at: &At<'v>, words: &[(&str, T)]) -> Option<T> {
         let text = self.text(at)?;
-        let known = words.iter().find(|(word, _)| *word == text).map(|(_, meaning)| *meaning);
-        let names: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-        known.or_else(|| {
-            self.wrong(at, format!("`{}` is not valid here; {}", shown(text), hint(text, &names)))
-        })
+        validate::word(text, words.iter().copied(), Spelling::Exact)
+            .map_or_else(|invalid| self.wrong(at, invalid.to_string()), Some)
     }
 
     /// Checks that a value is a map with no other keys than these.
@@ -193,11 +190,10 @@ impl<'v> Parser<'v> {
             return self
                 .wrong(at, format!("expected a map with some of the keys {}", known.join(", ")));
         }
-        for (key, value) in at.entries().into_iter().filter(|(key, _)| !known.contains(key)) {
-            self.wrong::<()>(
-                &value,
-                format!("unknown key `{}`; {}", shown(key), hint(key, &known)),
-            );
+        for (key, value) in at.entries() {
+            if let Err(unknown) = validate::key(key, &known) {
+                self.wrong::<()>(&value, unknown.to_string());
+            }
         }
         Some(())
     }
@@ -228,14 +224,6 @@ impl<'v> Parser<'v> {
         };
         Invariants::of(|word| unchecked.has(word) || lacking(word))
     }
-}
-
-fn hint(word: &str, known: &[&str]) -> String {
-    let near = nearest(word, known.iter().copied());
-    near.map_or_else(
-        || format!("there are {}", known.join(", ")),
-        |near| format!("did you mean `{near}`?"),
-    )
 }
 
 pub(super) fn description(value: &Value) -> Result<Description, Vec<Mistake>> {

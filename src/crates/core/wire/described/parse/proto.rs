@@ -1,9 +1,10 @@
 //! The names and types in `.proto` files.
 
-use super::{At, Mistake, Parser, hint};
+use super::{At, Mistake, Parser};
 use crate::wire::described::TEXT_MAX;
 use crate::wire::described::content::{Schema, Shape};
 use crate::wire::described::step::{Scalar, Step};
+use crate::yaml::validate::hint;
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, MessageOptions};
 use raftq_common::text::shown;
