@@ -35,6 +35,8 @@ pub struct Seen {
     pub ports: Vec<u16>,
     /// Whether its deployment has further clusters.
     has_neighbours: bool,
+    /// The containers of the same system that listen at its peer port, and have no peer.
+    unconnected: Vec<String>,
 }
 
 /// The shipped adapter for a program or an image.
@@ -101,10 +103,22 @@ fn among(containers: Vec<Container>) -> Vec<Seen> {
     }
     for ((adapter, peer, deployment), members) in groups {
         let (containers, sockets): (Vec<_>, Vec<_>) = members.into_iter().unzip();
-        let ports = containers.into_iter().zip(peer_ports::find(&sockets, peer));
+        let ports = peer_ports::find(&sockets, peer);
+        let is_unconnected =
+            |i: &usize| ports[*i].is_none() && sockets[*i].listening.contains(&peer);
+        let unconnected = (0..ports.len()).filter(is_unconnected);
+        let unconnected = unconnected.map(|i| containers[i].name.clone()).collect();
+        let ports = containers.into_iter().zip(ports);
         let nodes = names::one_per_network(ports.filter_map(|it| Some((it.0, it.1?))).collect());
         let (containers, ports) = nodes.into_iter().unzip();
-        all.push(Seen { adapter, deployment, containers, ports, has_neighbours: false });
+        all.push(Seen {
+            adapter,
+            deployment,
+            containers,
+            ports,
+            has_neighbours: false,
+            unconnected,
+        });
     }
     // A single server beside a cluster is not what the user means.
     let least = if all.iter().any(|it| it.containers.len() > 1) { 2 } else { 1 };
@@ -151,9 +165,16 @@ pub fn adapter_of_node(node: &Node) -> Option<&'static str> {
 }
 
 impl Seen {
-    /// Its nodes, as they are written in `cluster`.
+    /// Its nodes, as they are written in `cluster`. Warns of servers that may be members, too.
     #[must_use]
     pub fn nodes(&self) -> Map<String, Value> {
+        for name in &self.unconnected {
+            log::warn!(
+                "no node is connected to the container {}, so no fault or check includes it; if it \
+                 is a member, wait until it has joined, or list it in `cluster.nodes`",
+                raftq_harness::text::shown(name)
+            );
+        }
         let key =
             if self.containers[0].runtime == Runtime::Kubernetes { "pod" } else { "container" };
         let named = names::named_apart(&self.containers).into_iter();
