@@ -5,6 +5,7 @@ use raftq::rules::host_faults::{Activation, HostFault, Request};
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_harness::clock::{pause, wait_for};
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
+use raftq_testkit::shutdown::state;
 use serde_json::json;
 use std::process::Command;
 use std::time::Duration;
@@ -63,6 +64,11 @@ fn a_disk_hangs_after_the_second_rename() {
     assert_eq!(host.node.ask("sorted(os.listdir())"), json!(["a.wal", "c"]));
 }
 
+fn thread_states(pid: u32) -> impl Iterator<Item = char> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("its threads").flatten();
+    threads.filter_map(|thread| state(thread.file_name().to_str()?.parse().ok()?))
+}
+
 #[test]
 fn operations_that_wait_stop_no_others() {
     let mut host = Host::with_layer();
@@ -79,8 +85,9 @@ fn operations_that_wait_stop_no_others() {
         assert_eq!(host.node.ask("len(read('other')), len(os.listdir())"), json!([1, 41]));
         assert_eq!(host.node.ask(waiting), 40);
         // A thread of the layer may have taken a request, and not yet have counted it.
-        let said = host.end();
-        assert!((30..=40).any(|n| said == format!("operations affected: {n}")), "{said}");
+        let is_idle = || thread_states(host.helper.0.id()).all(|it| it == 'S').then_some(());
+        wait_for("the threads of the layer to sleep", LIMIT, STEP, is_idle).expect("they sleep");
+        assert_eq!(host.end(), "operations affected: 40");
         host.node.ask("[thread.join() for thread in each]");
     }
 }
