@@ -4,90 +4,19 @@
 
 use crate::nemesis::discovered::Found;
 use crate::nemesis::foreign::logs::NodeLogs;
-use crate::results::directory::{PCAP, RunDirectory, WIRE};
+use crate::results::directory::{EVENTS, LOGS, PCAP, RunDirectory, WIRE};
 use crate::results::junit::{self, Made};
 use crate::results::outcome::Outcome;
-use crate::results::recorder::{EVENTS, Recorder};
-use crate::results::sampler::{LOGS, Sampler, Watched};
+use crate::results::recorder::Recorder;
+use crate::results::sampler::{Sampler, Watched};
+use crate::results::session_summary::SessionSummary;
 use crate::results::timeline::Timeline;
-use crate::results::verdict_stored::{Finding, SUMMARY};
-use crate::results::verdicts::RunVerdict;
 use crate::rules::{Inputs, Table};
 use raftq_common::clock;
-use serde::{Deserialize, Serialize};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
-
-/// The version of the format. Its key distinguishes such a file from that of `raftq run`.
-pub const VERSION: u32 = 1;
-
-/// The summary of a session.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct SessionSummary {
-    /// [`VERSION`].
-    pub raftq_session: u32,
-    /// The rule file's name without its ending.
-    pub rules: String,
-    /// The adapter by which the cluster was asked, if it was.
-    pub adapter: Option<String>,
-    /// The overall verdict.
-    pub verdict: RunVerdict,
-    /// The exit code of the process.
-    pub exit_code: u8,
-    /// Results for Raft's invariants, if the wire was read, and for the downtime.
-    pub findings: Vec<Finding>,
-    /// The clocks of the session.
-    pub timeline: Timeline,
-    /// What rules did to packets.
-    pub network: Outcome,
-}
-
-impl SessionSummary {
-    /// Summarizes the outcome of a session.
-    #[must_use]
-    pub fn new(rules: &str, adapter: Option<String>, timeline: Timeline, network: Outcome) -> Self {
-        let verdict = RunVerdict::of(network.exit_code).unwrap_or(RunVerdict::Failed);
-        Self {
-            raftq_session: VERSION,
-            rules: rules.to_owned(),
-            adapter,
-            verdict,
-            exit_code: network.exit_code,
-            findings: network.findings.clone(),
-            timeline,
-            network,
-        }
-    }
-
-    /// Whether a text is the summary of a session, and not that of a run.
-    #[must_use]
-    pub fn is_one(text: &str) -> bool {
-        #[derive(Deserialize)]
-        struct Mark {
-            #[serde(rename = "raftq_session")]
-            _version: u32,
-        }
-        serde_json::from_str::<Mark>(text).is_ok()
-    }
-
-    /// Reads a summary. The error is one line.
-    pub fn read(text: &str) -> Result<Self, String> {
-        let read: Self = serde_json::from_str(text).map_err(|e| e.to_string())?;
-        if read.raftq_session == VERSION {
-            Ok(read)
-        } else {
-            Err(format!("version {} of the format; this raftq reads {VERSION}", read.raftq_session))
-        }
-    }
-
-    /// Writes the summary into a directory.
-    pub fn write(&self, directory: &Path) -> io::Result<()> {
-        let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
-        fs::write(directory.join(SUMMARY), text)
-    }
-}
 
 /// A session that is being recorded.
 #[derive(Debug)]

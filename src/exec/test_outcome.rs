@@ -2,11 +2,11 @@
 //!
 //! A failed test gets the faults and leaders of its time, and becomes a finding in the report.
 
-use crate::control::session::SessionSummary;
 use crate::control::status;
 use crate::report::{self, REPORT};
 use crate::results::event::ON_WIRE;
 use crate::results::facts::{Fact, ReportedRole};
+use crate::results::session_summary::SessionSummary;
 use crate::results::stored_run::{Recorded, StoredRun};
 use crate::results::verdict_stored::Finding;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};

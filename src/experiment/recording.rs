@@ -3,9 +3,10 @@
 use super::Experiment;
 use crate::experiment::verdict::Summary;
 use crate::nemesis::foreign::logs::NodeLogs;
+use crate::results::directory::EVENTS;
 use crate::results::directory::{NODES, RECIPE, RunDirectory, SEED};
 use crate::results::outcome::Outcome;
-use crate::results::recorder::{EVENTS, Recorder};
+use crate::results::recorder::Recorder;
 use crate::results::sampler::{Sampler, Watched};
 use crate::rules::Table;
 use raftq_common::Error;

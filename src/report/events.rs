@@ -105,7 +105,7 @@ impl SortedTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::recorder::EVENTS;
+    use crate::results::directory::EVENTS;
 
     #[test]
     fn old_lines_and_new_ones_come_to_the_same_clock_and_a_cut_line_is_left_out() {

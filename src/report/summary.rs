@@ -5,9 +5,9 @@ use super::story::{
     ErrorCount, EvidenceInfo, EvidenceLine, FindingInfo, Late, LinkSum, LoadInfo, Outage,
     RecoveryInfo, RuleSum, Span, Total,
 };
-use crate::control::session::SessionSummary;
 use crate::experiment::verdict::Summary;
 use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome};
+use crate::results::session_summary::SessionSummary;
 use crate::results::stored_run::StoredRun;
 use crate::results::timeline::Timeline;
 use raftq_harness::check::{Evidence, Verdict};

@@ -41,6 +41,7 @@ pub mod recorder;
 pub(crate) mod repeat_stored;
 pub mod run_record;
 pub mod sampler;
+pub mod session_summary;
 pub mod statistics;
 pub mod stored_run;
 pub mod summary;

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use super::directory::EVENTS;
+use super::directory::EVENTS;
 
 /// The `rule` of events of the run itself.
 pub const RUN: &str = "run";

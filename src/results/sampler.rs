@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-pub use super::directory::LOGS;
+use super::directory::LOGS;
 
 /// Sampling interval.
 const EVERY: Duration = Duration::from_millis(50);
@@ -275,7 +275,7 @@ mod tests {
         let until = |word: &str| {
             let limit = Duration::from_secs(10);
             let step = Duration::from_millis(5);
-            let both = || read(LOGS) + &read(super::super::recorder::EVENTS);
+            let both = || read(LOGS) + &read(super::super::directory::EVENTS);
             let seen = raftq_harness::clock::wait_for(word, limit, step, || {
                 both().contains(word).then_some(())
             });
@@ -294,7 +294,7 @@ mod tests {
         let grown: Vec<LogSize> =
             lines.lines().map(|line| serde_json::from_str(line).expect("a line")).collect();
         assert_eq!(grown.iter().map(|one| one.bytes).collect::<Vec<_>>(), [4, 8, 14]);
-        let said = read(super::super::recorder::EVENTS).matches("\"is\":\"role\"").count();
+        let said = read(super::super::directory::EVENTS).matches("\"is\":\"role\"").count();
         assert_eq!(said, 2, "each change once, not each look");
     }
 }

@@ -1,8 +1,8 @@
 //! What the summary of a run knows, and its histories and messages do not show.
 
-use crate::control::session::SessionSummary;
 use crate::results::directory::{SUMMARY, WIRE};
 use crate::results::gap::Missing;
+use crate::results::session_summary::SessionSummary;
 use crate::results::stored_run::StoredRun;
 use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
