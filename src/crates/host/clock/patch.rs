@@ -1,8 +1,7 @@
 //! The vDSO of a traced process. Writing to it gives the process a copy of its own.
 
 use super::shift::Shift;
-use elf::ElfBytes;
-use elf::endian::NativeEndian;
+use object::{NativeFile, Object as _, ObjectSegment as _, ObjectSymbol as _};
 use raftq_kernel::process::vdso::{FUNCTIONS, MARK, SETTINGS, SIZE, code, jump};
 use std::fs::{self, File};
 use std::io;
@@ -27,15 +26,16 @@ impl Plan {
         let mut original = vec![0; (own.vdso.end - own.vdso.start) as usize];
         own.file.read_exact_at(&mut original, own.vdso.start)?;
         let place = (original.len() - SIZE) as u64;
-        let elf = ElfBytes::<NativeEndian>::minimal_parse(&original).map_err(io::Error::other)?;
-        if elf.segments().into_iter().flatten().any(|part| part.p_offset + part.p_filesz > place) {
+        let elf = NativeFile::parse(&*original).map_err(io::Error::other)?;
+        if elf.segments().map(|part| part.file_range()).any(|(start, len)| start + len > place) {
             return Err(unfit("the vDSO of this kernel has no room"));
         }
-        let tables = elf.dynamic_symbol_table().ok().flatten();
-        let (symbols, names) = tables.ok_or_else(|| unfit("the vDSO has no symbols"))?;
-        let replaced = symbols.iter().filter_map(|symbol| {
-            let name = names.get(symbol.st_name as usize).ok()?;
-            let (at, (_, to)) = (symbol.st_value, FUNCTIONS.iter().find(|it| it.0 == name)?);
+        if elf.dynamic_symbol_table().is_none() {
+            return Err(unfit("the vDSO has no symbols"));
+        }
+        let replaced = elf.dynamic_symbols().filter_map(|symbol| {
+            let name = symbol.name().ok()?;
+            let (at, (_, to)) = (symbol.address(), FUNCTIONS.iter().find(|it| it.0 == name)?);
             Some((at, jump((place + to - at) as u32, original.get(at as usize..)?)))
         });
         let jumps: Vec<_> = replaced.collect();
