@@ -273,6 +273,36 @@ impl Promise {
 
 /// One client's connection to one node. It is used on one thread, which has entered the namespace
 /// of the clients. Connections are kept between operations, and calls are never repeated.
+///
+/// This session keeps its keys in memory, and supports only two requests:
+///
+/// ```
+/// use raftq_harness::system::{Failure, Request, Response, Session};
+/// use std::collections::HashMap;
+/// use std::time::Duration;
+///
+/// struct InMemory(HashMap<String, String>);
+///
+/// impl Session for InMemory {
+///     fn call(&mut self, request: &Request, _: Duration) -> Result<Response, Failure> {
+///         match request {
+///             Request::Read { key } => Ok(Response::Value(self.0.get(key).cloned())),
+///             Request::Write { key, value } => {
+///                 self.0.insert(key.clone(), value.clone());
+///                 Ok(Response::Done)
+///             }
+///             // Nothing was sent. After a timeout, the failure would be `Unknown`.
+///             other => Err(Failure::NotDone(format!("{} is not supported", other.word()))),
+///         }
+///     }
+/// }
+///
+/// let (mut session, limit) = (InMemory(HashMap::new()), Duration::from_secs(1));
+/// let write = Request::Write { key: "k".into(), value: "1".into() };
+/// assert_eq!(session.call(&write, limit), Ok(Response::Done));
+/// let read = Request::Read { key: "k".into() };
+/// assert_eq!(session.call(&read, limit), Ok(Response::Value(Some("1".into()))));
+/// ```
 pub trait Session: Send {
     /// Makes an operation, and returns after `limit` at the latest.
     fn call(&mut self, request: &Request, limit: Duration) -> Result<Response, Failure>;

@@ -50,6 +50,9 @@ use std::fmt;
 pub use budget::{Budget, Progress, Watch};
 pub(crate) use evidence::{Describe, key_text, value_text};
 pub use evidence::{Evidence, Line, shortened, text as call_text};
+pub use objects::judge;
+pub use operation::{Model, Object, Values};
+pub use state::{Action, Listing, State, Val};
 
 /// The outcome of one check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

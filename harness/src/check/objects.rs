@@ -10,7 +10,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Makes the checks `linearizable` and `durable`, and the one of the model.
-pub(crate) fn judge<'c>(
+pub fn judge<'c>(
     calls: &'c Calls,
     model: &mut dyn Model<'c>,
     budget: Budget,

@@ -16,7 +16,45 @@ use std::collections::BTreeMap;
 use std::slice::Chunks;
 
 /// What the operations of a workload mean for its objects.
-pub(crate) trait Model<'c> {
+///
+/// With this model of a counter, the search finds that a read of 4 cannot follow an addition of 2:
+///
+/// ```
+/// use raftq_harness::check::{self, Action, Budget, Check, Model, Object, State, Val, Values};
+/// use raftq_harness::history::{Call, Function};
+/// use raftq_harness::workloads::read_history;
+/// use std::ops::ControlFlow::Continue;
+///
+/// struct Sum;
+///
+/// impl Model<'_> for Sum {
+///     fn initial(&self, _: Val) -> State {
+///         State::Sum(0)
+///     }
+///
+///     fn nouns(&self) -> (&'static str, &'static str) {
+///         ("key", "the counter")
+///     }
+///
+///     fn action(&mut self, call: &Call, _: &mut Values) -> Result<Action, String> {
+///         Ok(match call.f {
+///             Function::Add => Action::Add(call.asked.as_i64().ok_or("not a number")?),
+///             _ => Action::ReadSum(call.answer.as_i64().ok_or("not a number")?),
+///         })
+///     }
+///
+///     fn direct_check(&self, _: &[Object<'_>]) -> Option<Check> {
+///         None
+///     }
+/// }
+///
+/// let file = "tests/histories/a-sum-is-more-than-was-added-violates-counter.jsonl";
+/// let calls = read_history(file.as_ref())?;
+/// let judgement = check::judge(&calls, &mut Sum, Budget::default(), &mut |_| Continue(()))?;
+/// assert_eq!(judgement.checks[0].verdict.to_string(), "violated");
+/// # Ok::<(), raftq_harness::Error>(())
+/// ```
+pub trait Model<'c> {
     /// The state of an object before the first operation. `value` is the initial value of
     /// registers.
     fn initial(&self, value: Val) -> State;
@@ -60,7 +98,7 @@ pub(crate) struct Operation<'c> {
 /// One object of a history. Objects are checked separately, because nothing is promised across
 /// them.
 #[derive(Debug, Clone)]
-pub(crate) struct Object<'c> {
+pub struct Object<'c> {
     /// The name for the user, such as `key r3.0`.
     pub(crate) name: String,
     /// The initial state.
@@ -145,7 +183,7 @@ pub(crate) fn is_refused(call: &Call) -> bool {
 
 /// Gives each value of a history a number.
 #[derive(Default)]
-pub(crate) struct Values {
+pub struct Values {
     numbers: FxHashMap<Value, u32>,
     /// The same by their JSON, for the elements of recent reads.
     recent: FxHashMap<Box<str>, u32>,

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A value as a number. `None` means absent.
-pub(crate) type Val = Option<u32>;
+pub type Val = Option<u32>;
 
 /// What an operation did or observed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Action {
+pub enum Action {
     /// A register was read.
     Read(Val),
     /// A register was set. `None` means that an existing value was removed.
@@ -56,7 +56,7 @@ pub(crate) enum Action {
 
 /// The result of a listing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Listing {
+pub struct Listing {
     /// The directory. `None` for the root, which always exists.
     pub(crate) directory: Option<u32>,
     /// The names in the directory, sorted. `None` if the directory was absent.
@@ -89,7 +89,7 @@ impl Listing {
 
 /// The state of an object.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum State {
+pub enum State {
     /// A register.
     Value(Val),
     /// A text.

@@ -37,6 +37,31 @@ impl Call {
 }
 
 /// Chooses the operations of one client. A function is a generator without state.
+///
+/// This generator reads each key after writing it:
+///
+/// ```
+/// use raftq_harness::history::Function;
+/// use raftq_harness::workloads::{Call, Choices, Generator, Keys, Settings, Skew};
+///
+/// struct ReadBack(Option<String>);
+///
+/// impl Generator for ReadBack {
+///     fn call(&mut self, choices: &mut Choices<'_>) -> Call {
+///         if let Some(key) = self.0.take() {
+///             return Call::without_value(Function::Read, key);
+///         }
+///         let key = choices.keys.choose(&mut choices.rng);
+///         self.0 = Some(key.clone());
+///         Call { f: Function::Write, key, value: choices.unique() }
+///     }
+/// }
+///
+/// let (keys, settings) = (Keys::new("k", 3, Skew(0.0), 100), Settings::new());
+/// let (mut generator, mut choices) = (ReadBack(None), Choices::new(&[], &keys, &settings, 7, 0));
+/// let write = generator.call(&mut choices);
+/// assert_eq!(generator.call(&mut choices), Call::without_value(Function::Read, write.key));
+/// ```
 pub trait Generator {
     /// Chooses the next call.
     fn call(&mut self, choices: &mut Choices<'_>) -> Call;

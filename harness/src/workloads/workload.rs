@@ -13,6 +13,65 @@ use raftq_common::keyword::Keyword;
 use std::time::Duration;
 
 /// What clients do, and how their history is judged.
+///
+/// This workload mostly reads. It takes its requests and its checker from `register`;
+/// [`Model`](crate::check::Model) shows how to judge other objects.
+///
+/// ```
+/// use raftq_harness::Result;
+/// use raftq_harness::check::{Budget, Judgement, Watch};
+/// use raftq_harness::history::Calls;
+/// use raftq_harness::history::Function::{Read, Write};
+/// use raftq_harness::history::shape::Format;
+/// use raftq_harness::system::{Operation, Session};
+/// use raftq_harness::workloads::register::Register;
+/// use raftq_harness::workloads::{Call, Choices, Description, Generator, Mix, Outcome, Workload};
+/// use raftq_harness::workloads::{Keys, Settings, Skew};
+/// use std::time::Duration;
+///
+/// #[derive(Debug)]
+/// struct Cache;
+///
+/// const DESCRIPTION: Description = Description {
+///     name: "cache",
+///     key_prefix: 'h',
+///     format: Format {
+///         functions: &[Read, Write],
+///         with_result: &[Read],
+///         expected: |line| line.value_of(Write),
+///     },
+///     mix: &[(Read, 9), (Write, 1)],
+///     ..Description::USUAL
+/// };
+///
+/// impl Workload for Cache {
+///     fn description(&self) -> &'static Description {
+///         &DESCRIPTION
+///     }
+///
+///     fn operations(&self, _: &Mix) -> Vec<Operation> {
+///         vec![Operation::Read, Operation::Write]
+///     }
+///
+///     fn generator(&self) -> Box<dyn Generator> {
+///         Box::new(|choices: &mut Choices<'_>| choices.call_with_value_for(Write))
+///     }
+///
+///     fn request(&self, session: &mut dyn Session, call: &Call, limit: Duration) -> Outcome {
+///         Register.request(session, call, limit)
+///     }
+///
+///     fn check(&self, calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Judgement> {
+///         Register.check(calls, budget, watch)
+///     }
+/// }
+///
+/// let (keys, settings) = (Keys::new("h", 3, Skew(0.0), 100), Settings::new());
+/// let mut choices = Choices::new(DESCRIPTION.mix, &keys, &settings, 7, 0);
+/// let call = Cache.generator().call(&mut choices);
+/// // By default, the final reads cover every key that was used.
+/// assert_eq!(Cache.final_calls(&keys), [Call::without_value(Read, call.key)]);
+/// ```
 pub trait Workload: std::fmt::Debug + Sync {
     /// Its name, its history format and other facts.
     fn description(&self) -> &'static Description;

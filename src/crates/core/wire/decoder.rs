@@ -81,6 +81,39 @@ pub enum Step {
 pub type Emit<'a> = &'a mut dyn FnMut(&Message, &[Entry]);
 
 /// Reads one connection of a protocol.
+///
+/// This protocol has only heartbeats: an `H`, and the term in eight bytes.
+/// `docs/adding-a-protocol.md` has a longer example, which also regains its framing.
+///
+/// ```
+/// use raftq_core::wire::{Decoder, Emit, Kind, Message, Shared, Step, Way};
+///
+/// #[derive(Debug)]
+/// struct Heartbeats;
+///
+/// impl Decoder for Heartbeats {
+///     fn step(&mut self, _: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
+///         let [b'H', rest @ ..] = bytes else { return Step::Lost("not a heartbeat") };
+///         let Some(term) = rest.first_chunk() else { return Step::Need(9) };
+///         let term = Some(u64::from_be_bytes(*term));
+///         emit(&Message { term, ..Message::new(Kind::Heartbeat) }, &[]);
+///         Step::Took(9)
+///     }
+///
+///     fn lose(&mut self, _: Way) {}
+///
+///     fn regain(&mut self, _: Way, _: &[u8]) -> Option<usize> {
+///         // A term may contain an `H`, so no boundary is certain.
+///         None
+///     }
+/// }
+///
+/// let (bytes, shared, mut terms) = (b"H\0\0\0\0\0\0\0\x07", &mut Shared::default(), Vec::new());
+/// let mut emit = |message: &Message, _: &[_]| terms.push(message.term);
+/// assert_eq!(Heartbeats.step(Way::There, &bytes[..4], shared, &mut emit), Step::Need(9));
+/// assert_eq!(Heartbeats.step(Way::There, bytes, shared, &mut emit), Step::Took(9));
+/// assert_eq!(terms, [Some(7)]);
+/// ```
 pub trait Decoder: Send + std::fmt::Debug {
     /// Reads the next bytes of a direction; `bytes` is not empty. Passes each message to `emit`
     /// once, in the step that processes its last byte, or skips it.

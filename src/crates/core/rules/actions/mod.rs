@@ -170,10 +170,37 @@ impl Action {
 }
 
 /// The names of rules by their index, for actions that refer to other rules.
-type RuleNames<'n> = &'n dyn Fn(u16) -> String;
+pub type RuleNames<'n> = &'n dyn Fn(u16) -> String;
 
 /// What each action defines about itself.
-trait Describe {
+///
+/// This one describes an action that would drop every `n`th packet of a link:
+///
+/// ```
+/// use raftq_core::rules::table::{Describe, Properties, RuleNames, State};
+/// use serde_json::{Value, json};
+///
+/// struct DropEvery(u32);
+///
+/// impl Describe for DropEvery {
+///     fn properties(&self) -> Properties {
+///         // One word for each link counts its packets.
+///         Properties { state: State { words: 1, per_link: true }, ..Properties::default() }
+///     }
+///
+///     fn short(&self) -> String {
+///         format!("drop 1/{}", self.0)
+///     }
+///
+///     fn json(&self, _: RuleNames<'_>) -> Value {
+///         json!({ "drop_every": self.0 })
+///     }
+/// }
+///
+/// assert_eq!(DropEvery(3).long(&|index| format!("rule {index}")), "drop 1/3");
+/// ```
+pub trait Describe {
+    /// What raftq has to know of it besides its effect on a packet.
     fn properties(&self) -> Properties;
 
     /// A word or two.

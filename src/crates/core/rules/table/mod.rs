@@ -12,8 +12,9 @@ pub(crate) mod window;
 use super::actions::host_faults::HostFault;
 pub use super::actions::process_action::ProcessAction;
 pub use super::actions::{
-    Action, COPIES_MAX, Corrupt, Delay, Dropped, Duplicate, Hold, LossModel, Mark, Needs, Order,
-    Part, Per, Probability, Properties, Rate, Reject, Reorder, Slot, State, Trigger, Until,
+    Action, COPIES_MAX, Corrupt, Delay, Describe, Dropped, Duplicate, Hold, LossModel, Mark, Needs,
+    Order, Part, Per, Probability, Properties, Rate, Reject, Reorder, RuleNames, Slot, State,
+    Trigger, Until,
 };
 pub use super::conditions::packet::{Dialled, Flags, PacketConditions};
 pub use super::conditions::{Filter, FlowAge};

@@ -8,6 +8,56 @@ use raftq_common::{Error, Result};
 pub type Remark = Option<String>;
 
 /// A fault of a host.
+///
+/// This fault limits a node to 64 MiB. `Recorder` is a [`NodeHost`] that only stores its limit.
+///
+/// ```
+/// use raftq_common::Result;
+/// use raftq_core::rules::host_faults::{Context, Fault, Impact, Needs, Properties, Remark};
+/// use raftq_core::rules::host_faults::{Limit, NodeHost};
+/// # use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
+/// # struct Recorder(Option<Limit>);
+/// # impl NodeHost for Recorder {
+/// #     fn limit(&mut self, _: &str, limit: Limit) -> Result<()> { self.0 = Some(limit); Ok(()) }
+/// #     fn lift(&mut self, _: &str) -> Result<Remark> { self.0 = None; Ok(None) }
+/// #     fn lose_power(&mut self, _: Option<u64>) -> Result<Remark> { unreachable!() }
+/// #     fn why_no_layer(&mut self) -> Result<Option<&'static str>> { unreachable!() }
+/// #     fn damage(&mut self, _: &Damage, _: u64) -> Result<Remark> { unreachable!() }
+/// #     fn disturb_io(&mut self, _: &str, _: &IoFault, _: u64) -> Result<()> { unreachable!() }
+/// #     fn heal_io(&mut self, _: &str) -> Result<u64> { unreachable!() }
+/// #     fn skew_clocks(&mut self, _: &str, _: Skew) -> Result<()> { unreachable!() }
+/// #     fn heal_clocks(&mut self, _: &str) -> Result<Remark> { unreachable!() }
+/// #     fn run(&mut self, _: &str, _: &Script) -> Result<Remark> { unreachable!() }
+/// #     fn undo(&mut self, _: &str) -> Result<Remark> { unreachable!() }
+/// # }
+///
+/// struct LowMemory;
+///
+/// impl Fault for LowMemory {
+///     fn properties(&self) -> Properties {
+///         Properties { needs: Needs::Nothing, may_be_fatal: true, impact: Impact::Doubtful }
+///     }
+///
+///     fn shown(&self) -> Option<String> {
+///         None
+///     }
+///
+///     fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+///         host.limit(context.rule, Limit::Memory(64 << 20)).map(|()| None)
+///     }
+///
+///     fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+///         host.lift(context.rule)
+///     }
+/// }
+///
+/// let (mut host, context) = (Recorder(None), Context { rule: "low", seed: 1, optional: false });
+/// LowMemory.inject(&mut host, context)?;
+/// assert_eq!(host.0, Some(Limit::Memory(64 << 20)));
+/// LowMemory.heal(&mut host, context)?;
+/// assert_eq!(host.0, None);
+/// # Ok::<(), raftq_common::Error>(())
+/// ```
 pub trait Fault {
     /// Whether it lasts until its rule ends. Otherwise it is done once, and takes no `for`.
     #[must_use]
