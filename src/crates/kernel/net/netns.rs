@@ -255,12 +255,7 @@ fn named_paths() -> impl Iterator<Item = PathBuf> {
 }
 
 fn process_paths() -> impl Iterator<Item = PathBuf> {
-    fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|e| e.file_name().to_str().is_some_and(|n| n.parse::<u32>().is_ok()))
-        .map(|entry| entry.path().join("ns/net"))
+    raftq_common::process::all().map(path_of_pid)
 }
 
 /// The pid in `/proc/PID/ns/net`.
