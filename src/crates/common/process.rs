@@ -33,7 +33,7 @@ impl Stat {
     /// Reads the state of a process; `None` if there is none.
     #[must_use]
     pub fn of(pid: u32) -> Option<Self> {
-        Self::parse(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+        Self::parse(&read(pid, "stat")?)
     }
 
     fn parse(stat: &str) -> Option<Self> {
@@ -81,6 +81,14 @@ impl Stat {
     pub fn is_held_by_tracer(self) -> bool {
         self.state == b't'
     }
+}
+
+/// The text of a file in `/proc/PID`. Invalid UTF-8 is replaced, because the name of a process can
+/// be any bytes, and the kernel may truncate it within a character.
+#[must_use]
+pub fn read(pid: u32, file: &str) -> Option<String> {
+    let bytes = fs::read(format!("/proc/{pid}/{file}")).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The pids of all processes that are visible to this one.
@@ -141,6 +149,17 @@ mod tests {
         assert!(parse("Z", 64, 2).is_some_and(Stat::lives), "another thread still runs");
         assert!(stat("T", 64).is_stopped());
         assert_eq!(Stat::parse("7 (x"), None);
+    }
+
+    #[test]
+    fn a_name_need_not_be_utf8() {
+        let check = || {
+            fs::write("/proc/thread-self/comm", b"a) \xc3").expect("a thread may rename itself");
+            let path = fs::read_link("/proc/thread-self").expect("a link to PID/task/TID");
+            let id = path.file_name().and_then(|id| id.to_str()?.parse().ok()).expect("an id");
+            assert!(Stat::of(id).is_some_and(Stat::lives));
+        };
+        std::thread::spawn(check).join().expect("the thread is found");
     }
 
     #[test]

@@ -125,7 +125,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A number in `/proc/PID/status`.
 fn status(pid: u32, key: &str) -> Option<u64> {
-    number_after(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?, key)
+    number_after(&raftq_common::process::read(pid, "status")?, key)
 }
 
 /// The number after the word that begins a line.

@@ -347,5 +347,5 @@ fn lives(id: u32) -> bool {
 
 /// Whether a thread is on a CPU, or waits for one.
 fn runs(id: u32) -> bool {
-    fs::read_to_string(format!("/proc/{id}/status")).is_ok_and(|it| it.contains("\nState:\tR"))
+    raftq_common::process::read(id, "status").is_some_and(|it| it.contains("\nState:\tR"))
 }

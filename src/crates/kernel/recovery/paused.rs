@@ -58,9 +58,9 @@ impl Pidfd {
     pub fn is_stopped(&self) -> bool {
         let tasks = fs::read_dir(format!("/proc/{}/task", self.who.pid));
         let stopped = |task: fs::DirEntry| {
-            let stat = fs::read_to_string(task.path().join("stat")).unwrap_or_default();
+            let stat = fs::read(task.path().join("stat")).unwrap_or_default();
             // A thread that ended meanwhile does not run either.
-            stat.rsplit_once(')').is_none_or(|(_, rest)| {
+            String::from_utf8_lossy(&stat).rsplit_once(')').is_none_or(|(_, rest)| {
                 matches!(rest.trim_start().chars().next(), Some('T' | 't' | 'Z' | 'X'))
             })
         };
