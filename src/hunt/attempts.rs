@@ -28,7 +28,7 @@ struct Attempts {
 
 /// The attempts at each situation, for each variant of the adapter.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Reach(BTreeMap<String, BTreeMap<String, Attempts>>);
+pub(super) struct Reachability(BTreeMap<String, BTreeMap<String, Attempts>>);
 
 impl Attempts {
     fn stretch(self) -> u8 {
@@ -36,7 +36,7 @@ impl Attempts {
     }
 }
 
-impl Reach {
+impl Reachability {
     /// What the next run with this variant is planned with.
     pub(super) fn stretches(&self, variant: &str) -> Stretches {
         let all = self.0.get(variant).into_iter().flatten();
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_situation_gets_more_time_until_it_comes_or_is_given_up() {
-        let mut reach = Reach::default();
+        let mut reach = Reachability::default();
         let mut attempt = |variant, needs| {
             let stretch = reach.stretches(variant).get(SNAPSHOT).copied().unwrap_or(1);
             reach.learn(variant, SNAPSHOT, stretch, stretch >= needs);
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn runs_that_were_planned_before_a_change_do_not_count_against_it() {
-        let mut reach = Reach::default();
+        let mut reach = Reachability::default();
         (0..20).for_each(|_| reach.learn("a", SNAPSHOT, 1, false));
         assert_eq!(reach.stretches("a")[SNAPSHOT], 2);
     }

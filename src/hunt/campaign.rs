@@ -157,7 +157,7 @@ impl Hunt {
         self.find_protocol(space, &mut state, &mut runs, status)?;
         adapt(space, &mut state, status);
         if let Some(fleet) = self.fleet.clone() {
-            runs.spread(fleet, self.jobs)?;
+            runs.use_fleet(fleet, self.jobs)?;
         }
         let mut jobs = Jobs::new(self.jobs);
         let seconds = state.seconds;
@@ -405,7 +405,7 @@ impl Hunt {
                     .map(|it| Found { seconds, ..it })
                 {
                     Some(found) => ("violated", Some(self.keep(state, found, plan, ended)?)),
-                    None => doubt(summary, &ended.run())
+                    None => why_inconclusive(summary, &ended.run())
                         .map_or((HELD, None), |why| ("undecided", Some(why))),
                 }
             }
@@ -489,7 +489,7 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
 }
 
 /// Why a run without a violation proves little.
-fn doubt(summary: &Summary, run: &Path) -> Option<String> {
+fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
     let open = summary.findings.iter().find(|finding| finding.verdict == CheckVerdict::Undecided);
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });

@@ -126,7 +126,7 @@ pub(super) fn without(steps: &[Written], gone: &Range<usize>) -> Vec<Written> {
 }
 
 /// Removes what changes nothing: names that no step uses, of steps and of nodes.
-pub(super) fn tidy(scenario: &mut Value) {
+pub(super) fn remove_unused_names(scenario: &mut Value) {
     let steps = read(scenario);
     let all = || steps.iter().filter_map(Written::parts);
     let keys = ["from", "to", "between", "node", "via", "until"];
@@ -176,7 +176,7 @@ mod tests {
         ];
         let steps = steps.each_ref().map(Written::read);
         let mut rest = json!({ "steps": json(&without(&steps, &(1..3))) });
-        tidy(&mut rest);
+        remove_unused_names(&mut rest);
         let expected = "optional_steps: true\nsteps:\n  \
                         - { name: a, between: [leader, rest], do: cut }\n  \
                         - { end: a, let: { x: leader, y: random }, node: x, do: kill }\n  - heal\n";

@@ -2,7 +2,7 @@
 
 use super::fault::Fault;
 use super::moves::{self, Move, audits, openings};
-use super::script::{Script, Stage};
+use super::script::{ClusterProfile, Script};
 use super::step::{Nodes, Packets, Step};
 use fastrand::Rng;
 use raftq_common::Error;
@@ -47,9 +47,9 @@ impl MoveSelection {
     }
 }
 
-/// The moves that a stage allows.
-pub(super) struct Deck<'s> {
-    stage: &'s Stage,
+/// Picks among the moves that a cluster allows.
+pub(super) struct MovePicker<'s> {
+    profile: &'s ClusterProfile,
     moves: Vec<Move>,
     /// Whether earlier choices are ignored.
     is_random: bool,
@@ -62,17 +62,21 @@ pub(super) struct Episode {
     pub(super) steps: Vec<Step>,
 }
 
-impl<'s> Deck<'s> {
+impl<'s> MovePicker<'s> {
     /// The moves that are chosen and possible, if there are others without those in `spent`.
-    pub(super) fn new(stage: &'s Stage, choice: &MoveSelection, spent: &BTreeSet<String>) -> Self {
+    pub(super) fn new(
+        profile: &'s ClusterProfile,
+        choice: &MoveSelection,
+        spent: &BTreeSet<String>,
+    ) -> Self {
         let is_possible =
-            |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(stage, &[one], 0, seed).is_some());
+            |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(profile, &[one], 0, seed).is_some());
         let moves = moves::all().into_iter().filter(|one| choice.includes(one));
         let mut moves: Vec<Move> = moves.filter(is_possible).collect();
         if moves.iter().any(|one| !spent.contains(&one.name)) {
             moves.retain(|one| !spent.contains(&one.name));
         }
-        Self { stage, moves, is_random: choice.is_random }
+        Self { profile, moves, is_random: choice.is_random }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -94,18 +98,18 @@ impl<'s> Deck<'s> {
         // Some moves exclude each other.
         loop {
             let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
-            if let Some(episode) = seeds.find_map(|seed| write(self.stage, &moves, first, seed)) {
+            if let Some(episode) = seeds.find_map(|seed| write(self.profile, &moves, first, seed)) {
                 return Some(episode);
             }
             let unmade = moves.pop().filter(|_| !moves.is_empty())?;
-            *chosen.get_mut(&unmade.name)?.get_mut(&self.stage.nodes)? -= 1;
+            *chosen.get_mut(&unmade.name)?.get_mut(&self.profile.nodes)? -= 1;
         }
     }
 
-    /// The episode of this very move. `None` if the stage does not allow it.
+    /// The episode of this very move. `None` if the cluster does not allow it.
     pub(super) fn fixed(&self, one: &Move, first: usize, rng: &mut Rng) -> Option<Episode> {
         (0..ATTEMPTS).find_map(|_| {
-            let mut script = Script::new(self.stage, first, rng.u64(..));
+            let mut script = Script::new(self.profile, first, rng.u64(..));
             one.write(&mut script);
             finish(script, &[one])
         })
@@ -113,7 +117,7 @@ impl<'s> Deck<'s> {
 
     /// The move that is furthest behind its share.
     fn draw(&self, chosen: &mut Chosen, is_second: bool, rng: &mut Rng) -> Option<&Move> {
-        let nodes = self.stage.nodes;
+        let nodes = self.profile.nodes;
         let due = |one: &Move| {
             let times = chosen.get(&one.name).and_then(|it| it.get(&nodes)).copied().unwrap_or(0);
             let turn =
@@ -128,10 +132,10 @@ impl<'s> Deck<'s> {
     }
 }
 
-fn write(stage: &Stage, moves: &[&Move], first: usize, seed: u64) -> Option<Episode> {
-    let mut script = Script::new(stage, first, seed);
+fn write(profile: &ClusterProfile, moves: &[&Move], first: usize, seed: u64) -> Option<Episode> {
+    let mut script = Script::new(profile, first, seed);
     // On slow links more is under way at any time, and one slow node is always a little behind.
-    if stage.nodes > 1 && script.allows(Fault::Delay) && script.chance(0.2) {
+    if profile.nodes > 1 && script.allows(Fault::Delay) && script.chance(0.2) {
         let delay = if script.chance(0.6) {
             script.delay(Packets::default(), 0.005, 0.04)
         } else {
@@ -161,11 +165,11 @@ mod tests {
     use crate::wire::Kind;
     use serde_json::json;
 
-    fn stage(nodes: u64, has_protocol: bool, faults: &[Fault]) -> Stage {
+    fn profile(nodes: u64, has_protocol: bool, faults: &[Fault]) -> ClusterProfile {
         let (kinds, faults) =
             (has_protocol.then(|| Kind::ALL.into()), faults.iter().copied().collect());
         let (is_measured, stretches) = (true, BTreeMap::new());
-        Stage {
+        ClusterProfile {
             nodes,
             election_ms: 400,
             is_measured,
@@ -177,13 +181,13 @@ mod tests {
         }
     }
 
-    fn episodes(stage: &Stage, count: usize) -> Vec<Episode> {
-        let (deck, mut chosen, mut rng) = (
-            Deck::new(stage, &MoveSelection::default(), &BTreeSet::new()),
+    fn episodes(profile: &ClusterProfile, count: usize) -> Vec<Episode> {
+        let (picker, mut chosen, mut rng) = (
+            MovePicker::new(profile, &MoveSelection::default(), &BTreeSet::new()),
             Chosen::new(),
             Rng::with_seed(1),
         );
-        (0..count).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng)).collect()
+        (0..count).filter_map(|_| picker.episode(&mut chosen, 0, &mut rng)).collect()
     }
 
     #[test]
@@ -191,7 +195,8 @@ mod tests {
         for (nodes, has_protocol) in
             [(1, true), (2, true), (3, true), (4, false), (5, true), (7, false)]
         {
-            let all = episodes(&stage(nodes, has_protocol, &Fault::all().collect::<Vec<_>>()), 150);
+            let all =
+                episodes(&profile(nodes, has_protocol, &Fault::all().collect::<Vec<_>>()), 150);
             assert_eq!(all.len(), 150);
             for Episode { moves, steps, .. } in all {
                 let steps: Vec<_> = step::episode(&steps).collect();
@@ -208,8 +213,8 @@ mod tests {
     #[test]
     fn a_commit_is_expected_only_of_a_majority_that_has_no_other_fault() {
         let expects = |nodes, steps: fn(&mut Script<'_>)| {
-            let stage = stage(nodes, true, &Fault::all().collect::<Vec<_>>());
-            let mut script = Script::new(&stage, 0, 1);
+            let profile = profile(nodes, true, &Fault::all().collect::<Vec<_>>());
+            let mut script = Script::new(&profile, 0, 1);
             steps(&mut script);
             script.wait_for(Event::Commit);
             script
@@ -230,11 +235,11 @@ mod tests {
     #[test]
     fn a_move_without_an_audit_of_its_own_is_followed_by_one_at_times() {
         for has_protocol in [true, false] {
-            let stage = stage(3, has_protocol, &Fault::all().collect::<Vec<_>>());
+            let profile = profile(3, has_protocol, &Fault::all().collect::<Vec<_>>());
             let names = ["cut off the leader", "cut off followers", "lose append_entries"];
             let all = moves::all().into_iter().filter(|one| names.contains(&one.name.as_str()));
             let counts = all.map(|one| {
-                let episodes = (0..40).filter_map(|seed| write(&stage, &[&one], 0, seed));
+                let episodes = (0..40).filter_map(|seed| write(&profile, &[&one], 0, seed));
                 episodes.filter(|it| it.faults.contains(&Fault::Audit)).count()
             });
             let is_right = |count| if has_protocol { (1..40).contains(&count) } else { count == 0 };
@@ -244,11 +249,12 @@ mod tests {
 
     #[test]
     fn every_move_gets_its_share() {
-        let stage = stage(5, true, &Fault::all().collect::<Vec<_>>());
-        let made: Vec<String> = episodes(&stage, 600).into_iter().flat_map(|it| it.moves).collect();
+        let profile = profile(5, true, &Fault::all().collect::<Vec<_>>());
+        let made: Vec<String> =
+            episodes(&profile, 600).into_iter().flat_map(|it| it.moves).collect();
         let times = |one: &Move| made.iter().filter(|name| **name == one.name).count() as f64;
         // The next turn of each move is random, and one that has to be alone may wait for another.
-        let all = Deck::new(&stage, &MoveSelection::default(), &BTreeSet::new()).moves;
+        let all = MovePicker::new(&profile, &MoveSelection::default(), &BTreeSet::new()).moves;
         assert_eq!(all.len() + 1, moves::all().len(), "five nodes have no halves");
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let (least, most) = (times(one) - 1.0, times(other) + 2.0);
@@ -259,12 +265,15 @@ mod tests {
 
     #[test]
     fn only_the_moves_that_are_named_are_made() {
-        let stage = stage(3, true, &Fault::all().collect::<Vec<_>>());
+        let profile = profile(3, true, &Fault::all().collect::<Vec<_>>());
         let choice =
             MoveSelection { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
-        let (deck, mut chosen, mut rng) =
-            (Deck::new(&stage, &choice, &BTreeSet::new()), Chosen::new(), Rng::with_seed(1));
-        let all = (0..40).filter_map(|_| deck.episode(&mut chosen, 0, &mut rng));
+        let (picker, mut chosen, mut rng) = (
+            MovePicker::new(&profile, &choice, &BTreeSet::new()),
+            Chosen::new(),
+            Rng::with_seed(1),
+        );
+        let all = (0..40).filter_map(|_| picker.episode(&mut chosen, 0, &mut rng));
         let made: BTreeSet<String> = all.flat_map(|it| it.moves).collect();
         let expected = ["late snapshot", "late snapshot_answer", "rotate the minority"];
         assert_eq!(made, expected.map(String::from).into());
@@ -273,7 +282,8 @@ mod tests {
     #[test]
     fn faults_that_are_left_out_do_not_occur() {
         let actions = |faults: &[Fault]| -> BTreeSet<String> {
-            let steps = episodes(&stage(3, true, faults), 200).into_iter().flat_map(|it| it.steps);
+            let steps =
+                episodes(&profile(3, true, faults), 200).into_iter().flat_map(|it| it.steps);
             steps.filter_map(|step| Some(yaml::flow(step.json().get("do")?))).collect()
         };
         assert_eq!(actions(&[]), BTreeSet::new());

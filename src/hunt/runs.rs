@@ -134,7 +134,7 @@ impl<T> Runs<T> {
     }
 
     /// From now on the agents of a fleet make the runs, so many at a time each.
-    pub(super) fn spread(&mut self, fleet: Settings, jobs: Option<u8>) -> Result<(), Error> {
+    pub(super) fn use_fleet(&mut self, fleet: Settings, jobs: Option<u8>) -> Result<(), Error> {
         let unreached = |error| Error { code: ENVIRONMENT, ..error };
         self.hunters = Some(Hunters::connect(fleet, jobs).map_err(unreached)?);
         Ok(())

@@ -13,11 +13,11 @@ use raftq_common::check::CheckName;
 use std::collections::BTreeSet;
 
 /// How many elections a step waits for an effect.
-const PATIENCE: f64 = 3.5;
+const TIMEOUT_ELECTIONS: f64 = 3.5;
 
 /// What episodes have to know of a cluster.
 #[derive(Clone, Debug)]
-pub(super) struct Stage {
+pub(super) struct ClusterProfile {
     pub(super) nodes: u64,
     /// From the loss of a leader to the next one, in milliseconds.
     pub(super) election_ms: u64,
@@ -35,7 +35,7 @@ pub(super) struct Stage {
     pub(super) faults: BTreeSet<Fault>,
 }
 
-impl Stage {
+impl ClusterProfile {
     /// By how much the times are multiplied that lead to a situation.
     pub(super) fn stretch(&self, situation: &str) -> u8 {
         self.stretches.get(situation).copied().unwrap_or(1)
@@ -44,7 +44,7 @@ impl Stage {
 
 /// The steps so far.
 pub(super) struct Script<'s> {
-    pub(super) stage: &'s Stage,
+    pub(super) profile: &'s ClusterProfile,
     pub(super) rng: Rng,
     /// By how much the times of the present move are multiplied.
     pub(super) stretch: u8,
@@ -58,21 +58,21 @@ pub(super) struct Script<'s> {
     first: usize,
     named: u32,
     /// The step that pauses the load, if one is in force.
-    idle: Option<Open>,
+    idle: Option<ActiveStep>,
     /// Whether a node may still be starting.
     pub(super) is_starting: bool,
-    /// Whether it has only faults of the stage.
+    /// Whether it has only faults of the profile.
     is_possible: bool,
 }
 
 /// A step whose rule or fault is in force until it is ended.
 #[must_use]
-pub(super) struct Open(String);
+pub(super) struct ActiveStep(String);
 
 impl<'s> Script<'s> {
-    pub(super) fn new(stage: &'s Stage, first: usize, seed: u64) -> Self {
+    pub(super) fn new(profile: &'s ClusterProfile, first: usize, seed: u64) -> Self {
         Self {
-            stage,
+            profile,
             rng: Rng::with_seed(seed),
             stretch: 1,
             used: BTreeSet::new(),
@@ -87,7 +87,7 @@ impl<'s> Script<'s> {
         }
     }
 
-    /// The steps. `None` if the stage does not allow them.
+    /// The steps. `None` if the cluster does not allow them.
     pub(super) fn finish(self) -> Option<Vec<Step>> {
         self.is_possible.then_some(self.steps)
     }
@@ -101,7 +101,7 @@ impl<'s> Script<'s> {
     }
 
     pub(super) fn allows(&self, fault: Fault) -> bool {
-        self.stage.faults.contains(&fault)
+        self.profile.faults.contains(&fault)
     }
 
     /// Notes that the episode needs this fault. Each step does that for its own.
@@ -123,7 +123,7 @@ impl<'s> Script<'s> {
     /// A time between so many elections, in milliseconds, rounded to two digits.
     pub(super) fn time(&mut self, least: f64, most: f64) -> u64 {
         let elections = (least + self.rng.f64() * (most - least)) * f64::from(self.stretch);
-        let ms = std::time::Duration::from_millis(self.stage.election_ms).mul_f64(elections);
+        let ms = std::time::Duration::from_millis(self.profile.election_ms).mul_f64(elections);
         let ms = u64::try_from(ms.as_millis()).unwrap_or(u64::MAX).max(1);
         let unit = 10_u64.pow(ms.ilog10().saturating_sub(1));
         ms / unit * unit
@@ -144,15 +144,15 @@ impl<'s> Script<'s> {
     }
 
     /// Adds a step that is in force until it is ended.
-    pub(super) fn begin(&mut self, step: Step) -> Open {
+    pub(super) fn begin(&mut self, step: Step) -> ActiveStep {
         let fault = step.fault.map(|fault| fault.to_string()).unwrap_or_default();
         let name = format!("{fault} {}", self.first + self.steps.len() + 1);
         self.step(Step { name: Some(name.clone()), ..step });
-        Open(name)
+        ActiveStep(name)
     }
 
-    pub(super) fn end(&mut self, open: impl IntoIterator<Item = Open>) {
-        self.ends.extend(open.into_iter().map(|Open(name)| name));
+    pub(super) fn end(&mut self, open: impl IntoIterator<Item = ActiveStep>) {
+        self.ends.extend(open.into_iter().map(|ActiveStep(name)| name));
     }
 
     /// The named nodes whose fault ends with the next step, and whether they start again.
@@ -185,7 +185,7 @@ impl<'s> Script<'s> {
     }
 
     /// Lets the load go on. Each wait for a client does that.
-    pub(super) fn wake(&mut self) {
+    pub(super) fn resume_load(&mut self) {
         let idle = self.idle.take();
         self.end(idle);
     }
@@ -193,14 +193,15 @@ impl<'s> Script<'s> {
     /// Adds a step that ends with an event. A commit has to come wherever a correct system makes
     /// progress.
     pub(super) fn until(&mut self, step: Step, event: impl Into<Event>) {
-        let Stage { nodes, election_ms, recovery_ms, is_measured, .. } = *self.stage;
+        let ClusterProfile { nodes, election_ms, recovery_ms, is_measured, .. } = *self.profile;
         let is_slow = self.is_starting || !is_measured;
-        let limit = if is_slow { recovery_ms / 2 } else { self.time(PATIENCE, PATIENCE) };
+        let limit =
+            if is_slow { recovery_ms / 2 } else { self.time(TIMEOUT_ELECTIONS, TIMEOUT_ELECTIONS) };
         let event = event.into();
         let is_commit = matches!(event, Event::Commit);
         if is_commit || matches!(event, Event::WriteAnswered) {
             self.is_starting = false;
-            self.wake();
+            self.resume_load();
         }
         self.require(nodes > 1 || is_commit);
         self.step(step);
@@ -213,10 +214,10 @@ impl<'s> Script<'s> {
 
     /// Whether the last step has a fault in force, in spite of which a write has to succeed.
     pub(super) fn expects_progress(&self) -> bool {
-        let harm = Harm::during_last(&self.steps, self.stage.nodes);
+        let harm = Harm::during_last(&self.steps, self.profile.nodes);
         self.allows(Fault::Progress)
             && harm != Harm::None
-            && survives(CheckName::Progress.word(), harm.max(self.stage.background))
+            && survives(CheckName::Progress.word(), harm.max(self.profile.background))
     }
 
     /// Ends nodes abruptly, and starts them again at once.
@@ -245,7 +246,7 @@ impl<'s> Script<'s> {
     /// The same, at times over slow links. Clients then meet a leader that has no commit yet.
     pub(super) fn wait_for_next_leader(&mut self) {
         let delay = self.delay(Packets::default(), 0.04, 0.1);
-        let is_slow = self.stage.nodes > 1 && self.allows(Fault::Delay) && self.chance(0.4);
+        let is_slow = self.profile.nodes > 1 && self.allows(Fault::Delay) && self.chance(0.4);
         let slow = is_slow.then(|| self.begin(delay));
         self.wait_for_restart();
         self.end(slow);
@@ -270,7 +271,7 @@ impl<'s> Script<'s> {
     pub(super) fn until_elected(&mut self, rule: Step) {
         let open = self.begin(rule);
         self.may_wait_for_leader();
-        self.linger();
+        self.let_clients_observe();
         self.end([open]);
     }
 
@@ -295,30 +296,32 @@ impl<'s> Script<'s> {
     }
 
     /// The most nodes that a cluster can do without.
-    pub(super) fn spare(&self) -> u64 {
-        (self.stage.nodes - 1) / 2
+    pub(super) fn tolerated_failures(&self) -> u64 {
+        (self.profile.nodes - 1) / 2
     }
 
     /// Names a node, and often as many others as still make no majority. Returns the node, and all.
     pub(super) fn side(&mut self, node: Nodes) -> (Nodes, Nodes) {
         let one = self.name(node);
-        if self.spare() < 2 || self.chance(0.3) {
+        if self.tolerated_failures() < 2 || self.chance(0.3) {
             return (one, one);
         }
         let others = self.name(match node {
-            Nodes::Leader | Nodes::Sender | Nodes::Receiver => Nodes::Random(self.spare() - 1),
-            _ => Nodes::RandomFollowers(self.spare() - 1),
+            Nodes::Leader | Nodes::Sender | Nodes::Receiver => {
+                Nodes::Random(self.tolerated_failures() - 1)
+            }
+            _ => Nodes::RandomFollowers(self.tolerated_failures() - 1),
         });
         (one, Nodes::from_iter([one, others]))
     }
 
     /// The rule that cuts nodes off from the others. No move does that to a majority.
     pub(super) fn isolation(&mut self, nodes: Nodes) -> Step {
-        self.require(self.stage.nodes > 2);
+        self.require(self.profile.nodes > 2);
         Step::on(nodes, Action::Cut)
     }
 
-    pub(super) fn isolate(&mut self, nodes: Nodes) -> Open {
+    pub(super) fn isolate(&mut self, nodes: Nodes) -> ActiveStep {
         let rule = self.isolation(nodes);
         self.begin(rule)
     }
@@ -330,7 +333,7 @@ impl<'s> Script<'s> {
     }
 
     /// Lets the clients see what has happened.
-    pub(super) fn linger(&mut self) {
+    pub(super) fn let_clients_observe(&mut self) {
         self.pause(0.15, 0.5);
     }
 }

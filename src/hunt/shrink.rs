@@ -326,7 +326,7 @@ fn with_rounds(mut scenario: Value, rounds: u64) -> Value {
 /// The scenario without what only a hunt needs.
 fn finished(mut scenario: Value) -> Value {
     if scenario["steps"].is_array() {
-        episodes::tidy(&mut scenario);
+        episodes::remove_unused_names(&mut scenario);
         for key in ["seed", "warm_up", "settle"] {
             scenario[key] = Value::Null;
         }

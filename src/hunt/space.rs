@@ -1,11 +1,11 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
-use super::attempts::{Reach, SNAPSHOT, Stretches};
+use super::attempts::{Reachability, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place, Traffic};
-use super::move_choice::{Chosen, Deck, MoveSelection};
+use super::move_choice::{Chosen, MovePicker, MoveSelection};
 use super::moves::{Move, openings};
-use super::script::Stage;
+use super::script::ClusterProfile;
 use super::step::{self, Effect, Nodes, Step};
 use super::survivable::{Harm, drop_checks_of_calm};
 use super::yaml;
@@ -91,7 +91,7 @@ pub(super) struct Measured<'k> {
     /// How many episodes the run should have.
     pub(super) episodes: usize,
     pub(super) chosen: &'k mut Chosen,
-    pub(super) reach: &'k Reach,
+    pub(super) reach: &'k Reachability,
 }
 
 /// A run that has not begun.
@@ -291,20 +291,21 @@ impl Space {
         let has_hosts = [0, 3].contains(&(run % 5));
         let turns = (0..self.setups.len()).map(|later| (number + later) % self.setups.len());
         let options = turns.flat_map(|turn| [(turn, has_hosts), (turn, true)]);
-        let mut stages = options.map(|(turn, hosts)| (turn, self.stage(turn, hosts, measured)));
+        let mut profiles = options.map(|(turn, hosts)| (turn, self.profile(turn, hosts, measured)));
         let at_start = openings::at_start();
-        let wants_start =
-            |it: &Stage| choice.includes(&at_start) && it.faults.contains(&Fault::FirstStart);
-        let is_usable = |it: &Stage| !Deck::new(it, choice, &self.spent).is_empty();
-        let found = stages.find(|(_, (_, stage))| is_usable(stage) || wants_start(stage));
-        let Some((turn, (mut plan, stage))) = found else { return Ok(None) };
-        let (deck, mut steps) = (Deck::new(&stage, choice, &self.spent), Vec::new());
+        let wants_start = |it: &ClusterProfile| {
+            choice.includes(&at_start) && it.faults.contains(&Fault::FirstStart)
+        };
+        let is_usable = |it: &ClusterProfile| !MovePicker::new(it, choice, &self.spent).is_empty();
+        let found = profiles.find(|(_, (_, profile))| is_usable(profile) || wants_start(profile));
+        let Some((turn, (mut plan, profile))) = found else { return Ok(None) };
+        let (picker, mut steps) = (MovePicker::new(&profile, choice, &self.spent), Vec::new());
         let is_strict = run.is_multiple_of(5);
         let is_due = run.is_multiple_of(FIRST_START_EVERY)
-            || deck.is_empty()
+            || picker.is_empty()
             || (self.repeats_first_start && !is_strict);
         let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
-        fixed.splice(..0, (wants_start(&stage) && is_due).then_some(at_start));
+        fixed.splice(..0, (wants_start(&profile) && is_due).then_some(at_start));
         // A run with openings has nothing else, so that the openings of later runs begin soon.
         let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
         // An opening that has missed its situation is repeated in a run without openings.
@@ -316,10 +317,11 @@ impl Space {
         while steps.len() < STEPS {
             let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
             let audit = (has_changed && choice.has_openings()).then(openings::after_members);
-            let opening = audit.and_then(|one| deck.fixed(&one, steps.len(), rng));
-            let opening = opening.or_else(|| fixed.find_map(|it| deck.fixed(it, steps.len(), rng)));
+            let opening = audit.and_then(|one| picker.fixed(&one, steps.len(), rng));
+            let opening =
+                opening.or_else(|| fixed.find_map(|it| picker.fixed(it, steps.len(), rng)));
             let has_room = plan.moves.len() < episodes;
-            let drawn = || has_room.then(|| deck.episode(measured.chosen, steps.len(), rng))?;
+            let drawn = || has_room.then(|| picker.episode(measured.chosen, steps.len(), rng))?;
             let Some(mut episode) = opening.or_else(drawn) else { break };
             if self.spares_majority {
                 episode.steps.iter_mut().for_each(spare_majority);
@@ -346,10 +348,10 @@ impl Space {
             if traffic == Traffic::Light {
                 scenario["warm_up"] = "400ms".into();
             }
-            let has_snapshots = stage.stretch(SNAPSHOT) > 0;
+            let has_snapshots = profile.stretch(SNAPSHOT) > 0;
             scenario["load"] = loads.of_run(
                 (number, traffic, has_snapshots),
-                stage.election_ms,
+                profile.election_ms,
                 measured.response_ms,
             );
         }
@@ -358,7 +360,12 @@ impl Space {
     }
 
     /// A run of a setup that has no steps yet, and what its episodes have to know.
-    fn stage(&self, turn: usize, has_hosts: bool, measured: &Measured<'_>) -> (Plan, Stage) {
+    fn profile(
+        &self,
+        turn: usize,
+        has_hosts: bool,
+        measured: &Measured<'_>,
+    ) -> (Plan, ClusterProfile) {
         let mut plan = Plan { scenario: self.setups[turn].clone(), ..Plan::default() };
         if self.is_quick {
             plan.scenario["cluster"]["adapter"] = format!("{}:{QUICK}", plan.variant()).into();
@@ -378,7 +385,7 @@ impl Space {
         }
         // A system that recovers in time has had several chances to elect a leader.
         let election_ms = measured.election_ms.unwrap_or(self.recovery_ms / 20);
-        let stage = Stage {
+        let profile = ClusterProfile {
             nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
             election_ms: election_ms.min(self.recovery_ms / 4),
             is_measured: measured.election_ms.is_some(),
@@ -388,7 +395,7 @@ impl Space {
             background: Harm::of_rules(&plan.scenario),
             faults,
         };
-        (plan, stage)
+        (plan, profile)
     }
 
     /// Where the power fails, some runs have raftq's strict disk, and the others ext4.
@@ -442,7 +449,7 @@ mod tests {
         let (space, mut rng) = (Space { spares_majority, ..space }, Rng::with_seed(1));
         let run = |planned| {
             let (election_ms, response_ms, kinds) = Default::default();
-            let (chosen, reach) = (&mut Chosen::new(), &Reach::default());
+            let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
             let mut measured =
                 Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen, reach };
             space
@@ -459,7 +466,7 @@ mod tests {
         Space { faults: Fault::all().filter(|it| *it != Fault::Upgrade).collect(), ..space }
     }
 
-    fn nth(space: &Space, planned: u64, only: &[&str], reach: &Reach) -> Option<Plan> {
+    fn nth(space: &Space, planned: u64, only: &[&str], reach: &Reachability) -> Option<Plan> {
         let (election_ms, response_ms, kinds) = Default::default();
         let chosen = &mut Chosen::new();
         let mut measured =
@@ -471,7 +478,7 @@ mod tests {
 
     #[test]
     fn a_find_after_the_first_start_is_tried_on_ext4_and_then_left_out() {
-        let (mut space, reach) = (embedded(), &Reach::default());
+        let (mut space, reach) = (embedded(), &Reachability::default());
         let first_start = |space: &Space, run| {
             let plan = nth(space, run, &[], reach).expect("a plan");
             plan.faults[0].contains(&Fault::FirstStart).then(|| plan.has_strict_disk())
@@ -488,7 +495,8 @@ mod tests {
         for (disk, is_strict) in [(FileSystem::Own, true), (FileSystem::Ext4, false)] {
             let space = Space { own_disk: Some(disk), ..embedded() };
             for run in [0, 3] {
-                let plan = nth(&space, run, &["first start"], &Reach::default()).expect("a plan");
+                let plan =
+                    nth(&space, run, &["first start"], &Reachability::default()).expect("a plan");
                 assert_eq!(plan.has_strict_disk(), is_strict);
             }
         }
@@ -496,7 +504,7 @@ mod tests {
 
     #[test]
     fn an_opening_that_has_missed_its_situation_is_made_again() {
-        let (space, mut reach, name) = (embedded(), Reach::default(), "depose the leader");
+        let (space, mut reach, name) = (embedded(), Reachability::default(), "depose the leader");
         let variant = nth(&space, 14, &[], &reach).expect("a plan").variant().to_owned();
         for came in [false, true] {
             reach.learn(&variant, name, 1, came);

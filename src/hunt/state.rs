@@ -1,6 +1,6 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
-use super::attempts::Reach;
+use super::attempts::Reachability;
 use super::fault::Fault;
 use super::finds::{self, Found, Known};
 use super::loads::ELECTION_MS;
@@ -68,7 +68,7 @@ pub(super) struct State {
     pub(super) episodes: u64,
     pub(super) leaders: u64,
     chosen: Chosen,
-    pub(super) reach: Reach,
+    pub(super) reach: Reachability,
     /// The finds that do not count.
     #[serde(skip)]
     pub(super) known: Known,

@@ -99,7 +99,9 @@ pub(super) fn is_kept(check: &str, before: &Table, after: &Table, moves_times: b
     }
     let is_as_hard = || hits_one_node(after) && cut_off(after).is_subset(&cut_off(before));
     survives(check, Harm::of(after))
-        || (!moves_times && relief(before) == relief(after) && (is == was || is_as_hard()))
+        || (!moves_times
+            && mitigation_times(before) == mitigation_times(after)
+            && (is == was || is_as_hard()))
 }
 
 fn destroys_data(table: &Table) -> bool {
@@ -135,7 +137,7 @@ fn harmful_faults(table: &Table) -> impl Iterator<Item = &table::Fault> {
 }
 
 /// The length and the repetitions of all rules that lessen the effect of others.
-fn relief(table: &Table) -> Vec<(Option<Nanos>, Option<Nanos>, Option<u32>)> {
+fn mitigation_times(table: &Table) -> Vec<(Option<Nanos>, Option<Nanos>, Option<u32>)> {
     let of_window = |window: &Window| (window.lasts, window.every, window.times);
     let of_rule =
         |rule: &Rule| rule.on.map_or(of_window(&rule.window), |on| (on.lasts, None, on.times));

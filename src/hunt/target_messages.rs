@@ -5,13 +5,13 @@
 
 use super::attempts::SNAPSHOT;
 use super::fault::Fault;
-use super::script::{Open, Script};
+use super::script::{ActiveStep, Script};
 use super::step::{Action, Nodes, Packets, Step};
 use crate::wire::Kind;
 
 /// A message that a fault aims at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Aim {
+pub(super) enum MessageTarget {
     Of(Kind),
     /// A response that refuses entries.
     Refusal,
@@ -24,13 +24,13 @@ pub(super) struct Stopped {
     /// The conditions that the message meets.
     pub(super) such: Packets,
     /// The fault that has provoked it, if it is still in force.
-    pub(super) cause: Option<Open>,
+    pub(super) cause: Option<ActiveStep>,
 }
 
 /// Without a protocol, a packet with more bytes than this is taken for a snapshot.
 const LARGE: u32 = 1000;
 
-impl Aim {
+impl MessageTarget {
     pub(super) fn word(self) -> &'static str {
         match self {
             Self::Of(kind) => kind.word(),
@@ -44,9 +44,9 @@ impl Aim {
         use Kind::{
             Append, AppendResponse, Other, Snapshot, TimeoutNow, VoteRequest, VoteResponse,
         };
-        let has = |kind| script.stage.kinds.as_ref().is_some_and(|all| all.contains(&kind));
+        let has = |kind| script.profile.kinds.as_ref().is_some_and(|all| all.contains(&kind));
         let is_usual = |kind| matches!(kind, VoteRequest | VoteResponse | Append | AppendResponse);
-        Some(match (self, &script.stage.kinds) {
+        Some(match (self, &script.profile.kinds) {
             (Self::Of(Snapshot), _) if !has(Snapshot) => Packets::larger_than(LARGE),
             (Self::Of(kind), None) if is_usual(kind) => Packets::larger_than(0),
             (_, None) => return None,
@@ -73,10 +73,10 @@ impl Aim {
 
     /// The same. If it takes an election, the leader is killed for that, or else cut off.
     pub(super) fn stop_after(self, script: &mut Script<'_>, kills: bool) -> Stopped {
-        script.wake();
+        script.resume_load();
         let such = self.conditions(script);
-        script.require(such.is_some() && script.stage.nodes > 1);
-        let (such, is_blind) = (such.unwrap_or_default(), script.stage.kinds.is_none());
+        script.require(such.is_some() && script.profile.nodes > 1);
+        let (such, is_blind) = (such.unwrap_or_default(), script.profile.kinds.is_none());
         let (mut until, mut cause, mut nth) = (such.clone(), None, 1);
         match self {
             Self::Of(
@@ -90,7 +90,7 @@ impl Aim {
                 let others = script.name(Nodes::Rest);
                 until.between = Some([others, others]);
                 if is_blind && kind == Kind::VoteResponse {
-                    nth = script.stage.nodes.saturating_sub(2) + 1;
+                    nth = script.profile.nodes.saturating_sub(2) + 1;
                 }
                 cause = Some(depose(script, leader, kills));
             }
@@ -100,7 +100,7 @@ impl Aim {
                 until = if is_request { until.sent_to(behind) } else { until.sent_by(behind) };
             }
             // A new leader takes all logs to be as long as its own.
-            Self::Refusal if script.spare() < 2 && script.allows(Fault::Kill) => {
+            Self::Refusal if script.tolerated_failures() < 2 && script.allows(Fault::Kill) => {
                 let away = script.isolate(Nodes::FOLLOWER);
                 script.pause(0.1, 0.3);
                 script.lasting(Step::on(Nodes::Leader, Action::Kill), 0.05, 0.05);
@@ -127,7 +127,7 @@ impl Aim {
 }
 
 /// Takes the leader away, so that the others elect one.
-fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> Open {
+fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> ActiveStep {
     if script.allows(Fault::Cut) && !(kills && script.allows(Fault::Kill)) {
         return script.isolate(leader);
     }
@@ -139,7 +139,7 @@ fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> Open {
 pub(super) fn leave_behind(script: &mut Script<'_>, meanwhile: fn(&mut Script<'_>)) -> Nodes {
     let behind = script.name(Nodes::FOLLOWER);
     let cut = script.isolate(behind);
-    let stretch = f64::from(script.stage.stretch(SNAPSHOT).max(1));
+    let stretch = f64::from(script.profile.stretch(SNAPSHOT).max(1));
     if script.allows(Fault::Compact) {
         script.pause(0.4 * stretch, 0.6 * stretch);
         script.compact(Nodes::Leader);

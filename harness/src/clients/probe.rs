@@ -416,7 +416,7 @@ impl Node {
             epoch,
         };
         let (ready, started) = bounded(1);
-        node.hire(None, Some(ready))?;
+        node.spawn_worker(None, Some(ready))?;
         started.recv().unwrap_or_else(|_| Err(Error::new("a probe ended at once")))?;
         Ok(node)
     }
@@ -437,7 +437,7 @@ impl Node {
             && match self.jobs.try_send(job) {
                 Ok(()) => true,
                 Err(TrySendError::Full(job) | TrySendError::Disconnected(job)) => {
-                    self.workers.len() < WORKERS_MAX && self.hire(Some(job), None).is_ok()
+                    self.workers.len() < WORKERS_MAX && self.spawn_worker(Some(job), None).is_ok()
                 }
             };
         if !sent {
@@ -445,7 +445,7 @@ impl Node {
         }
     }
 
-    fn hire(&mut self, job: Option<Job>, ready: Option<Sender<Result<()>>>) -> Result<()> {
+    fn spawn_worker(&mut self, job: Option<Job>, ready: Option<Sender<Result<()>>>) -> Result<()> {
         let (todo, netns) = (self.todo.clone(), self.netns.clone());
         let mut worker = Worker {
             node: self.number,

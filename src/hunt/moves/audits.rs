@@ -2,7 +2,7 @@
 //! node's term and the end of its log, and a vote says whose log the voter takes for as new.
 
 use super::super::fault::Fault;
-use super::super::script::{Open, Script};
+use super::super::script::{ActiveStep, Script};
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{hand_over, leave_behind};
 use crate::wire::Kind;
@@ -11,45 +11,45 @@ fn vote_requests() -> Packets {
     Packets::messages(&[Kind::VoteRequest, Kind::PreVoteRequest])
 }
 
-fn hold(script: &mut Script<'_>, packets: Packets) -> Open {
+fn hold(script: &mut Script<'_>, packets: Packets) -> ActiveStep {
     script.begin(Step::rule(packets, Action::Hold).part_of(Fault::Audit))
 }
 
 /// Whether the cluster's messages can show the state of a node.
 pub(super) fn is_possible(script: &Script<'_>) -> bool {
-    script.stage.kinds.is_some() && script.stage.nodes > 1 && script.allows(Fault::Audit)
+    script.profile.kinds.is_some() && script.profile.nodes > 1 && script.allows(Fault::Audit)
 }
 
 /// Keeps nodes from hearing any leader. They can still connect, and ask.
-pub(super) fn deafen(script: &mut Script<'_>, nodes: Nodes) -> Open {
+pub(super) fn hold_leader_messages(script: &mut Script<'_>, nodes: Nodes) -> ActiveStep {
     script.require(is_possible(script));
     let of_leaders = Packets::messages(&[Kind::Append, Kind::Heartbeat, Kind::Snapshot]);
     hold(script, of_leaders.sent_to(nodes))
 }
 
 /// Waits until one of these nodes asks for votes, and lets them hear again.
-pub(super) fn listen(script: &mut Script<'_>, nodes: Nodes, deaf: Open) {
+pub(super) fn listen(script: &mut Script<'_>, nodes: Nodes, leader_hold: ActiveStep) {
     script.wait_for(vote_requests().sent_by(nodes));
     // The others respond meanwhile.
     script.pause(0.02, 0.02);
-    script.end([deaf]);
+    script.end([leader_hold]);
 }
 
 /// Lets a node show what it has, what it has stored, or what it does as a leader.
 pub(super) fn audit(script: &mut Script<'_>, node: Nodes) {
-    let deaf = deafen(script, node);
+    let leader_hold = hold_leader_messages(script, node);
     match script.rng.u8(0..3) {
         0 if script.allows(Fault::Kill) => script.restart(node),
-        1 if script.stage.nodes > 2 && script.allows(Fault::Cut) => {
-            return elect(script, node, deaf);
+        1 if script.profile.nodes > 2 && script.allows(Fault::Cut) => {
+            return elect(script, node, leader_hold);
         }
         _ => {}
     }
-    listen(script, node, deaf);
+    listen(script, node, leader_hold);
 }
 
 /// The same in some episodes, where that is possible. Returns whether it was done.
-pub(super) fn perhaps(script: &mut Script<'_>, node: Nodes, share: f64) -> bool {
+pub(super) fn maybe_audit(script: &mut Script<'_>, node: Nodes, share: f64) -> bool {
     let is_done = is_possible(script) && script.chance(share);
     if is_done {
         audit(script, node);
@@ -62,16 +62,16 @@ pub(in super::super) fn after_any_move(script: &mut Script<'_>) {
     // A node that is no member, or a learner, never asks for votes.
     let is_useless = [Fault::Audit, Fault::Replace].iter().any(|it| script.used.contains(it));
     let Some((nodes, restarts)) = script.returning().filter(|_| !is_useless) else { return };
-    if !is_possible(script) || script.stage.nodes < 3 || !script.chance(0.35) {
+    if !is_possible(script) || script.profile.nodes < 3 || !script.chance(0.35) {
         return;
     }
     if restarts {
-        let deaf = deafen(script, nodes);
+        let leader_hold = hold_leader_messages(script, nodes);
         script.is_starting = true;
-        listen(script, nodes, deaf);
+        listen(script, nodes, leader_hold);
     } else {
         // What goes wrong is how they take in what they have missed.
-        script.wake();
+        script.resume_load();
         await_acceptance(script, nodes);
         audit(script, nodes);
     }
@@ -79,22 +79,22 @@ pub(in super::super) fn after_any_move(script: &mut Script<'_>) {
 
 /// Takes the leader away, and lets only this node ask for votes. If it wins, the clients read from
 /// it.
-fn elect(script: &mut Script<'_>, node: Nodes, deaf: Open) {
+fn elect(script: &mut Script<'_>, node: Nodes, leader_hold: ActiveStep) {
     script.name(node);
     let others = script.name(Nodes::Rest);
     let (only, cut) =
         (hold(script, vote_requests().sent_by(others)), script.isolate(Nodes::Leader));
-    script.end([deaf]);
+    script.end([leader_hold]);
     script.may_wait_for_leader();
     script.end([only]);
     script.wait_for(Event::Commit);
-    script.linger();
+    script.let_clients_observe();
     script.end([cut]);
 }
 
 /// Waits until a node has accepted something from its leader.
 fn await_acceptance(script: &mut Script<'_>, node: Nodes) {
-    if script.stage.kinds.is_none() {
+    if script.profile.kinds.is_none() {
         return script.pause(0.3, 0.6);
     }
     let responses = Packets::messages(&[Kind::AppendResponse, Kind::SnapshotResponse]);
@@ -122,13 +122,13 @@ pub(super) fn return_later(script: &mut Script<'_>) {
     let cut = script.isolate(old);
     script.wait_for(Event::Commit);
     if script.chance(0.7) {
-        script.linger();
+        script.let_clients_observe();
         next_term(script);
     }
     script.end([cut]);
     await_acceptance(script, old);
-    if !perhaps(script, old, 0.8) {
-        script.linger();
+    if !maybe_audit(script, old, 0.8) {
+        script.let_clients_observe();
     }
 }
 
@@ -140,27 +140,27 @@ pub(super) fn catch_up_later(script: &mut Script<'_>) {
         }
         next_term(script);
     });
-    if script.stage.kinds.as_ref().is_some_and(|all| all.contains(&Kind::Snapshot)) {
+    if script.profile.kinds.as_ref().is_some_and(|all| all.contains(&Kind::Snapshot)) {
         script.is_starting = true;
         script.wait_for(Packets::messages(&[Kind::Snapshot]).sent_to(behind));
     }
     await_acceptance(script, behind);
-    if !perhaps(script, behind, 0.5) {
-        script.linger();
+    if !maybe_audit(script, behind, 0.5) {
+        script.let_clients_observe();
     }
 }
 
 /// A follower misses entries, and is the only one that may ask for votes.
-pub(super) fn stand_alone(script: &mut Script<'_>) {
+pub(super) fn only_stale_candidate(script: &mut Script<'_>) {
     let behind = script.name(Nodes::FOLLOWER);
-    let deaf = deafen(script, behind);
+    let leader_hold = hold_leader_messages(script, behind);
     script.pause(0.05, 0.3);
     if script.allows(Fault::Compact) && script.chance(0.5) {
         script.go_idle();
         script.pause(0.1, 0.1);
         script.step(Step::on(Nodes::Followers, Action::Compact));
     }
-    elect(script, behind, deaf);
+    elect(script, behind, leader_hold);
 }
 
 /// A follower shows the end of a log that has no entry after its snapshot.
@@ -169,40 +169,41 @@ pub(super) fn after_compaction(script: &mut Script<'_>) {
     script.go_idle();
     script.pause(0.4, 0.4);
     let node = script.name(Nodes::FOLLOWER);
-    let deaf = deafen(script, node);
+    let leader_hold = hold_leader_messages(script, node);
     script.compact(node);
     if script.allows(Fault::Kill) && script.chance(0.3) {
         script.restart(node);
     }
-    listen(script, node, deaf);
-    script.wake();
+    listen(script, node, leader_hold);
+    script.resume_load();
 }
 
 /// A voter shows that it keeps its vote when it follows the winner: a rival of the same term asks
 /// it then. It has refused the winner's first entries, so the rival's log is new enough.
 pub(super) fn ask_voter_again(script: &mut Script<'_>) {
-    script.require(script.stage.nodes > 3);
+    script.require(script.profile.nodes > 3);
     script.uses(Fault::Idle);
     let [leader, rival, voter, winner] =
         [Nodes::Leader, Nodes::ONE, Nodes::ONE, Nodes::ONE].map(|nodes| script.name(nodes));
     script.go_idle();
     script.pause(0.2, 0.2);
-    let (request, alone) = (hold(script, vote_requests().sent_by(rival)), deafen(script, rival));
+    let (request, alone) =
+        (hold(script, vote_requests().sent_by(rival)), hold_leader_messages(script, rival));
     script.wait_for(vote_requests().sent_by(rival));
     let behind = hold(script, Packets::messages(&[Kind::Append]).sent_by(leader).sent_to(voter));
-    script.wake();
+    script.resume_load();
     script.pause(0.15, 0.15);
     hand_over(script, winner);
     script.wait_for(Packets::messages(&[Kind::AppendResponse]).sent_by(voter).sent_to(winner));
-    let deaf = deafen(script, voter);
+    let leader_hold = hold_leader_messages(script, voter);
     script.end([request]);
     script.pause(0.1, 0.1);
-    script.end([alone, behind, deaf]);
+    script.end([alone, behind, leader_hold]);
 }
 
 /// Each of three nodes has to lead in turn, since the only other one that it reaches is behind.
 pub(super) fn each_leads(script: &mut Script<'_>) {
-    script.require(script.stage.nodes == 3);
+    script.require(script.profile.nodes == 3);
     let mut away = script.isolate(Nodes::FOLLOWER);
     for _ in 0..3 {
         script.pause(0.2, 0.2);

@@ -3,12 +3,12 @@
 use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Packets, Step};
-use super::super::target_messages::{Aim, hand_over, leave_behind};
+use super::super::target_messages::{MessageTarget, hand_over, leave_behind};
 use crate::wire::Kind;
 
 /// Separates nodes from the others in any way.
 fn separation(script: &mut Script<'_>, nodes: Nodes) -> Step {
-    script.require(script.stage.nodes > 2);
+    script.require(script.profile.nodes > 2);
     let fault = script.any_of(&[Action::Cut, Action::Cut, Action::Hold, Action::Reject]);
     Step::on(nodes, fault)
 }
@@ -18,7 +18,7 @@ pub(super) fn cut_off_leader(script: &mut Script<'_>) {
     let rule = separation(script, side);
     let cut = script.begin(rule);
     script.wait_for(Event::Commit);
-    script.linger();
+    script.let_clients_observe();
     script.end([cut]);
 }
 
@@ -30,9 +30,9 @@ pub(super) fn cut_off_followers(script: &mut Script<'_>) {
 
 /// A cluster with an even number of nodes is split, so that no side has a majority.
 pub(super) fn split_in_halves(script: &mut Script<'_>) {
-    script.require(script.stage.nodes.is_multiple_of(2));
+    script.require(script.profile.nodes.is_multiple_of(2));
     let mut half = vec![script.name(Nodes::Leader)];
-    half.extend((1..script.stage.nodes / 2).map(|_| script.name(Nodes::ONE)));
+    half.extend((1..script.profile.nodes / 2).map(|_| script.name(Nodes::ONE)));
     let fault = script.any_of(&[Action::Cut, Action::Hold]);
     script.until_elected(Step::on(Nodes::from_iter(half), fault));
 }
@@ -44,9 +44,9 @@ fn bridge(one: Nodes, other: Nodes) -> Step {
 
 /// Any set of links.
 pub(super) fn cut_some(script: &mut Script<'_>) {
-    script.require(script.stage.nodes > 2);
+    script.require(script.profile.nodes > 2);
     let mut all = vec![script.name(Nodes::Leader)];
-    all.extend((1..script.stage.nodes.min(7)).map(|_| script.name(Nodes::ONE)));
+    all.extend((1..script.profile.nodes.min(7)).map(|_| script.name(Nodes::ONE)));
     let mut cuts = Vec::new();
     for (i, one) in all.iter().enumerate() {
         let others: Nodes = all[i + 1..].iter().copied().filter(|_| script.chance(0.5)).collect();
@@ -56,12 +56,12 @@ pub(super) fn cut_some(script: &mut Script<'_>) {
     }
     script.require(!cuts.is_empty());
     script.may_wait_for_leader();
-    script.linger();
+    script.let_clients_observe();
     script.end(cuts);
 }
 
 pub(super) fn one_way(script: &mut Script<'_>) {
-    script.require(script.stage.nodes > 2);
+    script.require(script.profile.nodes > 2);
     let side = script.pick(&[Packets::sent_by, Packets::sent_to]);
     let packets =
         side(Packets::default(), script.pick(&[Nodes::Leader, Nodes::Leader, Nodes::ONE]));
@@ -73,21 +73,24 @@ pub(super) fn heal_some(script: &mut Script<'_>) {
     let old = script.name(Nodes::Leader);
     let rule = script.isolation(old);
     script.until(rule, Event::Commit);
-    let away =
-        if script.stage.nodes > 3 && script.chance(0.3) { Nodes::Minority } else { Nodes::Leader };
+    let away = if script.profile.nodes > 3 && script.chance(0.3) {
+        Nodes::Minority
+    } else {
+        Nodes::Leader
+    };
     script.lasting(bridge(old, away), 0.6, 1.5);
 }
 
 pub(super) fn lose_packets(script: &mut Script<'_>) {
-    script.require(script.stage.nodes > 2);
+    script.require(script.profile.nodes > 2);
     let node = script.pick(&[Nodes::Leader, Nodes::ONE]);
     script.lasting(Step::on(node, Action::Loss(25)), 1.0, 2.5);
 }
 
 /// Nodes that have lost the leader hear each other late: a minority, or all of them.
 pub(super) fn slow_election(script: &mut Script<'_>) {
-    let (cut, slow) = if script.spare() > 1 {
-        let few = script.name(Nodes::RandomFollowers(script.spare()));
+    let (cut, slow) = if script.tolerated_failures() > 1 {
+        let few = script.name(Nodes::RandomFollowers(script.tolerated_failures()));
         (script.isolate(few), few)
     } else {
         (script.isolate(Nodes::Leader), Nodes::Any)
@@ -101,7 +104,7 @@ pub(super) fn slow_election(script: &mut Script<'_>) {
 pub(super) fn each_new_leader(script: &mut Script<'_>) {
     script.uses(Fault::NewLeader);
     // Nodes report late that they lead. So their messages are made later still, and then dropped.
-    let is_blind = script.stage.kinds.is_none();
+    let is_blind = script.profile.kinds.is_none();
     let delay = script.delay(Packets::default(), 0.15, 0.15);
     let slow = (is_blind && script.allows(Fault::Delay)).then(|| script.begin(delay));
     let mut former = None;
@@ -141,7 +144,7 @@ pub(super) fn leader_returns_with(script: &mut Script<'_>, is_answered_late: boo
     let (leader, side) = script.side(Nodes::Leader);
     let cut = script.isolate(side);
     let followers = side.without(leader).filter(|_| is_answered_late && script.allows(Fault::Hold));
-    let responses = Aim::Of(Kind::AppendResponse).conditions(script);
+    let responses = MessageTarget::Of(Kind::AppendResponse).conditions(script);
     let held = followers.zip(responses).map(|(followers, responses)| {
         script.begin(Step::rule(responses.sent_by(followers).sent_to(leader), Action::Hold))
     });
@@ -159,14 +162,14 @@ pub(super) fn leader_returns_with(script: &mut Script<'_>, is_answered_late: boo
     // The names of one step are of different nodes.
     script.name(side);
     let mut second = vec![leader];
-    second.extend((script.spare() > 1).then(|| script.name(Nodes::ONE)));
-    script.wake();
+    second.extend((script.tolerated_failures() > 1).then(|| script.name(Nodes::ONE)));
+    script.resume_load();
     let cut = script.isolate(Nodes::from_iter(second));
     script.end(held);
     script.pause(0.1, 0.3);
     script.end(away);
     script.wait_for(Event::Commit);
-    script.linger();
+    script.let_clients_observe();
     script.end([cut]);
 }
 

@@ -7,7 +7,7 @@ use super::super::step::{Action, Event, Nodes, Packets, Step};
 fn allow(script: &mut Script<'_>) {
     // What an earlier move has changed is unknown until the cluster is healed.
     let is_first = !script.used.contains(&Fault::Replace);
-    script.require(script.stage.nodes > 2 && is_first);
+    script.require(script.profile.nodes > 2 && is_first);
 }
 
 /// A leader that has just lost its majority is asked to remove two nodes, and may accept one.
@@ -15,14 +15,14 @@ pub(super) fn remove_during_cut(script: &mut Script<'_>) {
     allow(script);
     let leader = script.name(Nodes::Leader);
     let mut side = vec![leader];
-    side.extend((1..script.spare()).map(|_| script.name(Nodes::ONE)));
+    side.extend((1..script.tolerated_failures()).map(|_| script.name(Nodes::ONE)));
     let nodes = script.name(Nodes::Random(2));
     let cut = script.isolate(Nodes::from_iter(side));
     script.step(Step::on(nodes, Action::Remove).via(leader));
     // A leader that wrongly commits by itself must not end the cut before it has a rival.
     script.wait_for(Event::LeaderElected);
     script.wait_for(Event::Commit);
-    script.linger();
+    script.let_clients_observe();
     script.end([cut]);
     // The leader learns that its change is void, and may be needed at once.
     if script.chance(0.4) {
@@ -67,7 +67,7 @@ pub(super) fn replace_slowly(script: &mut Script<'_>) {
     let delay = script.delay(Packets::default().sent_to(node), 0.2, 0.3);
     let slow = script.begin(delay);
     script.step(Step::on(node, Action::Replace));
-    script.linger();
+    script.let_clients_observe();
     script.end([slow]);
 }
 

@@ -21,7 +21,7 @@ mod rotation;
 
 use super::attempts::SNAPSHOT;
 use super::script::Script;
-use super::target_messages::Aim;
+use super::target_messages::MessageTarget;
 use crate::wire::Kind;
 
 /// Moves that are also openings.
@@ -86,7 +86,7 @@ impl Move {
 
     /// Adds its steps.
     pub(super) fn write(&self, script: &mut Script<'_>) {
-        let stretch = script.stage.stretch(self.situation());
+        let stretch = script.profile.stretch(self.situation());
         script.require(stretch > 0);
         // Only the time in which a node falls behind leads to a snapshot.
         script.stretch = if self.needs_snapshot { 1 } else { stretch };
@@ -105,7 +105,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new(HALVES, 12.0, links::split_in_halves),
         Move::new(RETURN, 6.0, audits::return_later),
         Move { needs_snapshot: true, ..Move::new(CATCH_UP, 6.0, audits::catch_up_later) },
-        Move::new("let only a node stand that is behind", 3.0, audits::stand_alone),
+        Move::new("let only a node stand that is behind", 3.0, audits::only_stale_candidate),
         Move::new("audit a follower", 1.0, audits::any_follower),
         Move::new(COMPACTED, 1.0, audits::after_compaction),
         Move::new(ASK_AGAIN, 1.0, audits::ask_voter_again),
@@ -131,12 +131,12 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("slow down a host", 1.0, nodes::slow_host),
         Move::new("hand over", 2.0, nodes::hand_over),
         Move::new(nodes::TO_ABSENT, 0.5, nodes::hand_over_to_absent),
-        Move::new("tidy a store", 0.5, nodes::tidy),
+        Move::new("tidy a store", 0.5, nodes::crash_in_compaction),
         Move::new("upgrade", 0.5, nodes::upgrade).alone(),
     ];
-    let aims = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Other).map(Aim::Of);
-    for aim in aims.chain([Aim::Refusal, Aim::Read]) {
-        all.extend(messages::aimed_at(aim));
+    let targets = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Other).map(MessageTarget::Of);
+    for target in targets.chain([MessageTarget::Refusal, MessageTarget::Read]) {
+        all.extend(messages::targeting(target));
     }
     all
 }

@@ -13,9 +13,9 @@ pub(super) fn end_some(script: &mut Script<'_>) {
     if audits::is_possible(script) && script.chance(0.5) {
         let node = script.name(node);
         script.lasting(Step::on(node, fault), 0.0, 0.0);
-        let deaf = audits::deafen(script, node);
+        let leader_hold = audits::hold_leader_messages(script, node);
         script.is_starting = true;
-        return audits::listen(script, node, deaf);
+        return audits::listen(script, node, leader_hold);
     }
     script.lasting(Step::on(node, fault), 0.1, 1.5);
     // It may still be reading its log.
@@ -27,7 +27,7 @@ pub(super) fn end_some(script: &mut Script<'_>) {
 
 /// All nodes end at once, and some may come back later than the others.
 pub(super) fn end_all(script: &mut Script<'_>) {
-    let is_slow = script.stage.nodes > 2 && script.allows(Fault::Cut) && script.chance(0.5);
+    let is_slow = script.profile.nodes > 2 && script.allows(Fault::Cut) && script.chance(0.5);
     let away = is_slow.then(|| script.isolate(Nodes::Minority));
     script.restart(Nodes::Any);
     script.wait_for_next_leader();
@@ -52,7 +52,7 @@ pub(super) fn end_at_disk(script: &mut Script<'_>) {
     let (after, most) = script.pick(&[("sync", 8), ("sync", 3), ("rename", 2)]);
     let hang = Action::HangDisk(Some((after, script.rng.u8(1..=most))));
     let (cause, can_cut) =
-        (script.rng.u8(0..3), script.stage.nodes > 2 && script.allows(Fault::Cut));
+        (script.rng.u8(0..3), script.profile.nodes > 2 && script.allows(Fault::Cut));
     let nodes = match cause {
         0 if can_cut => target_messages::leave_behind(script, |_| ()),
         _ => {
@@ -79,10 +79,10 @@ pub(super) fn end_at_disk(script: &mut Script<'_>) {
 pub(super) fn kill_often(script: &mut Script<'_>) {
     script.uses(Fault::KillOften);
     for left in (0..script.rng.u8(4..8)).rev() {
-        let node = if left > 0 && script.stage.nodes > 2 { Nodes::FOLLOWER } else { Nodes::ONE };
+        let node = if left > 0 && script.profile.nodes > 2 { Nodes::FOLLOWER } else { Nodes::ONE };
         let node = script.name(node);
         script.lasting(Step::on(node, Action::Kill), 0.05, 0.05);
-        if script.stage.kinds.is_some() && left > 0 && script.stage.nodes > 2 {
+        if script.profile.kinds.is_some() && left > 0 && script.profile.nodes > 2 {
             // It is killed again as soon as it stores entries.
             script.is_starting = true;
             script.wait_for(Packets::messages(&[Kind::AppendResponse]).sent_by(node).granted(true));
@@ -105,7 +105,7 @@ pub(super) fn pause_leader(script: &mut Script<'_>) {
     let leader = script.name(Nodes::Leader);
     let paused = script.begin(Step::on(leader, Action::Pause));
     script.wait_for(Event::Commit);
-    script.linger();
+    script.let_clients_observe();
     script.end([paused]);
     if script.allows(Fault::Cut) && script.chance(0.5) {
         let rule = script.isolation(leader);
@@ -117,7 +117,7 @@ pub(super) fn pause_leader(script: &mut Script<'_>) {
 pub(super) fn change_clock(script: &mut Script<'_>) {
     let (node, jump) =
         (script.pick(&[Nodes::Leader, Nodes::Leader, Nodes::Any]), script.pick(&[-1, -1, 1]));
-    let can_cut = script.stage.nodes > 2 && script.allows(Fault::Cut);
+    let can_cut = script.profile.nodes > 2 && script.allows(Fault::Cut);
     let cut = can_cut.then(|| script.isolate(Nodes::Leader));
     let clock = script.begin(Step::on(node, Action::JumpClock(jump)));
     script.wait_for(Event::Commit);
@@ -161,42 +161,47 @@ pub(super) fn slow_host(script: &mut Script<'_>) {
 
 /// Leadership is transferred, also to a node that lags, and then one of the two is lost.
 pub(super) fn hand_over(script: &mut Script<'_>) {
-    let lost = script.pick(&[Lost::Neither, Lost::OldLeader, Lost::OldLeader, Lost::Successor]);
+    let lost = script.pick(&[
+        IsolatedNode::Neither,
+        IsolatedNode::OldLeader,
+        IsolatedNode::OldLeader,
+        IsolatedNode::Successor,
+    ]);
     let lags = script.chance(0.4);
     hand_over_and_lose(script, lags, lost);
 }
 
 /// The node that is cut off during a transfer.
 #[derive(Clone, Copy)]
-pub(super) enum Lost {
+pub(super) enum IsolatedNode {
     Neither,
     OldLeader,
     Successor,
 }
 
-pub(super) fn hand_over_and_lose(script: &mut Script<'_>, lags: bool, lost: Lost) {
-    script.require(script.stage.nodes > 2);
+pub(super) fn hand_over_and_lose(script: &mut Script<'_>, lags: bool, lost: IsolatedNode) {
+    script.require(script.profile.nodes > 2);
     let [old, heir] = [Nodes::Leader, Nodes::ONE].map(|nodes| script.name(nodes));
     if lags && script.allows(Fault::Cut) {
         let rule = script.isolation(heir);
         script.lasting(rule, 0.1, 0.4);
     }
     target_messages::hand_over(script, heir);
-    if script.stage.kinds.is_some() {
+    if script.profile.kinds.is_some() {
         // A cut applies to this very request, so the old leader does not learn of the next term.
         script.wait_for(Packets::messages(&[Kind::VoteRequest]).sent_by(heir));
     } else {
         script.wait_for(Event::TermChange);
     }
     let lost = match lost {
-        Lost::Neither => None,
-        Lost::OldLeader => Some(old),
-        Lost::Successor => Some(heir),
+        IsolatedNode::Neither => None,
+        IsolatedNode::OldLeader => Some(old),
+        IsolatedNode::Successor => Some(heir),
     };
     if let Some(lost) = lost.filter(|_| script.allows(Fault::Cut)) {
         let cut = script.isolate(lost);
         script.wait_for(Event::Commit);
-        script.linger();
+        script.let_clients_observe();
         script.end([cut]);
     }
 }
@@ -215,12 +220,12 @@ pub(super) fn hand_over_to_absent(script: &mut Script<'_>) {
 }
 
 /// A node ends while it rewrites its files.
-pub(super) fn tidy(script: &mut Script<'_>) {
+pub(super) fn crash_in_compaction(script: &mut Script<'_>) {
     let (action, node) =
         (script.any_of(&[Action::Compact, Action::Defragment]), script.name(Nodes::ONE));
     script.step(Step::on(node, action));
     script.pause(0.0, 0.2);
-    if !audits::perhaps(script, node, 0.4) && script.allows(Fault::Kill) {
+    if !audits::maybe_audit(script, node, 0.4) && script.allows(Fault::Kill) {
         script.restart(node);
     }
 }

@@ -4,7 +4,7 @@
 use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Step};
-use super::super::target_messages::Aim;
+use super::super::target_messages::MessageTarget;
 use super::messages::Meanwhile;
 use super::{
     ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
@@ -44,7 +44,7 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
             new("lose all that is not synced", lose_unsynced),
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, true)),
             new("remove members during a cut", members::remove_during_cut),
-            new("let a node stand that is behind", stand_behind),
+            new("let a node stand that is behind", stale_candidate),
             new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
         ],
         4 => vec![
@@ -61,9 +61,15 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         ],
         // A stale read needs the usual rates, which this run has.
         6 => twice(&[
-            ("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
-            ("hold append_answer", |it| messages::hold(it, Aim::Of(Kind::AppendResponse))),
-            ("hand over", |it| nodes::hand_over_and_lose(it, false, nodes::Lost::OldLeader)),
+            ("hand over", |it| {
+                nodes::hand_over_and_lose(it, false, nodes::IsolatedNode::OldLeader);
+            }),
+            ("hold append_answer", |it| {
+                messages::hold(it, MessageTarget::Of(Kind::AppendResponse));
+            }),
+            ("hand over", |it| {
+                nodes::hand_over_and_lose(it, false, nodes::IsolatedNode::OldLeader);
+            }),
         ]),
         7 => vec![
             new("late append_entries", |it| messages::late(it, Kind::Append, Meanwhile::Appends)),
@@ -80,11 +86,11 @@ pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
         ]),
         11 => vec![
             new(COMPACTED, audits::after_compaction),
-            new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
+            new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse))),
             with_snapshot("late snapshot", |it| {
                 messages::late(it, Kind::Snapshot, Meanwhile::Appends);
             }),
-            new("hold vote_answer", |it| messages::hold(it, Aim::Of(Kind::VoteResponse))),
+            new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse))),
         ],
         LAST_RUN => twice(&[(REPLACE, members::replace_slowly)]),
         _ => Vec::new(),
@@ -133,14 +139,14 @@ fn lose_unsynced_snapshots(script: &mut Script<'_>) {
 
 /// A snapshot that was lost is sent again.
 fn restart_at_snapshot(script: &mut Script<'_>) {
-    let stopped = Aim::Of(Kind::Snapshot).stop_at(script);
+    let stopped = MessageTarget::Of(Kind::Snapshot).stop_at(script);
     script.end(stopped.cause);
     script.restart(Nodes::Receiver);
     script.wait_for_restart();
 }
 
 /// A node that has missed writes must not lead, also if its term is from before a restart.
-fn stand_behind(script: &mut Script<'_>) {
+fn stale_candidate(script: &mut Script<'_>) {
     if script.allows(Fault::Pause) {
         script.until(Step::on(Nodes::Leader, Action::Pause), Event::Commit);
         script.pause(0.3, 0.3);

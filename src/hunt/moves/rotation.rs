@@ -5,26 +5,26 @@
 //! shows what the last one has done, and prepares the next.
 
 use super::super::fault::Fault;
-use super::super::script::{Open, Script};
+use super::super::script::{ActiveStep, Script};
 use super::super::step::{Action, Event, Nodes, Step};
-use super::super::target_messages::Aim;
+use super::super::target_messages::MessageTarget;
 use super::{links, messages};
 use crate::wire::Kind;
 
 /// A minority that is away.
-struct Away {
+struct AbsentMinority {
     nodes: Nodes,
-    fault: Open,
+    fault: ActiveStep,
     is_down: bool,
 }
 
 pub(super) fn rotate(script: &mut Script<'_>) {
-    script.require(script.stage.nodes > 2);
-    let (mut away, mut late, mut has_deposed) = (None::<Away>, None, true);
+    script.require(script.profile.nodes > 2);
+    let (mut away, mut late, mut has_deposed) = (None::<AbsentMinority>, None, true);
     for _ in 0..script.rng.u8(3..=4) {
         let deposes = script.chance(if has_deposed { 0.55 } else { 0.9 });
         let nodes = choose(script, away.as_ref(), deposes);
-        if let Some(Away { fault, is_down, .. }) = away.take() {
+        if let Some(AbsentMinority { fault, is_down, .. }) = away.take() {
             script.end([fault]);
             script.is_starting |= is_down;
         }
@@ -58,28 +58,28 @@ pub(super) fn rotate(script: &mut Script<'_>) {
 }
 
 /// Names the next minority, mostly among the nodes that were there.
-fn choose(script: &mut Script<'_>, last: Option<&Away>, deposes: bool) -> Nodes {
+fn choose(script: &mut Script<'_>, last: Option<&AbsentMinority>, deposes: bool) -> Nodes {
     let leader = script.name(Nodes::Leader);
-    if let Some(last) = last.filter(|_| script.spare() < 2 || script.chance(0.7)) {
+    if let Some(last) = last.filter(|_| script.tolerated_failures() < 2 || script.chance(0.7)) {
         // Nodes that have a name are not drawn.
         script.name(last.nodes);
     }
-    let drawn = script.spare().saturating_sub(deposes.into());
+    let drawn = script.tolerated_failures().saturating_sub(deposes.into());
     let drawn = (drawn > 0).then(|| script.name(Nodes::Random(drawn)));
     deposes.then_some(leader).into_iter().chain(drawn).collect()
 }
 
-fn leave(script: &mut Script<'_>, nodes: Nodes) -> Away {
+fn leave(script: &mut Script<'_>, nodes: Nodes) -> AbsentMinority {
     use Action::{Cut, Hold, Kill, Pause, PowerFailure};
     let action = script.any_of(&[Cut, Cut, Cut, Cut, Cut, Cut, Hold, Pause, Kill, PowerFailure]);
     let is_down = matches!(action, Kill | PowerFailure);
-    Away { nodes, fault: script.begin(Step::on(nodes, action)), is_down }
+    AbsentMinority { nodes, fault: script.begin(Step::on(nodes, action)), is_down }
 }
 
 /// Waits for the next leader. If that gets no writes, the old one has the longer log.
 fn elect(script: &mut Script<'_>) {
     if script.is_idle() && script.chance(0.6) {
-        script.wake();
+        script.resume_load();
     }
     if !script.is_idle() && script.allows(Fault::Idle) && script.chance(0.3) {
         script.pause(0.0, 0.4);
@@ -103,9 +103,9 @@ fn replicate(script: &mut Script<'_>) -> bool {
 }
 
 /// Keeps a message back until newer ones have had their effect.
-fn keep_message(script: &mut Script<'_>) -> Open {
+fn keep_message(script: &mut Script<'_>) -> ActiveStep {
     let kind = script.pick(&[Kind::Append, Kind::Append, Kind::AppendResponse]);
-    let stopped = Aim::Of(kind).stop_at(script);
+    let stopped = MessageTarget::Of(kind).stop_at(script);
     let late = messages::make_late(script, &stopped);
     script.wait_for(Event::Commit);
     late
