@@ -1,7 +1,7 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 use super::fault::{self, Fault};
-use super::finds::{self, DIRECTORIES_MAX, Found, Known};
+use super::finds::{self, DIRECTORIES_MAX, Known, ViolatingRun};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
@@ -401,8 +401,8 @@ impl Hunt {
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
                     summary.nodes
                 );
-                match Found::of(summary, plan, &shown.begun, number)
-                    .map(|it| Found { seconds, ..it })
+                match ViolatingRun::of(summary, plan, &shown.begun, number)
+                    .map(|it| ViolatingRun { seconds, ..it })
                 {
                     Some(found) => ("violated", Some(self.keep(state, found, plan, ended)?)),
                     None => why_inconclusive(summary, &ended.run())
@@ -429,7 +429,7 @@ impl Hunt {
     fn keep(
         &self,
         state: &mut State,
-        found: Found,
+        found: ViolatingRun,
         plan: &Plan,
         ended: &Ended,
     ) -> Result<String, Error> {
@@ -447,7 +447,7 @@ impl Hunt {
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
 fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     let mut notes = Vec::new();
-    let has_forgotten = |it: &Found| {
+    let has_forgotten = |it: &ViolatingRun| {
         ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")
     };
     let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;

@@ -36,7 +36,7 @@ const FAMILIES: [&[Fault]; 9] = [
 
 /// One run with a violation.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Found {
+pub(super) struct ViolatingRun {
     /// The name of its directory, and of its scenario without `.yaml`.
     pub(super) name: String,
     pub(super) checks: String,
@@ -71,7 +71,7 @@ pub(super) fn faults_of(family: &str) -> &'static [Fault] {
         .unwrap_or_default()
 }
 
-impl Found {
+impl ViolatingRun {
     /// The violation of a run, if it has one. Its episodes have begun at these times.
     pub(super) fn of(summary: &Summary, plan: &Plan, begun: &[u64], number: u64) -> Option<Self> {
         let first = violated(summary).next()?;
@@ -161,13 +161,13 @@ fn evidence_of<'s>(summary: &'s Summary, check: &str) -> Option<&'s Evidence> {
 
 /// The violations by their bugs. What also occurs without a family of faults, or after more than
 /// two, needs none.
-pub(super) fn by_bug(all: &[Found]) -> BTreeMap<String, Vec<&Found>> {
+pub(super) fn by_bug(all: &[ViolatingRun]) -> BTreeMap<String, Vec<&ViolatingRun>> {
     let mut families: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for found in all {
         families.entry(found.what()).or_default().insert(&found.after);
     }
     let is_plain = |what| families[what].contains("") || families[what].len() > 2;
-    let mut bugs: BTreeMap<String, Vec<&Found>> = BTreeMap::new();
+    let mut bugs: BTreeMap<String, Vec<&ViolatingRun>> = BTreeMap::new();
     for found in all {
         let key = if is_plain(found.what()) { found.what().into() } else { found.key() };
         bugs.entry(key).or_default().push(found);
@@ -212,13 +212,13 @@ impl Known {
     }
 
     /// Those that are the name of none of these violations.
-    pub(super) fn unmatched(&self, all: &[Found]) -> Vec<&str> {
+    pub(super) fn unmatched(&self, all: &[ViolatingRun]) -> Vec<&str> {
         let is_found = |name: &&str| all.iter().any(|it| it.what() == *name || it.key() == *name);
         self.0.iter().map(String::as_str).filter(|name| !is_found(name)).collect()
     }
 
     /// Whether a violation is among them. A name without a fault stands for all faults.
-    pub(super) fn has(&self, found: &Found) -> bool {
+    pub(super) fn has(&self, found: &ViolatingRun) -> bool {
         self.0.contains(found.what()) || self.0.contains(&found.key())
     }
 }
@@ -228,11 +228,11 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn found(check: &str, cause: &str, after: &str) -> Found {
+    fn found(check: &str, cause: &str, after: &str) -> ViolatingRun {
         let name = format!("7-{check}");
         let fields = json!({ "name": name, "checks": check, "detail": "", "seconds": 1.0 });
         let found = serde_json::from_value(fields).expect("the fields of version 1");
-        Found { cause: cause.into(), after: after.into(), ..found }
+        ViolatingRun { cause: cause.into(), after: after.into(), ..found }
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn another_anomaly_or_move_keeps_its_run() {
-        let with = |anomaly: &str, name: &str| Found {
+        let with = |anomaly: &str, name: &str| ViolatingRun {
             anomaly: anomaly.into(),
             moves: vec![name.into()],
             ..found("serializable", "", "kill")

@@ -1,6 +1,6 @@
 //! The page of a hunt: what it has found, reached and tried.
 
-use super::finds::{Found, by_bug};
+use super::finds::{ViolatingRun, by_bug};
 use super::runs::write;
 use super::situations::GOALS;
 use super::state::State;
@@ -52,10 +52,10 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
     write(&out.join("hunt.html"), &crate::report::page::plain(include_str!("page.html"), &view))
 }
 
-fn row(cause: &str, all: &[&Found], out: &Path) -> minijinja::Value {
+fn row(cause: &str, all: &[&ViolatingRun], out: &Path) -> minijinja::Value {
     let moves: BTreeSet<&str> = all.iter().flat_map(|it| &it.moves).map(String::as_str).collect();
     let kept = all.iter().filter(|it| out.join(&it.name).is_dir());
-    let link = |it: &&Found| {
+    let link = |it: &&ViolatingRun| {
         (it.name.clone(), utf8_percent_encode(&it.name, NON_ALPHANUMERIC).to_string())
     };
     context! {

@@ -32,7 +32,7 @@ pub(super) const GOALS: [(&str, bool); 12] = [
 
 /// What one run has shown.
 #[derive(Debug, Default)]
-pub(super) struct Shown {
+pub(super) struct Observations {
     /// Goals, and states of the whole cluster.
     pub(super) situations: BTreeSet<String>,
     pub(super) kinds: BTreeSet<Kind>,
@@ -47,8 +47,8 @@ pub(super) struct Shown {
 
 /// What is followed through a run.
 #[derive(Default)]
-struct Follower {
-    shown: Shown,
+struct Tracker {
+    shown: Observations,
     names: Vec<String>,
     /// The node and the term of the latest leader.
     leader: (usize, u64),
@@ -65,26 +65,26 @@ struct Follower {
     optional: BTreeSet<String>,
 }
 
-pub(super) fn of(run: &Path, scenario: &Value, timeline: &Timeline) -> Shown {
+pub(super) fn of(run: &Path, scenario: &Value, timeline: &Timeline) -> Observations {
     let steps = (1..).zip(scenario["steps"].as_array().into_iter().flatten());
     let optional = steps.filter(|(_, step)| step["optional"] == true);
     let optional = optional.map(|(number, _): (usize, _)| format!("step {number}")).collect();
     let names = timeline.nodes.clone();
-    let mut follower = Follower { names, optional, is_healed: true, ..Follower::default() };
+    let mut tracker = Tracker { names, optional, is_healed: true, ..Tracker::default() };
     replay(run, timeline, |moment, cluster| match moment {
         Moment::Message(at, seen) => {
-            follower.message(seen, cluster);
-            follower.look(at, cluster);
+            tracker.message(seen, cluster);
+            tracker.look(at, cluster);
         }
         Moment::Event(event) => {
-            follower.event(event, cluster);
-            follower.look(event.run_ns, cluster);
+            tracker.event(event, cluster);
+            tracker.look(event.run_ns, cluster);
         }
     });
-    follower.shown
+    tracker.shown
 }
 
-impl Follower {
+impl Tracker {
     fn reach(&mut self, goal: usize, is_reached: bool) {
         if is_reached && !self.shown.situations.contains(GOALS[goal].0) {
             self.shown.situations.insert(GOALS[goal].0.to_owned());

@@ -2,12 +2,12 @@
 
 use super::attempts::Reachability;
 use super::fault::Fault;
-use super::finds::{self, Found, Known};
+use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
 use super::runs::{first_line, write};
-use super::situations::{GOALS, Shown};
+use super::situations::{GOALS, Observations};
 use super::space::{Measured, Plan};
 use crate::control::status::Status;
 use crate::report::headline;
@@ -58,7 +58,7 @@ pub(super) struct State {
     pub(super) seconds: f64,
     /// The number of runs with each result.
     pub(super) runs: BTreeMap<String, u64>,
-    pub(super) found: Vec<Found>,
+    pub(super) found: Vec<ViolatingRun>,
     /// Runs that were planned and have no result yet. A hunt that goes on makes them first.
     pub(super) planned: Vec<Plan>,
     /// For each situation, when it was reached first, and in how many runs.
@@ -135,7 +135,8 @@ impl State {
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
         if !self.found.is_empty() {
-            let line = |(key, all): (String, Vec<&Found>)| format!("{key}  # {}", all[0].name);
+            let line =
+                |(key, all): (String, Vec<&ViolatingRun>)| format!("{key}  # {}", all[0].name);
             let lines =
                 finds::by_bug(&self.found).into_iter().map(|it| whole_line(&line(it)) + "\n");
             write(&out.join(finds::FILE), &lines.collect::<String>())?;
@@ -172,7 +173,7 @@ impl State {
 
     /// Takes in what a run has shown in so many seconds of faults. Returns the number of new
     /// situations.
-    pub(super) fn learn(&mut self, plan: &Plan, shown: &Shown, seconds: f64) -> usize {
+    pub(super) fn learn(&mut self, plan: &Plan, shown: &Observations, seconds: f64) -> usize {
         let before = self.situations.len();
         for situation in &shown.situations {
             self.situations.entry(situation.clone()).or_insert((self.seconds, 0)).1 += 1;
@@ -295,7 +296,7 @@ impl State {
     }
 
     /// Whether the power failures of a bug need a stricter file system than ext4.
-    fn disk_text(&self, all: &[&Found]) -> Option<String> {
+    fn disk_text(&self, all: &[&ViolatingRun]) -> Option<String> {
         let is_strict =
             all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
         let is_at_start = all.iter().all(|it| Fault::named(&it.after) == Some(Fault::FirstStart));
