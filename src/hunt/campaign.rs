@@ -1,7 +1,7 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 use super::fault::{self, Fault};
-use super::finds::{self, DIRECTORIES_MAX, Found, Known};
+use super::finds::{self, DIRECTORIES_MAX, Known, ViolatingRun};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated, write};
@@ -157,7 +157,7 @@ impl Hunt {
         self.find_protocol(space, &mut state, &mut runs, status)?;
         adapt(space, &mut state, status);
         if let Some(fleet) = self.fleet.clone() {
-            runs.spread(fleet, self.jobs)?;
+            runs.use_fleet(fleet, self.jobs)?;
         }
         let mut jobs = Jobs::new(self.jobs);
         let seconds = state.seconds;
@@ -402,11 +402,11 @@ impl Hunt {
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
                     summary.nodes
                 );
-                match Found::of(summary, plan, &shown.begun, number)
-                    .map(|it| Found { seconds, ..it })
+                match ViolatingRun::of(summary, plan, &shown.begun, number)
+                    .map(|it| ViolatingRun { seconds, ..it })
                 {
                     Some(found) => ("violated", Some(self.keep(state, found, plan, ended)?)),
-                    None => doubt(summary, &ended.run())
+                    None => why_inconclusive(summary, &ended.run())
                         .map_or((HELD, None), |why| ("undecided", Some(why))),
                 }
             }
@@ -430,7 +430,7 @@ impl Hunt {
     fn keep(
         &self,
         state: &mut State,
-        found: Found,
+        found: ViolatingRun,
         plan: &Plan,
         ended: &Ended,
     ) -> Result<String, Error> {
@@ -448,7 +448,7 @@ impl Hunt {
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
 fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     let mut notes = Vec::new();
-    let has_forgotten = |it: &Found| {
+    let has_forgotten = |it: &ViolatingRun| {
         ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")
     };
     let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;
@@ -490,7 +490,7 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
 }
 
 /// Why a run without a violation proves little.
-fn doubt(summary: &Summary, run: &Path) -> Option<String> {
+fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
     let open = summary.findings.iter().find(|finding| finding.verdict == CheckVerdict::Undecided);
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
