@@ -11,7 +11,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: raftq
-          image: localhost/raftq:0.2.0
+          image: localhost/raftq:0.3.0
           imagePullPolicy: Never
           args:
             - run
