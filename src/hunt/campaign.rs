@@ -1,4 +1,10 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
+//!
+//! Each violation ends its run, so later runs skip what would only show the same find again. After
+//! a find in nodes that write no file, they skip all restarts. After a find that follows the first
+//! start, they skip that move, once it has been tried on ext4. After a find only on the strict
+//! disk, they skip that disk. After the same find twice, and in a fifth of all runs, they skip its
+//! fault; without a fault, the moves that have led to it twice.
 
 use super::fault::{self, Fault};
 use super::finds::{self, DIRECTORIES_MAX, Found, Known};

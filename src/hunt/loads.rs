@@ -1,4 +1,6 @@
 //! The clients of a hunt that has only an adapter.
+//!
+//! Half of the clients stay with a deposed leader.
 
 use super::yaml::millis;
 use crate::experiment::loads::missing;

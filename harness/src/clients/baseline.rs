@@ -1,5 +1,7 @@
 //! How often the undisturbed system acknowledges writes, and the longest allowed period without one
 //! that results from it. This module does no I/O.
+//!
+//! The measurement needs 20 writes, and extends the warm-up by up to 5 s to get them.
 
 use super::window::Sample;
 use schemars::JsonSchema;

@@ -1,4 +1,6 @@
 //! One client: when it calls, what it records, and how it continues after failures.
+//!
+//! The first client starts at the first node, the second client at the second node, and so on.
 
 use super::counts::Tally;
 use super::plan::{Shared, Sticky, nanos};

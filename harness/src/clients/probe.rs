@@ -13,6 +13,10 @@
 //! One thread keeps the schedule and gives each write to a free worker. In the open loop it starts
 //! a new worker if none is free. Normally one worker per node is enough. Each worker has its own
 //! connection.
+//!
+//! A node that does not respond gets a write about every 200 ms. A write times out after 1 s. If
+//! the scenario delays packets, disks or CPUs, one write per node waits longer: eight times the
+//! longest delay is added, up to 10 s in total.
 
 use super::baseline::{Baseline, Limit};
 use super::gate::{Gate, Pauses};

@@ -1,6 +1,9 @@
 //! The moves that episodes are made of. A correct system survives each of them, and any sequence of
 //! them, so lost and damaged disks are not among them.
 //!
+//! A move goes on as soon as its last step has had its effect. Its times are multiples of the time
+//! of an election, which the hunt measures in its first run.
+//!
 //! ```text
 //! audits.rs    steps that make a node show its state
 //! links.rs     cuts and delays

@@ -14,7 +14,17 @@
 //!
 //! Such an append proves nothing about the log that its sender had as a leader. Whether it is a
 //! violation depends on whether the receiver accepted it, and on what the receiver then could
-//! commit (`docs/invariants.md`).
+//! commit.
+//!
+//! It is a warning if the receiver rejected the append or was already in a later term, since
+//! nothing was written. It is also a warning if the receiver's log ended within the append, since
+//! all committed entries were compared. It is a violation if the receiver accepted the append and
+//! its log was longer. Without a response, or without the end of the receiver's log, it is
+//! undecided.
+//!
+//! On a connection from before the sender was deposed, such an append can look exactly like a wrong
+//! commit from its time as leader: the sender had an entry of its own at that commit index. No
+//! correct Raft sends either, so that is a violation, whatever the receiver did.
 
 use super::alarm::{Alarm, Context, Invariant};
 use super::alarm_text::{self, Names};

@@ -3,6 +3,27 @@
 //! The caller of a decoder puts the bytes of each direction in order, keeps incomplete messages,
 //! and bounds all memory ([`super::reader`]). A decoder gets the bytes at its present position, and
 //! returns how far it has processed them.
+//!
+//! # Requirements
+//!
+//! 1. **Do not guess.** A field that the bytes do not contain is `None`. A wrong `regain` invents
+//!    messages that accuse a healthy cluster, while a missed start only leaves a gap. So validate
+//!    whole messages from the start of a segment. `classify` identifies keep-alives and other
+//!    protocols, which are no gap.
+//! 2. **Do not panic, or allocate by a size from the wire.** Limit every list, and check numbers
+//!    before arithmetic.
+//! 3. **`term` is the sender's term.** A term with another meaning, such as that of an entry, is
+//!    `None`. Pre-votes and their responses report the term in the message, and raftq concludes
+//!    nothing from it.
+//! 4. **A vote response needs `to`.** Otherwise raftq cannot notice a node that votes twice.
+//! 5. **`commit` is a lower bound.** A 0 that only fills the field is `None`.
+//! 6. **Only leaders send kinds with `Kind::is_leaders`.** A message sent on behalf of another node
+//!    is `Kind::Other`.
+//! 7. **Hash the type and data of an entry.** Omit whatever may differ when the same entry is sent
+//!    again.
+//! 8. **Match responses on another connection through `Shared`.** Call `asked` with a key that the
+//!    response will contain. State of one connection belongs in the decoder, and `lose` clears it.
+//! 9. **Do not allocate in steady state.** Keep buffers in the decoder, and reuse them.
 
 use super::fit::{Excerpt, Note, Tracker};
 use super::message::{Entry, Group, Kind, Member, Message};

@@ -11,6 +11,12 @@
 //!
 //! These rules conclude from what was *not* sent. So the model begins again wherever a message may
 //! be missing or out of order, and judges only what began after that.
+//!
+//! Where the model cannot know what happened, it assumes whatever excuses the node. A message that
+//! a rule holds or drops counts as delivered once later data of its connection passes, or a held
+//! packet of its link is released. An acknowledgement without an index counts for the shortest
+//! possible request when the follower is checked, and for the longest when the leader is checked.
+//! Each later leader that has reached a node may have removed entries from that node's log.
 
 mod accusations;
 mod bounds;

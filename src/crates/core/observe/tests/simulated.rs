@@ -1,5 +1,9 @@
 //! Thousands of simulated runs: a healthy cluster raises no alarm, a buggy one does, and each alarm
 //! is true by what the simulator knows.
+//!
+//! The clusters have crashes, losses, reordering, pre-votes, snapshots and membership changes, and
+//! up to 40 % of the messages are hidden from the observer. `make test-bugs-wire` does the same for
+//! real nodes: it finds five deliberate bugs of the embedded node from its messages alone.
 
 use super::super::{Alarm, Event, Invariant, InvariantState, Observer, file};
 use super::parts::{Bug, Look, Truth};

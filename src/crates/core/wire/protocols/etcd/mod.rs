@@ -15,6 +15,9 @@
 //! a frame, or its first part, which can be nothing else. That also shows which of the two streams
 //! it is. A keep-alive of a msgapp stream proves nothing, unless it is the first chunk of a
 //! response.
+//!
+//! Member IDs have 64 bits. An append in the msgapp stream takes its term, sender and index from
+//! the last full message. etcd 3.7 omits fields that are not set, where older releases write zeros.
 
 mod frames;
 mod http;

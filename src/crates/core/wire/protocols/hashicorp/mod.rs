@@ -10,6 +10,11 @@
 //! Consul and Nomad have other connections at the same port, and mark those of Raft by a byte
 //! before the first request. TLS, which Vault uses, is not read.
 //!
+//! A member is identified by its address and port. A response names its sender only since 1.3.7;
+//! otherwise the decoder uses its address. A response to an append has the last index of the
+//! follower's log, whether or not the log matches. `Extensions` and `AppendedAt` are not part of an
+//! entry's hash.
+//!
 //! ```text
 //! body.rs       the map of a message, pair by pair
 //! others.rs     the other protocols at the same port

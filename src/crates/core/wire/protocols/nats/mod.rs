@@ -20,6 +20,8 @@
 //! - A leader brings a follower up to date with appends as they were once stored, with the leaders
 //!   and terms of that time, on a subject of their own. Those are [`Kind::Other`].
 //!
+//! Messages are text lines with little-endian payloads. A member ID has eight characters.
+//!
 //! ```text
 //! line.rs       lines, and the words in those of messages
 //! payload.rs    the payload of Raft's messages
