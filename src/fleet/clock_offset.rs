@@ -4,6 +4,8 @@
 //! took equally long, the offset is exact; the error is half of what both took together at most.
 //! The best of the latest measurements counts. It becomes less certain with its age, because clocks
 //! run at different rates.
+//!
+//! The controller measures twice a second, and the error grows by 0.5 ms for each second of age.
 
 use crate::time::Nanos;
 use std::collections::VecDeque;

@@ -8,6 +8,9 @@
 //! the agent's id, which is new at each start of an agent; that of an order to all contains the id
 //! of the run. The time is that of the controller's monotonic clock, and differs in each envelope.
 //! `agent/replays.rs` uses it to refuse repeated and delayed messages.
+//!
+//! An agent accepts the rules in the server's bucket only if a signed order has their SHA-256
+//! digest. Each run of a hunt is signed for that hunt, and an agent runs it at most once.
 
 use crate::time::Nanos;
 use raftq_bus::{PublicKey, SIGNATURE, SigningKey};

@@ -13,6 +13,9 @@
 //!   unsynced.rs   pages that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
 //! ```
+//!
+//! `hang` blocks operations in the layer and does not freeze the file system, which would stay
+//! frozen and mounted if raftq and its helper were killed.
 
 mod cache;
 mod faults;

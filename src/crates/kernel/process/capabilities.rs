@@ -4,6 +4,10 @@
 //! the verdict loop answers packet queues, the search for senders reads `/proc` of other processes,
 //! only the main thread and the guardian change the firewall. Each keeps its own set; programs that
 //! a thread starts get no more than that.
+//!
+//! The verdict loop keeps only `NET_ADMIN`. The threads that serve the API and decode messages keep
+//! none, except `DAC_OVERRIDE` if they write to another user's directory. The main thread of
+//! `raftq run`, and threads that call an adapter, keep all, because they start programs.
 
 use nix::errno::Errno;
 use nix::libc;
