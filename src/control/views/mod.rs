@@ -110,13 +110,14 @@ impl<'v> View<'v> {
     }
 
     fn fault(self, i: usize, fault: &Fault) -> Value {
+        let nemesis = &self.rules.nemesis;
         let names = fault.nodes.iter().map(|node| self.cx.name(*node));
         json!({
             "name": fault.name,
             "kind": "process",
-            "state": word_of(self.rules.nemesis.state(i)),
-            "switched": self.rules.nemesis.switched(i).word(),
-            "until_s": self.rules.nemesis.rules().schedule().ends(Target::Fault(i)).map(Nanos::as_secs_f64),
+            "state": word_of(nemesis.state(i)),
+            "switched": nemesis.switched(i).word(),
+            "until_s": nemesis.rules().schedule().ends(Target::Fault(i)).map(Nanos::as_secs_f64),
             "nodes": if fault.words.is_some() { Vec::new() } else { names.collect::<Vec<_>>() },
             "do": [fault.does()],
         })
@@ -124,7 +125,7 @@ impl<'v> View<'v> {
 
     /// The state of a run that ends at `end`, on the host's clock.
     pub(super) fn status(self, end: Option<Nanos>) -> Value {
-        let now = raftq_common::clock::now_ns();
+        let (now, table) = (raftq_common::clock::now_ns(), &self.cx.attached.table);
         let totals = &self.cx.attached.counters.totals;
         let losses = self.cx.attached.losses();
         json!({
@@ -133,9 +134,9 @@ impl<'v> View<'v> {
             "pid": std::process::id(),
             "t_s": self.cx.t().as_secs_f64(),
             "ends_in_s": end.map(|until| until.saturating_sub(now).as_secs_f64()),
-            "nodes": self.cx.attached.table.nodes.iter().map(|n| n.name.as_str()).collect::<Vec<_>>(),
+            "nodes": table.nodes.iter().map(|n| n.name.as_str()).collect::<Vec<_>>(),
             "leader": self.leader().map(|(node, term)| json!({ "node": node, "term": term })),
-            "active": self.rules.all_names(&self.cx.attached.table),
+            "active": self.rules.all_names(table),
             "packets": self.cx.attached.packets(),
             "held": totals.held.get(),
             "unattributed": totals.unattributed.get(),
