@@ -177,7 +177,7 @@ impl<'a> ActiveRules<'a> {
         Ok(self.last_ticket)
     }
 
-    /// Replaces all rules. After an error the old ones stay.
+    /// Replaces all rules, which must not be under way already. After an error the old ones stay.
     pub(super) fn replace(
         &mut self,
         cx: &mut Context<'_>,
@@ -185,9 +185,6 @@ impl<'a> ActiveRules<'a> {
         source: RuleSource,
     ) -> Result<Ticket, Error> {
         self.refuse_steps(table)?;
-        if self.is_being_replaced() {
-            return Err(Error::with_hint("other rules are being loaded", "try again in a moment"));
-        }
         let has_nemesis = |table: &Table| {
             !table.faults.is_empty() || table.rules.iter().any(|rule| rule.words.is_some())
         };

@@ -79,6 +79,7 @@ impl<'a> Control<'a> {
     fn run_loop(&mut self, mut early: Vec<Command>, terminals: usize) -> Result<Ending, Error> {
         let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = self.poller().map_err(unable)?;
+        let mut wants_reload = false;
         loop {
             let now = clock::now_ns();
             if self.deadline.has_come(&mut self.cx, &self.rules, &self.sequence, now) {
@@ -95,11 +96,14 @@ impl<'a> Control<'a> {
                     SignalRequest::Reload if super::terminals() < terminals => {
                         return Ok(Ending::Interrupted);
                     }
-                    SignalRequest::Reload => self.reload(),
+                    SignalRequest::Reload => wants_reload = true,
                     SignalRequest::Stop => self.suspend()?,
                 }
             }
             self.read_events()?;
+            if !self.rules.is_being_replaced() && std::mem::take(&mut wants_reload) {
+                self.reload();
+            }
             self.requests.execute(&mut self.cx, &mut self.rules, self.deadline.at())?;
             remote::execute_commands(&mut self.cx, &mut self.rules, std::mem::take(&mut early))?;
             self.report_phases();

@@ -318,7 +318,7 @@ impl Requests {
     /// A table has come into force.
     pub(super) fn adopted(&mut self, cx: &mut Context<'_>, table: &Adopted) {
         if table.replaced.is_some() {
-            (self.single, self.removing) = Default::default();
+            self.single = SingleRules::default();
         }
         self.confirm_pending(cx, table.t, Until::Adopted(table.ticket));
     }

@@ -33,7 +33,7 @@ const DEMO_NODES: usize = 3;
 const AT_ONCE: usize = 8;
 
 /// Prints a line of progress.
-type SimulationOutput<'a> = &'a (dyn Fn(&str) + Sync);
+type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// The agent that [`up`] starts on each host.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +50,7 @@ pub fn up(
     hosts: &[Ssh],
     access: Access,
     agent: Agent<'_>,
-    say: SimulationOutput<'_>,
+    say: Progress<'_>,
 ) -> Result<Access, Error> {
     let prefix = access.prefix.clone();
     let directory = keys::directory(&prefix)?;
@@ -74,7 +74,7 @@ pub fn up(
 }
 
 /// Removes everything that [`up`] has made on these hosts, or on all if none is given.
-pub fn down(hosts: &[Ssh], prefix: &str, say: SimulationOutput<'_>) -> Result<(), Error> {
+pub fn down(hosts: &[Ssh], prefix: &str, say: Progress<'_>) -> Result<(), Error> {
     let directory = keys::directory(prefix)?;
     let known = known(&directory);
     if hosts.is_empty() && known.is_empty() {
@@ -96,7 +96,7 @@ fn start(
     mut access: Access,
     agent: Agent<'_>,
     directory: &Path,
-    say: SimulationOutput<'_>,
+    say: Progress<'_>,
 ) -> Result<Access, Error> {
     if access.urls.is_empty() {
         access.urls.push(start_server(&hosts[0], directory, say)?);
@@ -137,7 +137,7 @@ fn start(
 }
 
 /// Returns the server's URL.
-fn start_server(host: &Ssh, directory: &Path, say: SimulationOutput<'_>) -> Result<String, Error> {
+fn start_server(host: &Ssh, directory: &Path, say: Progress<'_>) -> Result<String, Error> {
     let hint = "start a server yourself, and name it with --fleet";
     let program = Adapter::load("nats").and_then(|nats| nats.get(say));
     let program = program.map_err(|e| Error::with_hint(e.to_string(), hint))?;
@@ -195,7 +195,7 @@ fn start_agent(
 }
 
 /// Hosts that cannot be cleaned up stay in the list.
-fn remove(hosts: &[Ssh], directory: &Path, say: SimulationOutput<'_>) -> Result<(), Error> {
+fn remove(hosts: &[Ssh], directory: &Path, say: Progress<'_>) -> Result<(), Error> {
     let removed = on_each(hosts, |host| host.step(&["remove"]));
     let mut left = known(directory);
     for (host, _) in hosts.iter().zip(&removed).filter(|(_, removed)| removed.is_ok()) {

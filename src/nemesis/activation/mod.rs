@@ -308,7 +308,13 @@ impl Activator {
         self.schedule.restart(t);
         let mut on = Vec::new();
         for target in self.targets() {
-            match (former.switches.of(self.name(target)), target) {
+            let name = self.name(target);
+            let was_fault = || former.file.faults.iter().any(|fault| fault.name == name);
+            let was_rule = || former.file.rules.iter().any(|rule| rule.name == name);
+            let is_same_kind = |_: &&Switched| {
+                if matches!(target, Target::Rule(_)) { was_rule() } else { was_fault() }
+            };
+            match (former.switches.of(name).filter(is_same_kind), target) {
                 (Some(Switched::Off), _) => self.deactivate(target, End::Off),
                 (Some(Switched::On(until, _)), Target::Rule(_)) => on.push((target, *until)),
                 _ => {}
