@@ -4,4 +4,6 @@
 set -eu
 # shellcheck source=/dev/null
 . "$(dirname "$0")/lib.sh"
+# nextest sets it, no test needs it, and each program would search it for its libraries.
+[ -z "${NEXTEST:-}" ] || unset LD_LIBRARY_PATH
 as_user "$@"

@@ -20,6 +20,10 @@ host=$(as_user rustc -vV | sed -n 's/^host: //p')
 as_user cargo metadata --format-version 1 --filter-platform "$host" >"$scratch/cargo.json"
 nextest=$(as_user sh -c 'command -v cargo-nextest')
 
+# Tests start Python hundreds of times, and the script of a version manager would double each start.
+python=$(python3 -c 'import sys; print(sys.executable)')
+if [ "$(head -c 2 "$(command -v python3)")" = '#!' ]; then PATH="${python%/*}:$PATH"; fi
+
 path=$PATH
 if [ "$profile" = default ] && [ -n "${RAFTQ_BARE_PATH:-}" ]; then
     path=$scratch/bin

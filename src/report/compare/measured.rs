@@ -124,7 +124,7 @@ impl Measured {
     pub(super) fn of(summary: &Summary, calls: Option<Vec<Called>>) -> Self {
         let mut measures = BTreeMap::new();
         let mut put = |key: &'static str, value: Option<f64>| {
-            debug_assert!(MEASURES.iter().any(|measure| measure.key == key), "{key}");
+            assert!(MEASURES.iter().any(|measure| measure.key == key), "{key}");
             measures.extend(value.map(|value| (key, Reading(value))));
         };
         of_summary(summary, &mut put);
