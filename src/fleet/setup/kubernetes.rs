@@ -1,7 +1,7 @@
 //! `raftq fleet up --kubernetes`: an agent on every node, and their server, in a namespace of their
 //! own. The keys are secrets there, so access to the fleet is a matter of Kubernetes' roles.
 
-use super::SimulationOutput;
+use super::Progress;
 use super::keys::{self, LOGIN, PORT, PUBLIC, SERVER, SIGNING};
 use crate::discover::forward::Forward;
 use crate::discover::kubernetes::{is_inside, kubectl, request};
@@ -61,7 +61,7 @@ fn url_inside() -> String {
 }
 
 /// Creates everything, and waits until all agents are connected. After an error it is removed.
-pub fn up(image: &str, server_image: &str, say: SimulationOutput<'_>) -> Result<(), Error> {
+pub fn up(image: &str, server_image: &str, say: Progress<'_>) -> Result<(), Error> {
     let labels = json!({ OURS.0: OURS.1, "pod-security.kubernetes.io/enforce": "privileged" });
     let metadata = json!({ "name": NAMESPACE, "labels": labels });
     let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
@@ -169,7 +169,7 @@ fn on_absent_nodes<'a>(pods: impl Iterator<Item = &'a serde_json::Value>) -> u64
 }
 
 /// Deletes what [`up`] has created, and nothing else.
-pub fn down(say: SimulationOutput<'_>) -> Result<(), Error> {
+pub fn down(say: Progress<'_>) -> Result<(), Error> {
     let (selector, timeout) =
         (format!("--selector={}={}", OURS.0, OURS.1), format!("--timeout={WITHIN:?}"));
     let kinds = "namespaces,clusterroles,clusterrolebindings";
