@@ -12,6 +12,7 @@ use nix::sys::signal::Signal;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 const PEER_PORT: u16 = 9000;
 /// Where nodes of etcd reach each other.
@@ -210,6 +211,10 @@ pub(crate) fn start_raftq_with(
     cpu: impl Into<Option<usize>>,
     options: &[&str],
 ) -> Result<Running, Fault> {
+    // Older releases reject this key, and do not require that each node is seen.
+    let version = Command::new(raftq).arg("--version").output()?.stdout;
+    let is_old = version.starts_with(b"raftq 0.1.") || version.starts_with(b"raftq 0.2.");
+    let table = if is_old { &table.replace("  optional: any\n", "") } else { table };
     let rules = world.file("rules.yaml", table)?;
     let [raftq, rules] = [word(raftq)?, word(&rules)?];
     let mut words = match hook {

@@ -177,7 +177,8 @@ impl<'a> ActiveRules<'a> {
         Ok(self.last_ticket)
     }
 
-    /// Replaces all rules, which must not be under way already. After an error the old ones stay.
+    /// Replaces all rules. After an error the old ones stay. The caller waits until no other
+    /// replacement is pending.
     pub(super) fn replace(
         &mut self,
         cx: &mut Context<'_>,

@@ -4,11 +4,11 @@
 use super::active_rules::{ActiveRules, RuleSource};
 use super::after_rules::RulesEnded;
 use super::asked_roles::AskedRoles;
-use super::checks::Checks;
 use super::context::Context;
 use super::deadline::Deadline;
 use super::failover_waits::CutExtension;
 use super::node_restarts::{self, Absences};
+use super::periodic_checks::PeriodicChecks;
 use super::remote::{self, Command};
 use super::requests::Requests;
 use super::signal_requests::SignalRequests;
@@ -43,7 +43,7 @@ pub(super) struct Control<'a> {
     pub(super) requests: Requests,
     pub(super) sequence: Sequence,
     pub(super) deadline: Deadline,
-    pub(super) checks: Checks,
+    pub(super) checks: PeriodicChecks,
     pub(super) absences: Absences,
     pub(super) asked_roles: AskedRoles,
     pub(super) cut: CutExtension,

@@ -3,12 +3,13 @@
 //! `main_loop.rs` drives these parts, each of which owns its state:
 //!
 //! ```text
-//! ActiveRules  the nemesis, the tables on their way to the verdict loop, the queued links
-//! Sequence     the steps
-//! Requests     the clients of the API; `views/` has the documents that they read
-//! Deadline     when the run ends
-//! Checks       whether packets bypass the rules; `Absences`: whether nodes have moved
-//! Context      the attached cluster, and the events, warnings and gaps that all parts report
+//! ActiveRules     the nemesis, the tables on their way to the verdict loop, the queued links
+//! Sequence        the steps
+//! Requests        the clients of the API; `views/` has the documents that they read
+//! Deadline        when the run ends
+//! PeriodicChecks  whether packets bypass the rules
+//! Absences        whether nodes have left their addresses
+//! Context         the attached cluster, and the events, warnings and gaps that all parts report
 //! ```
 
 pub(crate) mod activations;
@@ -16,7 +17,6 @@ mod active_rules;
 pub mod after_rules;
 pub mod api;
 mod asked_roles;
-mod checks;
 mod context;
 mod deadline;
 mod event_log;
@@ -27,6 +27,7 @@ mod failover_waits;
 pub mod healing;
 mod main_loop;
 mod node_restarts;
+mod periodic_checks;
 pub(crate) mod phases;
 pub mod remote;
 mod requests;
@@ -201,7 +202,7 @@ pub fn apply<T>(
         requests,
         sequence,
         deadline: Deadline::new(&cx, written),
-        checks: checks::Checks::new(&cx),
+        checks: periodic_checks::PeriodicChecks::new(&cx),
         absences: node_restarts::Absences::default(),
         asked_roles: asked_roles::AskedRoles::default(),
         cut: failover_waits::CutExtension::default(),

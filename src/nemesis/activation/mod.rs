@@ -31,8 +31,8 @@ pub use switches::{Refusal, Switched};
 pub enum Start {
     /// Its time has come, for the n-th time.
     Schedule(u64),
-    /// The verdict loop has seen the packet or the event that triggers a fault on these nodes.
-    Trigger(NodeBits),
+    /// The verdict loop has seen the packet or the event that triggers a fault.
+    Trigger,
     /// The user has switched it on, until this time or without end.
     Switch(Option<Nanos>),
     /// An active rule keeps its links, and lasts until this time.
@@ -151,7 +151,7 @@ impl Activator {
                     (rule.links, rule.actions) = (links, actions);
                 }
             }
-            (Start::Schedule(_) | Start::Trigger(_), _) => drop(self.schedule.started(target, t)),
+            (Start::Schedule(_) | Start::Trigger, _) => drop(self.schedule.started(target, t)),
             (Start::Switch(until), Target::Rule(_)) => {
                 self.switch(target, Some(Switched::On(until, bound)));
             }
@@ -196,8 +196,7 @@ impl Activator {
     /// still active.
     pub fn trigger(&mut self, by: &Silenced) -> bool {
         let fault = Target::Fault(usize::from(by.fault));
-        !self.schedule.is_active(fault)
-            && self.activate(by.at, fault, Start::Trigger(by.nodes), None).is_ok()
+        !self.schedule.is_active(fault) && self.activate(by.at, fault, Start::Trigger, None).is_ok()
     }
 
     /// Finds the nodes or the links.
@@ -213,7 +212,7 @@ impl Activator {
         let number = match *why {
             Start::Schedule(n) => n,
             Start::Switch(_) => self.schedule.activations(),
-            Start::Trigger(bits) | Start::StepOnNodes(bits) => {
+            Start::StepOnNodes(bits) => {
                 let nodes = (0..all).filter(|node| bits & 1 << node != 0).map(NodeId::at).collect();
                 return Ok((Started { nodes, ..Started::default() }, None));
             }

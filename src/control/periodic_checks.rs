@@ -18,7 +18,7 @@ use raftq_common::Error;
 const FIRST_MESSAGE_MAX: Nanos = Nanos::from_secs(5);
 
 #[derive(Default)]
-pub(super) struct Checks {
+pub(super) struct PeriodicChecks {
     next: Nanos,
     growth: Growth,
     sockets: PeerSockets,
@@ -29,7 +29,7 @@ pub(super) struct Checks {
     has_warned_of_no_messages: bool,
 }
 
-impl Checks {
+impl PeriodicChecks {
     pub(super) fn new(cx: &Context<'_>) -> Self {
         let growth = Growth::since(Nanos::ZERO.seconds_since(cx.attached.lead));
         Self { growth, ..Self::default() }
