@@ -161,7 +161,8 @@ impl Ran {
     /// The result of the run.
     #[must_use]
     pub fn summary(&self) -> Value {
-        let text = fs::read_to_string(self.out.join("summary.json")).expect("a summary");
+        let text = fs::read_to_string(self.out.join("summary.json"));
+        let text = text.unwrap_or_else(|e| panic!("no summary ({e}):\n{}", self.said()));
         serde_json::from_str(&text).expect("JSON")
     }
 

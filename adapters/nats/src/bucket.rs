@@ -106,7 +106,10 @@ impl Bucket {
                     _ => Outcome::Data(events.into()),
                 }
             }
-            Request::Prepare => self.prepare().await,
+            // A node that has not joined yet gets its replica when the call is repeated.
+            Request::Prepare => self.create(self.replicas).await,
+            // Not every server of a running cluster has to run JetStream.
+            Request::Setup => self.create(self.replicas.min(REPLICAS_USUAL)).await,
             Request::Status => self.status().await.unwrap_or_else(Outcome::not_done),
             Request::Cleanup => self.cleanup().await.unwrap_or_else(Outcome::unknown),
             Request::Read { key } => self
@@ -128,10 +131,10 @@ impl Bucket {
         }
     }
 
-    /// Creates the bucket unless it exists; creating it again changes nothing. The request is built
-    /// by hand, since the client library first asks for the account, and cannot parse the responses
-    /// of 2.9 servers.
-    async fn prepare(&self) -> Outcome {
+    /// Creates the bucket unless it exists; creating it again changes nothing. It gets `fewest`
+    /// replicas if not every node can have one. The request is built by hand, since the client
+    /// library first asks for the account, and cannot parse the responses of 2.9 servers.
+    async fn create(&self, fewest: usize) -> Outcome {
         let config = Config {
             name: format!("KV_{}", self.name),
             description: Some(DESCRIPTION.into()),
@@ -146,10 +149,9 @@ impl Bucket {
             ..Config::default()
         };
         let mut created = self.context.create_stream(config.clone()).await;
-        // Not every server of a cluster has to run JetStream.
         let has_no_room = |it: &CreateStreamError| it.to_string().contains("no suitable peers");
-        if created.as_ref().is_err_and(has_no_room) && self.replicas > REPLICAS_USUAL {
-            let fewer = Config { num_replicas: REPLICAS_USUAL, ..config };
+        if created.as_ref().is_err_and(has_no_room) && self.replicas > fewest {
+            let fewer = Config { num_replicas: fewest, ..config };
             created = self.context.create_stream(fewer).await;
         }
         match created {

@@ -48,6 +48,7 @@ pub(crate) struct Call {
 #[serde(tag = "op", rename_all = "lowercase")]
 pub(crate) enum Request {
     Prepare,
+    Setup,
     Status,
     Cleanup,
     Read { key: String },

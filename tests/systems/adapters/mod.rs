@@ -128,6 +128,29 @@ fn nats_answers_more_listings_than_it_allows_consumers() {
 }
 
 #[test]
+fn a_nats_node_that_starts_late_gets_its_replica() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let shipped = fs::read_to_string(root().join("adapters/nats/adapter.yaml")).expect("a file");
+    let variant = r#"
+  late:
+    node:
+      program: /bin/sh
+      packages: []
+      args:
+        - -c
+        - '[ {{ node.name }} != n5 ] || sleep 3; exec "$0" "$1"'
+        - '{{ tool("nats-2.15/nats-server-2.15") }}'
+        - "--config={{ node.data }}/nats.conf"
+"#;
+    let adapter = directory.path().join("nats.yaml");
+    fs::write(&adapter, shipped + variant).expect("an adapter");
+    let scenario = scenario(&format!("{}:late", adapter.display()), "{ write: 1 }");
+    let scenario = scenario.replace("' }", "', nodes: 5 }").replace("4s", "100ms");
+    let (code, said) = run(&directory, &scenario, &[]);
+    assert!(code == Some(0) && said.contains("5 nodes agree on the digest"), "{said}");
+}
+
+#[test]
 fn drivers_die_with_a_raftq_that_is_killed() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let file = directory.path().join("s.yaml");
