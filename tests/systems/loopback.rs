@@ -62,8 +62,9 @@ fn a_restarted_node_is_still_that_node() {
         assert_eq!(ending.of_rule("cut", "leaked"), 0, "{ending}");
         assert!(ending.of_rule("cut", "acted") > 10, "{ending}");
         assert!(ending.total("asked") > 0, "{ending}");
-        // The sockets of a killed process have no owner; there are only a few.
-        assert!(ending.total("unattributed") < 20, "{ending}");
+        // The sockets of a killed process have no owner, and repeat their last packets throughout
+        // the cut. Any other packet without a sender would cause this warning.
+        assert!(!ending.json["warnings"].to_string().contains("no known sender"), "{ending}");
         assert_eq!(ending.link(&name(leader), &name(other), "dropped"), 0, "{ending}");
     }
 }
