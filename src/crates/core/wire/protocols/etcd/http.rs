@@ -6,6 +6,8 @@ use crate::wire::message::Member;
 /// Limit of a head.
 pub(super) const HEAD_MAX: usize = 8 << 10;
 const HEADERS_MAX: usize = 48;
+/// A method and its space, with room for an empty line before them.
+const METHOD_MAX: usize = 12;
 /// Sixteen hexadecimal digits, and the end of their line.
 const CHUNK_HEAD_MAX: usize = 18;
 
@@ -61,6 +63,11 @@ impl From<httparse::Error> for NoHead {
     fn from(_: httparse::Error) -> Self {
         Self::Wrong
     }
+}
+
+/// Whether a method ends in the first bytes. The parser would search a whole segment for its end.
+pub(super) fn may_be_request(bytes: &[u8]) -> bool {
+    bytes.iter().take(METHOD_MAX).any(|byte| *byte == b' ')
 }
 
 pub(super) fn request(bytes: &[u8]) -> Result<Request, NoHead> {
