@@ -57,11 +57,19 @@ fn check(name: &str) -> Result<bool, Error> {
     let tried =
         Cluster::start(&adapter.clone().with_protocol(None), &options).and_then(|cluster| {
             let program = cluster.program()?;
-            let state =
-                if cluster.roles().source().is_some() { "follow a leader" } else { "listen" };
+            let is_ambiguous = cluster.roles().is_ambiguous();
+            let has_leader = cluster.roles().source().is_some() && !is_ambiguous;
+            let state = if has_leader { "follow a leader" } else { "listen" };
             let version = program.version.unwrap_or(program.path);
             line("works", &format!("{nodes} nodes of {version} {state}"));
             line("leader", leader::source(adapter.leader_source()));
+            if is_ambiguous && adapter.protocol().is_none() {
+                line(
+                    "warning",
+                    "several nodes take writes, so `leader` means any of them; add `status` or \
+                     `protocol` to the adapter",
+                );
+            }
             cluster.try_adapter(&mut |(what, result)| match result {
                 Some(Ok(())) => {
                     line("works", &what);

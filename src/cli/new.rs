@@ -167,7 +167,13 @@ fn for_this_host(seen: Option<Seen>) -> String {
         let urls = vec![format!("http://{}", survey::etcd()?)];
         Some((format!("the etcd at {}", urls[0]), "etcd", Target { urls, ..Target::default() }))
     };
-    let Some((what, adapter, target)) = seen.or_else(own) else { return RULES.to_owned() };
+    let Some((what, adapter, target)) = seen.or_else(own) else {
+        status::put(
+            "raftq: warning: found no cluster on this host; replace the example addresses in the \
+             file, or use --adapter NAME --attach URL\n",
+        );
+        return RULES.to_owned();
+    };
     match for_cluster(adapter, &target) {
         Ok(text) => {
             status::put(&format!("raftq: found {what}\n"));

@@ -8,6 +8,7 @@ use crate::simulate::capture::Capture;
 use crate::simulate::output::{Form, Writer, unwritten};
 use raftq_common::Error;
 use raftq_common::exit_codes::HOLDS;
+use std::ffi::OsStr;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -43,6 +44,11 @@ pub(super) struct SimulateArgs {
 
 /// Runs it, and prints the fate of each packet to stdout.
 pub(super) fn run(args: &SimulateArgs) -> ExitCode {
+    let is_capture = |it: &OsStr| it == "pcap" || it == "pcapng";
+    if args.rules.extension().is_some_and(is_capture) {
+        let (why, hint) = ("this is a capture", "name the rules first: raftq simulate RULES PCAP");
+        return fail(&args.rules, &Error::input_with_hint(why, hint));
+    }
     let color = status::color();
     let inputs = Inputs::read(&args.rules, args.cluster.as_deref(), &args.sets);
     let compiled = inputs

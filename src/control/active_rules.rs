@@ -295,7 +295,7 @@ impl<'a> ActiveRules<'a> {
         }
         self.healing.adopted(at, self.names(&table).map(str::to_owned).collect());
         if matches!(adopted.replaced, Some((RuleSource::File, _))) {
-            let what = format!("loaded {} rules", table.rules.len());
+            let what = format!("loaded {} rules", table.own_count());
             cx.say(t, &what);
             cx.events.show(&of_raftq(t, &what), false);
         }

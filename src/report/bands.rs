@@ -124,7 +124,13 @@ impl Bands<'_> {
     }
 
     fn ended(&mut self, event: &Event, [matched, acted, leaked]: [i64; 3], ended: bool) {
-        let Some(place) = self.open.remove(&event.rule) else { return };
+        let Some(&last) = self.open.get(&event.rule) else { return };
+        // A fault that a packet triggers has the name of its rule, but its own end.
+        let is_rule = |band: &Band| band.kind == "packets" && band.rule == event.rule;
+        let place = self.all[..=last].iter().rposition(is_rule).unwrap_or(last);
+        if place == last {
+            self.open.remove(&event.rule);
+        }
         let band = &mut self.all[place];
         (band.to, band.ended) = (event.at.max(band.from), ended);
         (band.matched, band.acted, band.leaked) = (matched, acted, leaked);
@@ -300,6 +306,22 @@ mod tests {
             ]
         );
         assert!(bands[2].why.contains("no such process"), "{:?}", bands[2]);
+    }
+
+    #[test]
+    fn a_triggered_fault_does_not_end_with_its_rule() {
+        let ordered = Fact::Ordered { action: "kill".into(), undo: false };
+        let undone = Fact::Done { action: "kill".into(), undo: true, failed: false };
+        let ended = Fact::Ended { matched: 1, acted: 1, leaked: 0, cut_short: false };
+        let events = [
+            event(1, "new", "active", &[], active(&[])),
+            event(1, "new", "kill n1", &["n1"], Some(ordered)),
+            event(2, "new", "n1 started again", &["n1"], Some(undone)),
+            event(8, "new", "ended", &[], Some(ended)),
+        ];
+        let (bands, _) = of(&events, &names(), 50);
+        let found: Vec<_> = bands.iter().map(|band| (band.kind, band.to)).collect();
+        assert_eq!(found, [("packets", 8), ("process", 2)]);
     }
 
     #[test]

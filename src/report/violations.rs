@@ -129,7 +129,13 @@ fn isolation(story: &Story, violation: &ViolationInfo) -> Option<String> {
 fn before(story: &Story, violation: &ViolationInfo) -> Vec<Step> {
     let end = story.run.length;
     let (since, at) = if violation.at < 0 { (end, end) } else { (violation.since, violation.at) };
-    let begun: Vec<&Band> = story.bands.iter().filter(|band| band.from <= at).collect();
+    // A rule that only triggers a fault of nodes is shown by that fault.
+    let is_trigger = |band: &Band| {
+        let is_its_fault = |other: &Band| other.kind == "process" && other.rule == band.rule;
+        band.kind == "packets" && band.links.is_empty() && story.bands.iter().any(is_its_fault)
+    };
+    let begun: Vec<&Band> =
+        story.bands.iter().filter(|band| band.from <= at && !is_trigger(band)).collect();
     // A write may be lost long before a read shows that.
     let first = begun.iter().position(|band| band.to >= since);
     let matters = |(i, band): &(usize, &&Band)| {

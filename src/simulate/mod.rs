@@ -50,6 +50,8 @@ pub struct Simulation {
     engine: Engine,
     /// The table in force.
     table: Arc<Table>,
+    /// The table as it was written.
+    file: Box<Table>,
     names: Vec<String>,
     listener: Option<Listener>,
     rules: Activator,
@@ -72,6 +74,8 @@ pub struct Simulation {
 pub struct SimulationResults {
     /// The table that was in force last.
     pub table: Arc<Table>,
+    /// The table as it was written.
+    pub file: Box<Table>,
     /// Its engine, with the counters.
     pub engine: Engine,
     /// Time from the first packet to the last.
@@ -93,6 +97,7 @@ impl Simulation {
         let peers: Vec<Endpoint> =
             table.nodes.iter().flat_map(|node| node.endpoints.clone()).collect();
         let listener = table.protocol.map(|protocol| Listener::new(protocol, &peers));
+        let file = Box::new(table.clone());
         let table = rules.table();
         let plan = Prepared::new(Arc::clone(&table), None, |node| shares(&table.nodes, node));
         let mut engine = Engine::new(plan, Limits::for_queues(1));
@@ -100,6 +105,7 @@ impl Simulation {
         Ok(Self {
             engine,
             table,
+            file,
             names,
             listener,
             rules,
@@ -144,7 +150,8 @@ impl Simulation {
         }
         let (lasted, backwards) = (last.saturating_sub(ZERO), self.backwards);
         let copies = capture.copies();
-        Ok(SimulationResults { table: self.table, engine: self.engine, lasted, backwards, copies })
+        let (table, file, engine) = (self.table, self.file, self.engine);
+        Ok(SimulationResults { table, file, engine, lasted, backwards, copies })
     }
 
     /// Does everything that is due until then, each at its time.

@@ -105,6 +105,8 @@ pub struct Writer<W> {
     /// Number of packets by what happened to them.
     fates: BTreeMap<&'static str, u64>,
     packets: u64,
+    /// Whether some packet was between two nodes.
+    has_link: bool,
 }
 
 impl<W: Write> Writer<W> {
@@ -112,7 +114,7 @@ impl<W: Write> Writer<W> {
     pub fn new(out: W, form: Form, summary: bool, nodes: &[String]) -> Self {
         let longest = nodes.iter().map(|name| name.chars().count()).max().unwrap_or(0);
         let width = longest * 2 + " -> ".len();
-        Self { out, form, summary, width, fates: BTreeMap::new(), packets: 0 }
+        Self { out, form, summary, width, fates: BTreeMap::new(), packets: 0, has_link: false }
     }
 
     /// Writes what each rule did, and the sums. Returns whether some rule that should have matched
@@ -164,7 +166,14 @@ impl<W: Write> Writer<W> {
         )?;
         for rule in rules.iter().filter(|rule| rule.acted == 0 && !rule.optional) {
             let what = if rule.matched == 0 { "matched" } else { "acted" };
-            writeln!(self.out, "never {what}: \"{}\"", rule.name)?;
+            let cause = self.cause(ended, &rule.name);
+            writeln!(self.out, "never {what}: \"{}\"{cause}", rule.name)?;
+        }
+        for (i, fault) in ended.file.faults.iter().enumerate() {
+            if self.summary && ended.file.rule_that_triggers(i).is_none() {
+                let name = &fault.name;
+                writeln!(self.out, "not counted: \"{name}\" acts on nodes, not on packets")?;
+            }
         }
         if totals.unattributed.get() > 0 {
             writeln!(
@@ -191,6 +200,17 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
+    /// Why a rule did nothing, as the end of a sentence. Empty if that is not known.
+    fn cause(&self, ended: &SimulationResults, name: &str) -> &'static str {
+        let rule = ended.file.rules.iter().find(|rule| rule.name == name);
+        match rule.filter(|rule| rule.on.is_none()).map(|rule| rule.window) {
+            Some(window) if window.by_switch() => ": it waits for a switch; give `at` a time",
+            Some(window) if window.at > ended.lasted => ": it begins after the capture's end",
+            _ if self.has_link || ended.engine.counters().totals.unattributed.get() > 0 => "",
+            _ => ": no packet is between two nodes; check the addresses in `cluster.nodes`",
+        }
+    }
+
     fn line(&mut self, number: &str, at: Nanos, link: &str, words: &str) -> io::Result<()> {
         let (width, at) = (self.width, seconds(at));
         writeln!(self.out, "{number:>7} {at:>12}  {link:<width$}  {words}")
@@ -205,6 +225,7 @@ impl<W: Write> SimulationOutput for Writer<W> {
     fn packet(&mut self, packet: &Packet<'_>) -> io::Result<()> {
         let Packet { number, at, link, fate, rule, extras, now, zero } = *packet;
         self.packets += 1;
+        self.has_link |= link.is_some();
         *self.fates.entry(fate.word()).or_default() += 1;
         if self.summary {
             return Ok(());

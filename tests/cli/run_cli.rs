@@ -182,6 +182,7 @@ fn a_replay_needs_the_directory_of_a_run() {
     assert!(refused().contains("it has no run.json: it is not the directory of a run"));
     fs::write(path.join("scenario.yaml"), "").expect("a file");
     assert!(refused().contains("run it by hand: raftq run"), "an older raftq's");
+    assert!(refused().contains("it has no run.json: the file was removed or not copied"));
     fs::write(path.join("run.json"), "{}").expect("a file");
     assert!(refused().contains("run.json: it does not describe a run"));
     let recipe = |more: &str| {

@@ -347,7 +347,7 @@ impl Requests {
                 (name.clone(), what, json!({ "rule": name, "switched": to, "until_s": until }))
             }
             Change::Loaded(file, warnings) => {
-                let rules = cx.attached.table.rules.len();
+                let rules = cx.attached.table.own_count();
                 let what = format!("replaced by {file}, {rules} rules, by {by}");
                 (RULES.to_owned(), what, json!({ "rules": rules, "warnings": warnings }))
             }

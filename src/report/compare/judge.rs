@@ -226,8 +226,8 @@ fn conclude(
             _ => format!("{n} and {m} runs: too few for a conclusion"),
         };
         format!(
-            "{runs} do not show what is better, since another run of {a} may differ as much; \
-             differences can be found from {ENOUGH} runs each (raftq run --repeat)"
+            "{runs}, since another run of {a} may differ as much; differences can be found from \
+             {ENOUGH} runs each (raftq run --repeat)"
         )
     };
     Conclusion {

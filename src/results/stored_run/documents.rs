@@ -100,8 +100,9 @@ impl StoredRun<'_> {
                 return format!(": it is not the directory of a run\n  {NAME_A_RUN}");
             }
             format!(
-                ", since an older raftq made it\n  help: run it by hand: raftq run \
-                 {run}/{SCENARIO} --seed $(cat {run}/{SEED}), with the arguments of that run"
+                ": the file was removed or not copied, or an older raftq made the run\n  help: \
+                 copy the whole directory, or run it by hand: raftq run {run}/{SCENARIO} --seed \
+                 $(cat {run}/{SEED}), with the arguments of that run"
             )
         })?;
         let path = self.path(RECIPE);

@@ -60,6 +60,10 @@ pub fn parse(text: &str) -> Result<Duration, InvalidValue> {
         if unit.starts_with(',') {
             return Err(decimal_comma());
         }
+        if unit.strip_suffix('-').is_some_and(|unit| unit_of_time(unit).is_some()) {
+            let help = "where a range is allowed, write it with two points, such as 5s..10s";
+            return Err(InvalidValue::new("a duration cannot contain `-`", help));
+        }
         let size = unit_of_time(unit).ok_or_else(|| {
             let why = format!("{} is not a unit of time", quote(unit));
             InvalidValue::new(why, "units are ns, us, ms, s, m (minutes) and h")

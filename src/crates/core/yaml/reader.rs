@@ -129,7 +129,8 @@ impl<'a> Reader<'a> {
                     None if value.is_null()
                         && key.text.starts_with(|c: char| c.is_ascii_digit()) =>
                     {
-                        "a comma begins the next entry: write decimals with a point".to_owned()
+                        "a comma begins the next entry: write 1000 for 1,000, and 1.5 for 1,5"
+                            .to_owned()
                     }
                     None => format!("the keys are {}", keys.join(", ")),
                 };

@@ -152,7 +152,7 @@ pub(super) struct Cluster {
 #[derive(Clone, Debug, Default, JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub(super) struct NodeFields {
-    /// One or more addresses or host names, with ports. With a container, ports are enough.
+    /// Addresses or host names except `localhost`, with ports. With a container, ports are enough.
     #[schemars(with = "Option<Addresses>")]
     pub(super) at: Vec<At<String>>,
     /// The network namespace of the node: its name in `ip netns`, or a path.

@@ -3,11 +3,19 @@
 use super::earlier_hunts::is_from_earlier_hunt;
 use super::parse::{FILE_KEYS, cluster, named_sets, phases, rules};
 use super::{RuleFile, probe, steps};
+use crate::yaml::diagnostic::Diagnostic;
 use crate::yaml::document::Node;
 use crate::yaml::reader::{Object, Reader};
 
 /// Reads a whole rule file. `None` if the text is not even a map.
 pub(crate) fn rule_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleFile> {
+    let adapter = root.get("cluster").and_then(|cluster| cluster.get("adapter"));
+    if adapter.is_some() && root.get("load").is_some() {
+        let error = Diagnostic::error("this is a scenario, not a rule file");
+        let help = "run it with `raftq run`; a rule file has no `load` and no `cluster.adapter`";
+        reader.report(error.at(root.locate(&["load"])).help(help));
+        return None;
+    }
     let object = reader.object(root, "a rule file", FILE_KEYS)?;
     let help = "write `rules: []` to observe without rules";
     if object.key("steps").is_none() {

@@ -42,8 +42,7 @@ const GRID_NODES_MAX: usize = 26;
 pub(super) fn without_steps(table: &Table) -> String {
     let mut out = String::new();
     let rate = table.max_rate;
-    let (nodes, rules) =
-        (plural(table.nodes.len(), "node"), plural(table.own_rules().len(), "rule"));
+    let (nodes, rules) = (plural(table.nodes.len(), "node"), plural(table.own_count(), "rule"));
     let _ = writeln!(out, "{nodes}, {rules}, seed {}, at most {rate} packets/s", table.seed);
     if let Some(protocol) = table.protocol {
         let group = table.group.as_ref().map(|group| format!(", group {group}"));

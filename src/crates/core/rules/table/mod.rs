@@ -355,6 +355,13 @@ impl Table {
         &self.faults[..self.faults.len().saturating_sub(self.steps.faults)]
     }
 
+    /// The number of rules that belong to no step, including those that are only a fault of nodes.
+    #[must_use]
+    pub fn own_count(&self) -> usize {
+        let timed = (0..self.own_faults().len()).filter(|i| self.rule_that_triggers(*i).is_none());
+        self.own_rules().len() + timed.count()
+    }
+
     /// What the rules together require of packets.
     #[must_use]
     pub fn needs(&self) -> Needs {
