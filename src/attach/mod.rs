@@ -2,6 +2,7 @@
 //! last. All of it is undone in the reverse order, however raftq ends (`attached/`).
 
 pub mod attached;
+pub(crate) mod fallback_ports;
 pub mod gaps;
 pub mod guardian;
 pub mod node_locations;

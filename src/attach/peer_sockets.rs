@@ -6,6 +6,7 @@
 use super::attached::Attached;
 use crate::datapath::socket_lookup;
 use crate::kernel::net::listeners::Sockets;
+use crate::kernel::net::netns::NetNs;
 use crate::packet::{Endpoint, NodeId};
 use std::collections::BTreeMap;
 use std::io;
@@ -42,27 +43,46 @@ impl PeerSockets {
         let (mut sockets, state) = (Sockets::open(&ns)?, self.0.entry((node, port)).or_default());
         let ends: Vec<Endpoint> = own.iter().copied().filter(|end| end.port == port).collect();
         state.listens |= sockets.is_bound(&ends)?;
-        let site = attached.plan.sites.iter().find(|it| it.shared && it.local.contains(&node));
-        let owners = site.map(|site| socket_lookup::open_owners(&attached.table, site));
-        let mut owners = owners.transpose()?;
-        owners.iter_mut().try_for_each(|owners| owners.refresh().map(drop))?;
-        let mut holder = |end: Endpoint, other| {
-            if let Some(owners) = &mut owners {
-                return owners.known_node(end, other);
-            }
-            let mut all = members.iter().map(|member| &member.endpoints);
-            Ok(all.position(|ends| ends.iter().any(|it| it.addr == end.addr)).map(NodeId::at))
-        };
-        for (local, remote) in sockets.accepted()?.into_iter().take(CONNECTIONS_MAX) {
-            let (local, remote) = (Endpoint::new(local), Endpoint::new(remote));
-            if own.iter().all(|end| end.port != local.port)
-                && holder(local, remote)? == Some(node)
-                && holder(remote, local)?.is_some_and(|peer| peer != node)
-            {
-                state.dialled_instead = Some(local.port);
-                break;
-            }
-        }
+        let instead = at_other_ports(attached, &ns)?.into_iter().find(|it| it.to == node);
+        state.dialled_instead = instead.map(|it| it.local.port).or(state.dialled_instead);
         Ok(())
     }
+}
+
+/// A connection from one node to another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Connection {
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    /// The end that has accepted it.
+    pub(super) local: Endpoint,
+    remote: Endpoint,
+}
+
+/// The connections that nodes in a namespace have accepted from peers, but not at a peer port.
+pub(super) fn at_other_ports(attached: &Attached, ns: &NetNs) -> io::Result<Vec<Connection>> {
+    let members = &attached.nodes()[..attached.table.members().len()];
+    let site = attached.plan.sites.iter().find(|it| it.shared && it.ns.id() == ns.id());
+    let owners = site.map(|site| socket_lookup::open_owners(&attached.table, site));
+    let mut owners = owners.transpose()?;
+    owners.iter_mut().try_for_each(|owners| owners.refresh().map(drop))?;
+    let mut holder = |end: Endpoint, other| {
+        if let Some(owners) = &mut owners {
+            return owners.known_node(end, other);
+        }
+        let mut all = members.iter().map(|member| &member.endpoints);
+        Ok(all.position(|ends| ends.iter().any(|it| it.addr == end.addr)).map(NodeId::at))
+    };
+    let mut found = Vec::new();
+    for (local, remote) in Sockets::open(ns)?.accepted()?.into_iter().take(CONNECTIONS_MAX) {
+        let (local, remote) = (Endpoint::new(local), Endpoint::new(remote));
+        if let Some(to) = holder(local, remote)?
+            && let Some(node) = members.get(usize::from(to.0))
+            && node.endpoints.iter().all(|end| end.port != local.port)
+            && let Some(from) = holder(remote, local)?.filter(|from| *from != to)
+        {
+            found.push(Connection { from, to, local, remote });
+        }
+    }
+    Ok(found)
 }

@@ -4,6 +4,7 @@
 use super::CHECK_EVERY;
 use super::active_rules::ActiveRules;
 use super::context::Context;
+use crate::attach::fallback_ports::FallbackPorts;
 use crate::attach::gaps::Growth;
 use crate::attach::outcome::Circumstances;
 use crate::attach::peer_sockets::PeerSockets;
@@ -25,6 +26,7 @@ pub(super) struct PeriodicChecks {
     /// When to look at the sockets again, on the rules' clock.
     sockets_at: Nanos,
     unlisted: UnlistedMembers,
+    fallback: Option<FallbackPorts>,
     nodes_moved: bool,
     has_warned_of_no_messages: bool,
 }
@@ -68,7 +70,12 @@ impl PeriodicChecks {
         is_interrupted: bool,
     ) {
         self.look_at_sockets(cx);
-        cx.add_gaps(self.unlisted.gaps(cx.t().as_secs_f64()));
+        let seconds = cx.t().as_secs_f64();
+        cx.add_gaps(self.unlisted.gaps(seconds));
+        match self.fallback.as_ref().map_or(Ok(None), |it| it.gap(&cx.attached, seconds)) {
+            Ok(gap) => cx.add_gaps(gap),
+            Err(e) => log::debug!("cannot look for further ports ({e})"),
+        }
         self.look_for_gaps(cx, None);
         if !is_interrupted || cx.t() >= FIRST_MESSAGE_MAX {
             self.warn_of_no_messages(cx, rules);
@@ -84,11 +91,14 @@ impl PeriodicChecks {
         self.sockets_at = cx.t() + cx.t();
         self.sockets.look(&cx.attached, &PeerTraffic::of(&cx.attached).unused_ports());
         // An experiment knows all members, and an agent has only some.
-        if cx.run.beside.is_none()
-            && cx.run.controller.is_none()
-            && let Err(e) = self.unlisted.look(&cx.attached)
-        {
+        if cx.run.beside.is_some() || cx.run.controller.is_some() {
+            return;
+        }
+        if let Err(e) = self.unlisted.look(&cx.attached) {
             log::debug!("cannot look for further members ({e})");
+        }
+        if self.fallback.is_none() {
+            self.fallback = FallbackPorts::at_start(&cx.attached).ok();
         }
     }
 

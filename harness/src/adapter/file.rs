@@ -295,7 +295,7 @@ pub(super) struct MembersFields {
     /// The ID of a member, as nodes report it for `member` and `leader` of `status`. Without it,
     /// raftq does not know which member responds at a URL.
     pub(super) id: Option<Expression>,
-    /// Where peers reach the member.
+    /// Where peers reach the member: an address, or a list of them.
     pub(super) peer: Expression,
     /// Where clients reach the member.
     pub(super) client: Expression,

@@ -26,6 +26,8 @@ pub struct Member {
     pub id: Option<String>,
     /// The address for its peers.
     pub peer: SocketAddr,
+    /// Further addresses, which its peers use if that one fails.
+    pub other_peers: Vec<SocketAddr>,
     /// Whether its peers connect to it by TLS.
     pub is_peer_tls: bool,
     /// The URL that it reports to clients. It may be unreachable from here, or lead to another
@@ -118,7 +120,12 @@ impl Adapter {
                 let text = text_of(&ask(text, &context)?);
                 Ok::<_, Error>(text.filter(|text| !text.is_empty()))
             };
-            let one = member_of(fields, text, resolve)?;
+            let peers = ask(&fields.peer, &context)?;
+            let peers = match peers.try_iter() {
+                Ok(all) if peers.as_str().is_none() => all.filter_map(|it| text_of(&it)).collect(),
+                _ => Vec::from_iter(text_of(&peers)),
+            };
+            let one = member_of(fields, &peers, text, resolve)?;
             let one = Member { url: self.client_url(one.url, at.starts_with("https:")), ..one };
             if let Some(other) = members.insert(one.name.clone(), one.clone()) {
                 return Err(Error::new(format!(
@@ -135,23 +142,38 @@ impl Adapter {
 
 fn member_of(
     fields: &MembersFields,
+    peers: &[String],
     text: impl Fn(&Expression) -> Result<Option<String>>,
     resolve: Resolve<'_>,
 ) -> Result<Member> {
-    let peer = text(&fields.peer)?.unwrap_or_default();
+    let peer = peers.first().map_or("", String::as_str);
     let (Some(name), Some(client)) = (text(&fields.name)?, text(&fields.client)?) else {
         return Err(Error::new(format!(
             "the member at {peer} has no name yet: it was added and has not started; start it, or \
              remove it"
         )));
     };
-    let at = Endpoint::parse(&peer).context(|| format!("`members.peer` of {}", excerpt(&name)))?;
-    let (host, port) = at.host_and_port();
-    let resolved = host.parse::<IpAddr>().is_err().then(|| resolve(host, port)).flatten();
+    let parse =
+        |url| Endpoint::parse(url).context(|| format!("`members.peer` of {}", excerpt(&name)));
+    let address = |at: &Endpoint<'_>| {
+        let (host, port) = at.host_and_port();
+        let resolved = host.parse::<IpAddr>().is_err().then(|| resolve(host, port)).flatten();
+        resolved.map_or_else(|| at.address(), |address| Ok((address, port).into()))
+    };
+    let at = parse(peer)?;
+    let (peer, mut other_peers) = (address(&at)?, Vec::new());
+    for other in peers.iter().skip(1) {
+        let other = parse(other)?;
+        // A name that only the nodes know, or their own `localhost`, gives no address.
+        let known = address(&other).ok().map(|it| it.ip());
+        let ip = known.filter(|ip| ip.is_loopback() == peer.ip().is_loopback());
+        other_peers.push(SocketAddr::new(ip.unwrap_or(peer.ip()), other.host_and_port().1));
+    }
     Ok(Member {
         name,
         id: fields.id.as_ref().map(text).transpose()?.flatten(),
-        peer: resolved.map_or_else(|| at.address(), |address| Ok((address, port).into()))?,
+        peer,
+        other_peers,
         is_peer_tls: at.scheme == Some("https"),
         url: client,
     })
@@ -259,9 +281,20 @@ mod tests {
     }
 
     #[test]
+    fn a_member_has_all_its_peer_urls() {
+        let url = answering(
+            r#"{"members":[{"name":"a","clientURLs":["http://10.0.0.1:2379"],"peerURLs":
+            ["http://10.0.0.1:2380","http://10.0.1.1:2390","http://127.0.0.1:2391"]}]}"#,
+        );
+        let members = etcd().members(&url, LIMIT).expect("members");
+        assert_eq!(members[0].peer.to_string(), "10.0.0.1:2380");
+        assert_eq!(format!("{:?}", members[0].other_peers), "[10.0.1.1:2390, 10.0.0.1:2391]");
+    }
+
+    #[test]
     fn the_node_that_is_asked_is_known_in_members() {
         let text = include_str!("../../adapters/etcd.yaml")
-            .replace("member.peerURLs[0]", "node.address ~ ':' ~ member.port")
+            .replace("member.peerURLs", "node.address ~ ':' ~ member.port")
             .replace("member.clientURLs[0]", "node.address ~ ':' ~ node.ports.client");
         let adapter = Adapter::read(&text, "a.yaml".as_ref(), "a", &[]).expect("an adapter");
         let url = answering(r#"{"members":[{"name":"a","port":7}]}"#);

@@ -33,7 +33,7 @@ pub(super) fn members(
         let usual = client.filter(|_| is_own).map(|port| SocketAddr::new(ip, port).to_string());
         let given = urls.get(i).filter(|_| urls.len() == nodes.len()).cloned();
         let url = given.or(usual).unwrap_or_default();
-        Member { name, id: None, peer: peer(node), is_peer_tls: false, url }
+        Member { name, id: None, peer: peer(node), other_peers: vec![], is_peer_tls: false, url }
     };
     nodes.iter().enumerate().map(member).collect()
 }
@@ -52,6 +52,16 @@ pub(super) fn more_ports(adapter: &Adapter, members: &[Member]) -> Option<Vec<u1
 pub(super) fn with_ports(mut node: Node, ports: &[u16]) -> Node {
     let addresses: Vec<_> = node.endpoints.iter().map(|at| at.socket_addr().ip()).collect();
     for endpoint in Endpoint::all(&addresses, ports.iter().copied()) {
+        if !node.endpoints.contains(&endpoint) {
+            node.endpoints.push(endpoint);
+        }
+    }
+    node
+}
+
+/// Adds the further addresses that its member reports.
+pub(super) fn with_other_peers(mut node: Node, member: &Member) -> Node {
+    for endpoint in member.other_peers.iter().copied().map(Endpoint::new) {
         if !node.endpoints.contains(&endpoint) {
             node.endpoints.push(endpoint);
         }

@@ -255,11 +255,11 @@ impl Found {
         for (i, member) in self.members.iter().enumerate() {
             let name = scalar(&member.name);
             let more = self.more_ports.as_deref().unwrap_or_default();
-            let at = match &self.listed {
-                Some(nodes) => written(&listed::with_ports(nodes[i].clone(), more)),
-                None if more.is_empty() => scalar(&member.peer.to_string()),
-                None => written(&listed::with_ports(listed::node(member), more)),
-            };
+            let known = self.listed.as_ref().map(|nodes| nodes[i].clone());
+            let node = known.unwrap_or_else(|| listed::node(member));
+            let node = listed::with_ports(listed::with_other_peers(node, member), more);
+            let is_plain = self.listed.is_none() && node.endpoints.len() == 1;
+            let at = if is_plain { scalar(&member.peer.to_string()) } else { written(&node) };
             let _ = writeln!(yaml, "    {name}: {at}");
         }
         yaml

@@ -1,11 +1,14 @@
-//! An attached raftq notices members of a real etcd that are down or not named.
+//! An attached raftq notices members of a real etcd that are down, or not named with all ports.
 
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
+use raftq_testkit::network::Raftq;
 use raftq_testkit::{RAFTQ, cli};
 use serde_json::{Value, json};
+use std::net::TcpStream;
 use std::process::Command;
+use std::time::Duration;
 
 struct Etcd {
     cluster: Cluster,
@@ -52,6 +55,24 @@ fn a_forgotten_member_is_found_without_a_protocol() {
         etcd.gives(&section, &[], 2, "which looks like a member");
         section["optional"] = "any".into();
         etcd.gives(&section, &[], 0, "");
+    }
+}
+
+#[test]
+fn a_connection_around_a_partition_is_a_gap() {
+    let etcd = raftq_testkit::etcd::Etcd::start(Topology::Namespaces);
+    let spaces = etcd.cluster.namespaces();
+    let client_port = (etcd.place(1).address, etcd.place(1).ports["client"]);
+    let rules = "rules: [{ name: cut, between: [n1, rest], do: drop }]\n";
+    for (dialler, code) in [(2, 0), (0, 2)] {
+        let mut raftq = Raftq::start_with(&etcd.yaml(), spaces.clone(), None, rules, &["--json"]);
+        raftq.await_line("rule \"cut\" active");
+        assert!(etcd.write(0, "k", "v", Duration::from_secs(1)).is_err(), "n1 is cut off");
+        let connected = spaces[dialler].inside(|| TcpStream::connect(client_port));
+        let _open = connected.expect("a namespace").expect("a connection");
+        let ending = raftq.interrupt();
+        assert_eq!(ending.code, code, "{ending}");
+        assert_eq!(ending.stderr.contains("n1 has connected to n2"), code == 2, "{ending}");
     }
 }
 
