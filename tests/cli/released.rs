@@ -153,7 +153,7 @@ fn a_directory_holds_only_if_it_is_whole_and_its_run_had_no_objection() {
         assert_eq!(checked.status.code(), Some(code), "{checked:?}");
         assert!(String::from_utf8_lossy(&checked.stdout).contains(words), "{checked:?}");
     };
-    for name in ["history.jsonl", "wire.jsonl"] {
+    for name in ["history.jsonl", "wire.jsonl", "summary.json"] {
         check(&|run| std::fs::remove_file(run.join(name)).expect("a file"), 2, "is missing");
     }
     let violate = |run: &Path| {

@@ -9,7 +9,7 @@ use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::judge::{NotJudged, judge};
 use crate::kernel::process::signals::{SignalRequest, Signals};
-use crate::results::directory::{WIRE, WIRE_PLAIN, is_history};
+use crate::results::directory::{SUMMARY, WIRE, WIRE_PLAIN, is_history};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::verdicts::CheckVerdict;
 use crate::results::wire_outcome::WireOutcome;
@@ -190,6 +190,12 @@ fn histories(given: &Path) -> Result<Vec<PathBuf>, String> {
     let of_jepsen = JEPSEN.iter().find_map(|file| names.iter().find(|name| plain(name) == *file));
     if let Some(name) = of_jepsen {
         return Ok(vec![given.join(name)]);
+    }
+    if names.iter().any(|name| name == SUMMARY) {
+        return Err(format!(
+            "{} has no history*.jsonl or {WIRE} to check again; `raftq report` shows its result",
+            given.display()
+        ));
     }
     let latest = given.join("latest");
     let help = if latest.is_dir() {

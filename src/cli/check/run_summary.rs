@@ -1,6 +1,6 @@
 //! What the summary of a run knows, and its histories and messages do not show.
 
-use crate::results::directory::{SUMMARY, WIRE};
+use crate::results::directory::{EVENTS, RECIPE, SUMMARY, WIRE};
 use crate::results::gap::Missing;
 use crate::results::session_summary::SessionSummary;
 use crate::results::stored_run::StoredRun;
@@ -18,7 +18,7 @@ const NOT_REPEATED: [CheckName; 9] = {
 };
 
 /// Why the run in this directory does not hold, although all its files do. `judged` has the
-/// histories, and `messages` counts those of the record. `None` also without a summary.
+/// histories, and `messages` counts those of the record. `None` also if it has only such files.
 pub(super) fn objection(
     directory: &Path,
     judged: &[(&Path, Judgement)],
@@ -26,7 +26,11 @@ pub(super) fn objection(
 ) -> Option<(CheckVerdict, String)> {
     let undecided = |why| Some((CheckVerdict::Undecided, why));
     let run = StoredRun::at(directory);
-    run.path(SUMMARY).symlink_metadata().ok()?;
+    if run.path(SUMMARY).symlink_metadata().is_err() {
+        let why = "the run did not finish, or its directory was not copied whole";
+        return undecided(format!("{SUMMARY} is missing: {why}"))
+            .filter(|_| run.has(RECIPE) || run.has(EVENTS));
+    }
     let text = match run.summary_text() {
         Ok(text) => text,
         Err(e) => return undecided(format!("cannot read {SUMMARY}: {e}")),
@@ -35,7 +39,7 @@ pub(super) fn objection(
         Ok(it) => (it.verdict, it.findings, Vec::new(), Vec::new(), it.network),
         Err(_) => match run.summary() {
             Ok(it) => (it.verdict, it.findings, it.gaps, it.histories, it.network),
-            Err(why) => return undecided(why),
+            Err(why) => return undecided(why.replace("\n  help: ", "; ")),
         },
     };
     for verdict in [CheckVerdict::Violated, CheckVerdict::Undecided] {
