@@ -191,7 +191,7 @@ impl<'a> ActiveRules<'a> {
         };
         if source == RuleSource::File && (has_nemesis(self.nemesis.file()) || has_nemesis(table)) {
             return Err(Error::with_hint(
-                "rules that depend on roles, or act on processes, are bound",
+                "SIGHUP does not replace rules that name a role or act on a node",
                 "load them by `raftq rules load FILE`",
             ));
         }

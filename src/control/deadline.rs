@@ -16,6 +16,8 @@ pub(super) struct Deadline {
     at: Option<Nanos>,
     /// The same, according to the file alone.
     written: Option<Nanos>,
+    /// Whether the file has a rule that may be switched on at any time.
+    has_switch: bool,
     recovery: Recovery,
 }
 
@@ -23,7 +25,8 @@ impl Deadline {
     /// For rules that end after this time.
     pub(super) fn new(cx: &Context<'_>, written: Option<Nanos>) -> Self {
         let at = written.map(|end| cx.attached.start + end);
-        Self { at, written: at, recovery: Recovery::default() }
+        let has_switch = has_switch(&cx.attached.table);
+        Self { at, written: at, has_switch, recovery: Recovery::default() }
     }
 
     /// When the rules end, if that is known.
@@ -46,6 +49,7 @@ impl Deadline {
         let start = cx.attached.start;
         if let Some((_, end)) = table.replaced {
             self.written = end.map(|end| start + end);
+            self.has_switch = has_switch(rules.nemesis.file());
         }
         self.at = match (self.written, rules.nemesis.rules().end_of_switches()) {
             (Some(_), Some(Nanos::MAX)) | (None, _) => None,
@@ -92,7 +96,7 @@ impl Deadline {
             || rules.awaited.is_busy(table, t);
         let Some(until) = self.at else {
             let is_over = rules.awaited.is_over(table, t) || has_only_final_faults(cx, rules, t);
-            return !is_busy && is_over;
+            return !is_busy && is_over && (!self.has_switch || cx.run.beside.is_some());
         };
         // Waiting for a leader has a limit, and is in vain if only messages could show one.
         let is_in_vain = || cx.has_no_messages() && !rules.nemesis.can_ask();
@@ -140,6 +144,11 @@ fn has_only_final_faults(cx: &Context<'_>, rules: &ActiveRules<'_>, t: Nanos) ->
         && table.faults.iter().all(|fault| ends(fault) && !fault.window.by_switch())
         && table.rules.iter().all(is_over)
         && rules.active(table).all(|rule| rule.trigger().is_some())
+}
+
+fn has_switch(table: &Table) -> bool {
+    table.own_rules().iter().any(|rule| rule.window.by_switch())
+        || table.own_faults().iter().any(|fault| fault.window.by_switch())
 }
 
 fn is_final(fault: &Fault) -> bool {

@@ -5,9 +5,10 @@ use super::context::Context;
 use super::selecting::Selecting;
 use super::signal_requests::SignalRequests;
 use crate::results::gap::{Gap, Missing};
-use crate::rules::table::{Rule, Window};
+use crate::rules::table::{ProcessAction, Rule, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
+use std::collections::BTreeSet;
 
 /// Releases the cluster, stops raftq, and puts the rules in again when it is continued. Returns
 /// from when to when it was stopped, if it was.
@@ -47,8 +48,13 @@ pub(super) fn record_pause(
         None => missed(&rule.window),
         Some(_) => active.contains(&rule.name.as_str()),
     };
-    let missed: Vec<String> =
-        table.rules.iter().filter(missed).map(|rule| format!("`{}`", rule.name)).collect();
+    // A node that is down has stayed so; all other faults were lifted.
+    let lifted = rules.nemesis.victims().filter(|(fault, nodes)| {
+        !nodes.is_empty() && !matches!(fault.action, ProcessAction::Kill | ProcessAction::Stop)
+    });
+    let missed = table.rules.iter().filter(missed).map(|rule| &rule.name);
+    let missed: BTreeSet<_> = missed.chain(lifted.map(|(fault, _)| &fault.name)).collect();
+    let missed: Vec<String> = missed.iter().map(|name| format!("`{name}`")).collect();
     let what = if missed.is_empty() {
         "no rule was due then".to_owned()
     } else {

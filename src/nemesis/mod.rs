@@ -350,6 +350,9 @@ impl<'a> Nemesis<'a> {
             self.note(t, &name, "triggered again before it was undone: ignored", Vec::new());
             return nodes.into_iter().for_each(|node| self.end_isolation(i, node));
         }
+        if self.can_undo(i) {
+            self.rules.end_with_switch(i);
+        }
         self.do_to(t, i, nodes, silenced.by);
     }
 
@@ -392,6 +395,7 @@ impl<'a> Nemesis<'a> {
             let what = format!("over, {undone}: {}", names.join(", "));
             let fact = Fact::Ordered { action: fault.action.name().into(), undo: true };
             self.note_fact(t, &fault.name, &what, names, fact);
+            self.note_overlaps(t, i, &victims);
             self.order(i, &victims, true);
         }
     }

@@ -1,10 +1,14 @@
 //! Each fault has to act, at about its time, and for about as long as its rule says.
 
-use super::activation::Target;
+use super::activation::{State, Target};
 use super::{FaultState, Nemesis};
 use crate::results::obligations::Declared;
 use crate::rules::Table;
+use crate::rules::table::ProcessAction::{Crash, Kill, Pause, Stop};
 use crate::time::Nanos;
+
+/// Two faults that end within this time end together.
+const TOGETHER: Nanos = Nanos::from_millis(100);
 
 /// The faults from the `first` on that have to be done. One of a packet or a step is declared when
 /// it begins: until then its rule or its step is the obligation.
@@ -49,6 +53,25 @@ impl Nemesis<'_> {
         }
     }
 
+    /// Records the other faults that end early, because fault `i` is undone on these nodes at `t`.
+    pub(super) fn note_overlaps(&mut self, t: Nanos, i: usize, nodes: &[usize]) {
+        for other in 0..self.states.len() {
+            let is_undone = matches!(
+                (self.fault(i).action, self.fault(other).action),
+                (Pause, Pause) | (Kill | Crash | Stop, Kill | Crash | Stop)
+            );
+            let ends = self.rules.schedule().ends(Target::Fault(other));
+            if let Some(&node) = nodes.iter().find(|it| self.states[other].victims.contains(it))
+                && is_undone
+                && ends.is_none_or(|ends| ends > t + TOGETHER)
+            {
+                let (node, by) = (&self.names[node], &self.fault(i).name);
+                let why = format!("ended early on {node}, with `{by}`, which overlaps it");
+                self.observe(Target::Fault(other), Err(why));
+            }
+        }
+    }
+
     /// Records what began so late that the end of the run at `t` cuts it short.
     pub(super) fn note_cut_short(&mut self, t: Nanos) {
         for i in 0..self.file().faults.len() {
@@ -71,11 +94,21 @@ impl Nemesis<'_> {
             if is_ordered {
                 self.began(t, i, false);
             }
-            if is_ordered || !self.rules.schedule().has_started(what) {
-                let is_waiting = self.rules.waiting().contains(&what);
-                let why = if is_waiting { "no leader was known" } else { "its time did not come" };
-                self.observe(what, Err(format!("was never done: {why}")));
+            if !is_ordered && self.rules.schedule().has_started(what) {
+                continue;
             }
+            let why = if self.rules.waiting().contains(&what) {
+                "no leader was known"
+            } else if self.rules.is_off(what) {
+                "it was switched off"
+            } else if is_ordered || self.rules.state_while_inactive(what) == State::Waiting {
+                "its time did not come"
+            } else {
+                "its time, which counts from the start of raftq, passed before it was loaded or on"
+            };
+            // The rules that these have replaced may have had the same fault.
+            let was_done = !is_ordered && self.states[i].has_acted;
+            self.observe(what, was_done.then_some(()).ok_or(format!("was never done: {why}")));
         }
         self.failures
             .extend(std::mem::take(&mut self.obligations).into_gaps((0.0, t.as_secs_f64())));

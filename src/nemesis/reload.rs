@@ -20,7 +20,12 @@ impl Nemesis<'_> {
             let begun = state.awaits_isolation || !state.victims.is_empty();
             if begun || !state.isolated.is_empty() {
                 let why = format!("`{}` is active", fault.name);
-                return Err(Error::with_hint(why, "switch it off first, which undoes it, or wait"));
+                let hint = if self.can_undo(i) {
+                    "switch it off first, which undoes it, or wait"
+                } else {
+                    "raftq cannot undo it; attach again with the other rules"
+                };
+                return Err(Error::with_hint(why, hint));
             }
             if state.by_packet && !self.rules.is_off(Target::Fault(i)) {
                 let why = format!(
@@ -80,6 +85,10 @@ impl Nemesis<'_> {
         (0..self.file().faults.len()).for_each(|i| self.observe(Target::Fault(i), Ok(())));
         let span = (0.0, self.undone.unwrap_or_default().as_secs_f64());
         self.failures.extend(std::mem::take(&mut self.obligations).into_gaps(span));
+        for (new, state) in next.rules.file().faults.iter().zip(&mut next.states) {
+            let mut former = self.file().faults.iter().zip(&self.states);
+            state.has_acted = former.any(|(old, it)| it.has_acted && old == new);
+        }
         next.worker = next.worker.take().or(self.worker.take());
         next.happened.splice(0..0, std::mem::take(&mut self.happened));
         next.failures.splice(0..0, std::mem::take(&mut self.failures));

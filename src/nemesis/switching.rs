@@ -4,7 +4,7 @@
 //! times that pass meanwhile are skipped and not made up for.
 
 use super::Nemesis;
-use super::activation::{End, NotStarted, Refusal, Start, State, Target};
+use super::activation::{End, NotStarted, Refusal, Start, State, Switched, Target};
 use super::allowed_faults::Reach;
 use crate::rules::table::{Fault, ProcessAction};
 use crate::time::Nanos;
@@ -47,8 +47,10 @@ impl Nemesis<'_> {
         let healed = match target {
             Target::Fault(i) => (to == To::Off || self.states[i].is_switched_on).then_some(i),
             Target::Rule(i) => {
-                let trigger = self.file().rules[i].trigger().filter(|_| to == To::Off);
-                trigger.map(|trigger| usize::from(trigger.fault))
+                let rule = &self.file().rules[i];
+                let is_on = matches!(self.rules.switched(&rule.name), Some(Switched::On(..)));
+                let fault = rule.trigger().map(|trigger| usize::from(trigger.fault));
+                fault.filter(|fault| to == To::Off || (is_on && self.can_undo(*fault)))
             }
         };
         if let Some(fault) = healed {
@@ -103,7 +105,7 @@ impl Nemesis<'_> {
     ) -> Result<(), Refusal> {
         let mut fault = self.fault(i).clone();
         if self.rules.schedule().is_active(Target::Fault(i)) {
-            let why = format!("`{}` was already done", fault.name);
+            let why = format!("`{}` is active already", fault.name);
             return Err((why, "switch it off first, which undoes it"));
         }
         if asked.is_some() && fault.action.undone_by().is_none() {
@@ -118,20 +120,24 @@ impl Nemesis<'_> {
 
     /// Heals a fault before its time, if it was injected.
     pub(super) fn heal_now(&mut self, t: Nanos, i: usize) -> Result<(), Refusal> {
-        use ProcessAction::{Crash, Kill, Stop};
         self.check_settled(i)?;
         if !self.rules.schedule().is_active(Target::Fault(i)) {
             return Ok(());
         }
-        let fault = self.fault(i);
-        let by_signals = self.hosted.is_some_and(|hosted| hosted.reach == Reach::Signals);
-        if by_signals && matches!(fault.action, Kill | Crash | Stop) {
-            let why =
-                format!("raftq cannot undo `{}`, since it did not start this process", fault.name);
+        if !self.can_undo(i) {
+            let name = &self.fault(i).name;
+            let why = format!("raftq cannot undo `{name}`, since it did not start this process");
             return Err((why, "start the process yourself"));
         }
         self.end(t, Target::Fault(i));
         Ok(())
+    }
+
+    /// False for the end of a process that raftq can only send signals to.
+    pub(super) fn can_undo(&self, i: usize) -> bool {
+        use ProcessAction::{Crash, Kill, Stop};
+        let by_signals = self.hosted.is_some_and(|hosted| hosted.reach == Reach::Signals);
+        !(by_signals && matches!(self.fault(i).action, Kill | Crash | Stop))
     }
 
     /// How a fault was switched.

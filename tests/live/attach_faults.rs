@@ -93,7 +93,21 @@ fn a_pause_ends_with_raftq_by_ctrl_c_by_sigterm_and_while_it_is_stopped() {
     assert_ne!(state(n1), Some('T'));
     raftq.process().signal(Signal::SIGCONT).expect("sent");
     raftq.await_line("continued");
-    must_be_done(&raftq.interrupt());
+    let ended = raftq.interrupt();
+    must_be_done(&ended);
+    assert!(ended.code == 2 && ended.stderr.contains("were due: `still`"), "{ended}");
+}
+
+#[test]
+fn a_pause_that_an_overlapping_one_ends_is_a_gap() {
+    let net = Net::new(Shape::Namespaces, 2);
+    let _nodes = nodes(&net);
+    let rules = "rules:\n  - { name: short, node: n1, do: pause, for: 300ms }\n  \
+                 - { name: long, node: n1, do: pause, for: 60s }\n";
+    let mut raftq = Raftq::attach(&net, rules, &[ALLOW]);
+    raftq.await_line("n1 resumed");
+    let ended = raftq.interrupt();
+    assert!(ended.code == 2 && ended.stderr.contains("`long` ended early on n1"), "{ended}");
 }
 
 #[test]

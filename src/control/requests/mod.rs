@@ -264,7 +264,7 @@ impl Requests {
         caller: Caller,
         name: String,
     ) -> Reply {
-        if self.single.is_removed(&name) || !single_rules::has(rules.nemesis.file(), &name) {
+        if self.single.is_removed(&name) || rules.nemesis.find(&name).is_none() {
             return Ok(Some(self.unknown(rules, &name)));
         }
         let fault = rules.nemesis.file().faults.iter().position(|fault| fault.name == name);
@@ -308,6 +308,9 @@ impl Requests {
         let all = own.chain(rules.nemesis.faults().map(|(_, fault)| fault.name.as_str()));
         let names: Vec<&str> = all.filter(|name| !self.single.is_removed(name)).collect();
         let hint = match nearest(name, names.iter().copied()) {
+            _ if !rules.nemesis.file().steps.is_empty() && names.is_empty() => {
+                "there are only steps, which cannot be switched".into()
+            }
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => "there are no rules; PUT /v1/rules loads some".into(),
             None => "GET /v1/rules lists them".into(),

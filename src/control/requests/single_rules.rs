@@ -67,7 +67,7 @@ impl SingleRules {
     }
 }
 
-pub(super) fn has(table: &Table, name: &str) -> bool {
+fn has(table: &Table, name: &str) -> bool {
     table.rules.iter().any(|it| it.name == name) || table.faults.iter().any(|it| it.name == name)
 }
 

@@ -199,6 +199,14 @@ impl Activator {
         !self.schedule.is_active(fault) && self.activate(by.at, fault, Start::Trigger, None).is_ok()
     }
 
+    /// Lets a triggered fault end with its rule, if that was switched on for a time.
+    pub fn end_with_switch(&mut self, fault: usize) {
+        let rule = self.file.rule_that_triggers(fault);
+        if let Some(&Switched::On(Some(until), _)) = rule.and_then(|it| self.switched(&it.name)) {
+            self.schedule.end_by(Target::Fault(fault), until);
+        }
+    }
+
     /// Finds the nodes or the links.
     fn bind(
         &mut self,

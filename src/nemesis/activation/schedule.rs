@@ -201,6 +201,13 @@ impl Schedule {
         }
     }
 
+    /// Lets its activation end at this time, if it would last longer.
+    pub(super) fn end_by(&mut self, what: Target, until: Nanos) {
+        if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
+            item.ends = item.ends.map(|ends| ends.min(until));
+        }
+    }
+
     /// Number of activations so far, of all items together.
     pub(super) fn activations(&self) -> u64 {
         self.items.iter().map(|item| item.activation).sum()

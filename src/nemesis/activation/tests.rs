@@ -44,6 +44,16 @@ fn a_switch_changes_one_window_and_auto_gives_the_table_back() {
 }
 
 #[test]
+fn a_triggered_fault_ends_with_the_switch_of_its_rule() {
+    let mut rules = activator("  - { name: p, from: b, do: pause, at: switch }\n");
+    rules.activate(s(1), Target::Rule(0), Start::Switch(Some(s(3))), None).expect("named nodes");
+    rules.activate(s(2), Target::Fault(0), Start::Trigger, None).expect("its node is known");
+    assert_eq!(rules.schedule().ends(Target::Fault(0)), None);
+    rules.end_with_switch(0);
+    assert_eq!(rules.schedule().due(s(3)), [Due::End(Target::Fault(0))]);
+}
+
+#[test]
 fn switches_stay_with_names_when_the_rules_are_replaced() {
     let mut first =
         activator("  - { name: cut, from: a, do: drop }\n  - { name: on, from: c, do: drop }\n");
