@@ -3,7 +3,8 @@
 
 Writes a table in Markdown, and prints the progress on stderr. The folder of each run is kept in
 OUT. Runs that this build of raftq has already made are not repeated, so an interrupted matrix
-continues where it stopped. Exit code 1 if a verdict is not the expected one.
+continues where it stopped. JOBS is the number of runs at a time, by default one. Exit code 1 if a
+verdict is not the expected one.
 """
 
 import json
@@ -14,6 +15,7 @@ import shutil
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 # The columns. Adapters differ in what they promise for reads, and the checks judge by that.
@@ -120,17 +122,17 @@ def run(raftq, out, scenario, adapter):
 
 def reads(cells):
     """What the reads of a column promise, from the first run that has a summary."""
-    said = (cell.summary["promises"].get("read") for cell in cells if cell.summary)
+    said = (cell.summary["promises"].get("read", "-") for cell in cells if cell.summary)
     return next(said, "-")
 
 
-def table(names, columns):
-    """The rows, as Markdown."""
-    head = "| scenario | " + " | ".join(ADAPTERS) + " |"
-    rule = "| --- |" + " --- |" * len(ADAPTERS)
-    promises = "| *reads promise* | " + " | ".join(f"*{reads(columns[a])}*" for a in ADAPTERS) + " |"
+def table(names, columns, adapters):
+    """The rows of these adapters, as Markdown."""
+    head = "| scenario | " + " | ".join(adapters) + " |"
+    rule = "| --- |" + " --- |" * len(adapters)
+    promises = "| *reads promise* | " + " | ".join(f"*{reads(columns[a])}*" for a in adapters) + " |"
     rows = [
-        f"| {name} | " + " | ".join(columns[a][i].text() for a in ADAPTERS) + " |"
+        f"| {name} | " + " | ".join(columns[a][i].text() for a in adapters) + " |"
         for i, name in enumerate(names)
     ]
     return "\n".join([head, rule, promises, *rows])
@@ -149,12 +151,17 @@ def main():
         if not is_right:
             wrong.append(what)
 
-    for name in names:
-        for adapter in ADAPTERS:
-            cell = run(raftq, out, f"tests/scenarios/{name}.yaml", adapter)
+    jobs = int(os.environ.get("JOBS") or 1)
+    pairs = [(name, adapter) for name in names for adapter in ADAPTERS]
+    notes = []
+    with ThreadPoolExecutor(jobs) as pool:
+        cells = pool.map(lambda it: run(raftq, out, f"tests/scenarios/{it[0]}.yaml", it[1]), pairs)
+        for (name, adapter), cell in zip(pairs, cells):
             columns[adapter].append(cell)
-            is_known = (name, adapter) in KNOWN and cell.code == 1
-            note(f"{name} on {adapter}", cell, cell.is_right() or is_known)
+            why = KNOWN.get((name, adapter)) if cell.code in (1, 2) else None
+            note(f"{name} on {adapter}", cell, cell.is_right() or why is not None)
+            if not cell.is_right():
+                notes.append(f"- `{name}` on {adapter}: {why or 'not explained'}.\n")
     proofs = []
     for scenario, adapter, code, shows in PROOFS:
         cell = run(raftq, out, scenario, adapter)
@@ -163,12 +170,18 @@ def main():
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(
         "# Every adapter in every scenario\n\n"
-        f"Measured by `make test-all` on {time.strftime('%Y-%m-%d')}, Linux {platform.release()}, "
-        f"{os.cpu_count()} cores, seed 1. A time is the longest in which no write succeeded on any "
-        "node.\nChecks judge by what the reads of a column promise: a stale read is no violation if "
-        "the system promises only stale reads.\n\n"
-        f"{table(names, columns)}\n\n"
-        + "".join(f"- `{name}` on {adapter}: {why}.\n" for (name, adapter), why in KNOWN.items())
+        "These are the verdicts of the shipped adapters in the scenarios of `tests/scenarios/`. "
+        "`make test-all` writes this page.\n"
+        f"Each cell is one run with seed 1. They were made on {time.strftime('%Y-%m-%d')}, {jobs} "
+        f"at a time, on {os.cpu_count()} cores with Linux {platform.release()}.\n\n"
+        "- A time is the longest period in which no write succeeded on any node.\n"
+        "- Reads are checked against the row *reads promise*. If it is *stale*, an old value is no "
+        "violation.\n"
+        '- "does not apply" means that the adapter lacks an operation or a variant that the '
+        "scenario needs.\n\n"
+        f"{table(names, columns, ADAPTERS[:8])}\n\n{table(names, columns, ADAPTERS[8:])}\n\n"
+        "The runs that do not hold:\n\n"
+        + "".join(notes)
         + "\nThese runs show that the checks detect violations:\n\n"
         + "\n".join(proofs) + "\n"
     )
