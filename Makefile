@@ -11,7 +11,7 @@ DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
-.PHONY: help setup setup-host setup-test setup-dev setup-labs setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
+.PHONY: help setup setup-host setup-test setup-dev setup-labs setup-systems setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
 	test-upgrade test-healthy test-busy test-bare test-stock test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
@@ -47,7 +47,7 @@ help:
 	@echo 'make test-busy   200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare   make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-stock  the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
-	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (an hour)'
+	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (90 minutes; JOBS=n)'
 	@echo 'make check       formatting, lints and the tests that need no root'
 	@echo 'make bench       compare with a plain queue and with none'
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'
@@ -130,8 +130,10 @@ test-timing: setup-test
 setup-labs: setup-dev
 	@tests/labs/setup.sh
 
-test-systems: setup-labs tests-built
+setup-systems: setup-labs
 	@tools/clients.sh
+
+test-systems: setup-systems tests-built
 	@tools/run.sh user $(TARGET)/debug/raftq get $(DOWNLOADED)
 	@tools/test.sh systems
 	@tools/web.sh test
@@ -189,7 +191,7 @@ test-busy: setup build
 
 test-all: setup build
 	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
-	@tools/run.sh root tools/matrix.py $(abspath $(TARGET))/release/raftq \
+	@tools/run.sh root env JOBS=$(JOBS) tools/matrix.py $(abspath $(TARGET))/release/raftq \
 		$(abspath $(TARGET))/matrix docs/matrix.md $(SCENARIOS)
 
 check: lint setup-test

@@ -516,7 +516,7 @@ proptest! {
     #![proptest_config(config(600))]
 
     #[test]
-    fn the_engine_does_what_the_contract_says(tables in tables(), steps in steps()) {
+    fn sweep_the_engine_does_what_the_contract_says(tables in tables(), steps in steps()) {
         let mut pair = Pair::new(tables[0].clone());
         for step in &steps {
             pair.step(step, &tables);

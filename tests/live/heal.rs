@@ -99,7 +99,7 @@ fn cut_while_they_talk(
 }
 
 #[test]
-fn a_cut_with_resets_is_over_when_it_ends() {
+fn sweep_a_cut_with_resets_is_over_when_it_ends() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 2);
         for &family in net.families() {

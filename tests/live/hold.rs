@@ -151,7 +151,7 @@ fn a_time_lets_them_go() {
 /// Retransmissions are held as well, so TCP receives more than it needs, but in order and complete,
 /// as single segments or as GSO packets. In reverse order the stream is complete, too.
 #[test]
-fn tcp_comes_out_of_it_whole() {
+fn sweep_tcp_comes_out_of_it_whole() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let net = Net::new(shape, 2);
         bulk::one_cpu(&net, 2);

@@ -78,7 +78,7 @@ fn marked(net: &Net, family: Family, rule: &str) -> Ending {
 }
 
 #[test]
-fn a_mark_is_seen_behind_and_its_mask_keeps_the_other_bits() {
+fn sweep_a_mark_is_seen_behind_and_its_mask_keeps_the_other_bits() {
     for shape in [Shape::Namespaces, Shape::Ports, Shape::Addresses] {
         let net = Net::new(shape, 2);
         for &family in net.families() {

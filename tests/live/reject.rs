@@ -47,7 +47,7 @@ fn rejects(
 }
 
 #[test]
-fn a_dial_fails_at_once_with_the_word_that_was_chosen() {
+fn sweep_a_dial_fails_at_once_with_the_word_that_was_chosen() {
     for shape in Shape::ALL {
         let net = Net::strict(shape, 2);
         for &family in net.families() {
@@ -70,7 +70,7 @@ fn a_dial_fails_at_once_with_the_word_that_was_chosen() {
 /// Linux reports only errors that it considers fatal to a socket without `IP_RECVERR`, however the
 /// network rejects a packet; the others are visible in the counters of the stack.
 #[test]
-fn a_datagram_is_refused_at_its_socket() {
+fn sweep_a_datagram_is_refused_at_its_socket() {
     for shape in Shape::ALL {
         let net = Net::strict(shape, 2);
         for &family in net.families() {

@@ -106,7 +106,7 @@ fn start_of(raftq: &Raftq<'_>) -> (u64, u64) {
 }
 
 #[test]
-fn all_packets_from_the_start_of_a_rule_are_judged() {
+fn sweep_all_packets_from_the_start_of_a_rule_are_judged() {
     // Three activations are needed. raftq skips those during which the machine stands still.
     let rules = "rules:\n  - { name: cut, at: 2s, for: 100ms, every: 2s, times: 9, from: n1, \
                  to: n2, do: drop }\n";

@@ -141,7 +141,7 @@ fn every_datagram_arrives_twice_from_the_first_on() {
 }
 
 #[test]
-fn every_datagram_is_damaged_from_the_first_on() {
+fn sweep_every_datagram_is_damaged_from_the_first_on() {
     for size in [64, SIZE] {
         everywhere(|net, family| {
             let what = "do: { corrupt: { bytes: 20..24, checksum: right } }";
