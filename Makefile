@@ -12,7 +12,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 	power disk clock pressure bridge watch workloads ids queue
 
 .PHONY: help setup setup-host setup-test setup-dev setup-labs setup-systems setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
-	$(FINDS:%=find-%) test test-timing test-systems tests-built \
+	$(FINDS:%=find-%) test test-quick test-docs test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
 	test-upgrade test-healthy test-busy test-bare test-stock test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
@@ -120,9 +120,15 @@ finds: setup build-raftq
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds all
 
-test: setup-test
+test: tests-built
+	@$(MAKE) --no-print-directory --jobs=2 test-quick test-docs
+
+test-quick:
 	@tools/test.sh default
-	@tools/run.sh user cargo test --quiet --workspace --doc
+
+# The examples in doc comments.
+test-docs:
+	@said=$$(tools/run.sh user cargo test --workspace --doc 2>&1) || { echo "$$said"; exit 1; }
 
 test-timing: setup-test
 	@tools/test.sh timing
