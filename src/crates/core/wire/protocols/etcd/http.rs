@@ -7,7 +7,7 @@ use crate::wire::message::Member;
 pub(super) const HEAD_MAX: usize = 8 << 10;
 const HEADERS_MAX: usize = 48;
 /// A method and its space, with room for an empty line before them.
-const METHOD_MAX: usize = 12;
+const METHOD_MAX: usize = 24;
 /// Sixteen hexadecimal digits, and the end of their line.
 const CHUNK_HEAD_MAX: usize = 18;
 
@@ -65,12 +65,11 @@ impl From<httparse::Error> for NoHead {
     }
 }
 
-/// Whether a method ends in the first bytes. The parser would search a whole segment for its end.
-pub(super) fn may_be_request(bytes: &[u8]) -> bool {
-    bytes.iter().take(METHOD_MAX).any(|byte| *byte == b' ')
-}
-
 pub(super) fn request(bytes: &[u8]) -> Result<Request, NoHead> {
+    // The parser would search a whole segment for the end of the method.
+    if bytes.first_chunk::<METHOD_MAX>().is_some_and(|first| !first.contains(&b' ')) {
+        return Err(NoHead::Wrong);
+    }
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Request::new(&mut headers);
     let httparse::Status::Complete(len) = head.parse(bytes)? else { return Err(NoHead::Short) };
@@ -163,6 +162,8 @@ mod tests {
         assert_eq!(head.asked, SeenRequest { answer: Body::Appends, route, head_only: false });
         assert!(head.is_peers);
         assert_eq!(request(&text[..60]), Err(NoHead::Short));
+        assert_eq!(request(&text[..2]), Err(NoHead::Short));
+        assert_eq!(request(&[b'A'; 200]), Err(NoHead::Wrong));
         assert_eq!(request(b"\x16\x03\x01\x02\x00\x01"), Err(NoHead::Wrong));
     }
 

@@ -235,7 +235,6 @@ impl Decoder for Etcd {
 
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {
         if self.dialler != Some(way.other())
-            && http::may_be_request(bytes)
             && http::request(bytes).is_ok_and(|request| request.is_peers)
         {
             self.lanes[way.index()].next = Next::Head;
