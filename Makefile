@@ -47,7 +47,7 @@ help:
 	@echo 'make test-busy   200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare   make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-stock  the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
-	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (90 minutes; JOBS=n)'
+	@echo 'make test-all    every adapter in every scenario; writes docs/matrix.md (two hours; JOBS=n)'
 	@echo 'make check       formatting, lints and the tests that need no root'
 	@echo 'make bench       compare with a plain queue and with none'
 	@echo 'make bench-clients   a thousand clients beside the verdict loop: how late are packets?'

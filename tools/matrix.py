@@ -53,12 +53,25 @@ PROOFS = [
     ),
 ]
 
-# Violations that are real, by scenario and adapter.
+FIRST_START = (
+    "all data is lost, as in [consul-first-start](../finds/consul-first-start/README.md), which "
+    "needs the strict disk"
+)
+
+# Why a run does not hold, by scenario and adapter.
 KNOWN = {
     ("power", "nats"): "NATS syncs every two minutes by default (see [finds](finds.md))",
-    ("power", "pysyncobj"): "PySyncObj cannot start with a journal whose last write is torn",
+    ("power", "pysyncobj"): "it never syncs its journal ([pysyncobj-power](../finds/pysyncobj-power/README.md))",
     ("power", "etcd:tls"): "etcd does not sync the certificates of `--peer-auto-tls`, and cannot start with empty ones",
-    ("power", "consul"): "all nodes start without their data, since `disk: own` loses names whose directory was not synced",
+    ("power", "consul"): FIRST_START,
+    ("power", "nomad"): FIRST_START,
+    ("power", "vault:current-reads"): "the nodes stay sealed after the power failure",
+    ("disk", "nats"): "a node whose disk was full turns JetStream off, and does not turn it on again",
+    ("disk", "nomad"): "a server did not catch up after a failed sync; the cause is not known",
+    ("clock", "pysyncobj"): "a deposed leader stays behind, as in [pysyncobj-catch-up](../finds/pysyncobj-catch-up/README.md)",
+    ("queue", "pysyncobj"): "a deposed leader stays behind ([pysyncobj-catch-up](../finds/pysyncobj-catch-up/README.md))",
+    ("bridge", "pysyncobj"): "a node did not catch up, while its leader kept sending it data; the cause is not known",
+    ("queue", "rabbitmq"): "a node stays stopped after the partition; [finds](finds.md) has several such bugs",
 }
 
 
@@ -94,14 +107,18 @@ class Cell:
         return f", {max(windows) / 1e9:.1f} s" if windows else ""
 
 
-def run(raftq, out, scenario, adapter):
-    """Runs a scenario, unless this build of raftq has already done so."""
+def run(raftq, out, scenario, adapter, alone=True):
+    """Runs a scenario, unless this build of raftq has already done so.
+
+    A run that was undecided beside others may have lacked CPU time, and is made again if `alone`.
+    """
     name = f"{Path(scenario).stem}-{adapter.replace(':', '-')}"
     folder, done = out / name, out / f"{name}.json"
     stamp = f"{os.stat(raftq).st_mtime_ns} {Path(scenario).read_text()}"
     if done.exists():
         former = json.loads(done.read_text())
-        if former["stamp"] == stamp:
+        is_doubtful = alone and former["code"] == 2 and not former.get("alone")
+        if former["stamp"] == stamp and not is_doubtful:
             return Cell(former["code"], former["summary"], former["output"])
     shutil.rmtree(folder, ignore_errors=True)
     command = [raftq, "run", scenario, "--quiet", "--seed", "1"]
@@ -115,7 +132,7 @@ def run(raftq, out, scenario, adapter):
     path = folder / "summary.json"
     summary = json.loads(path.read_text()) if path.exists() else None
     cell = Cell(ended.returncode, summary, ended.stdout)
-    kept = {"stamp": stamp, "code": cell.code, "summary": summary, "output": cell.output}
+    kept = {"stamp": stamp, "alone": alone, "code": cell.code, "summary": summary, "output": cell.output}
     done.write_text(json.dumps(kept))
     return cell
 
@@ -154,14 +171,20 @@ def main():
     jobs = int(os.environ.get("JOBS") or 1)
     pairs = [(name, adapter) for name in names for adapter in ADAPTERS]
     notes = []
+
+    def beside_others(pair):
+        cell = run(raftq, out, f"tests/scenarios/{pair[0]}.yaml", pair[1], alone=False)
+        note(" on ".join(pair), cell, True)
+
     with ThreadPoolExecutor(jobs) as pool:
-        cells = pool.map(lambda it: run(raftq, out, f"tests/scenarios/{it[0]}.yaml", it[1]), pairs)
-        for (name, adapter), cell in zip(pairs, cells):
-            columns[adapter].append(cell)
-            why = KNOWN.get((name, adapter)) if cell.code in (1, 2) else None
-            note(f"{name} on {adapter}", cell, cell.is_right() or why is not None)
-            if not cell.is_right():
-                notes.append(f"- `{name}` on {adapter}: {why or 'not explained'}.\n")
+        list(pool.map(beside_others, pairs if jobs > 1 else []))
+    for name, adapter in pairs:
+        cell = run(raftq, out, f"tests/scenarios/{name}.yaml", adapter)
+        columns[adapter].append(cell)
+        why = KNOWN.get((name, adapter)) if cell.code in (1, 2) else None
+        note(f"{name} on {adapter}", cell, cell.is_right() or why is not None)
+        if not cell.is_right():
+            notes.append(f"- `{name}` on {adapter}: {why or 'not explained'}.\n")
     proofs = []
     for scenario, adapter, code, shows in PROOFS:
         cell = run(raftq, out, scenario, adapter)
@@ -173,7 +196,9 @@ def main():
         "These are the verdicts of the shipped adapters in the scenarios of `tests/scenarios/`. "
         "`make test-all` writes this page.\n"
         f"Each cell is one run with seed 1. They were made on {time.strftime('%Y-%m-%d')}, {jobs} "
-        f"at a time, on {os.cpu_count()} cores with Linux {platform.release()}.\n\n"
+        f"at a time, on {os.cpu_count()} otherwise idle cores.\n"
+        + ("A run that was undecided beside others was made again alone.\n" if jobs > 1 else "")
+        + "\n"
         "- A time is the longest period in which no write succeeded on any node.\n"
         "- Reads are checked against the row *reads promise*. If it is *stale*, an old value is no "
         "violation.\n"
