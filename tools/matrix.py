@@ -202,7 +202,7 @@ def main():
         "- A time is the longest period in which no write succeeded on any node.\n"
         "- Reads are checked against the row *reads promise*. If it is *stale*, an old value is no "
         "violation.\n"
-        '- "does not apply" means that the adapter lacks an operation or a variant that the '
+        '- "does not apply" means that the adapter does not have an operation or a variant that the '
         "scenario needs.\n\n"
         f"{table(names, columns, ADAPTERS[:8])}\n\n{table(names, columns, ADAPTERS[8:])}\n\n"
         "The runs that do not hold:\n\n"
