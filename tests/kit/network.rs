@@ -475,9 +475,3 @@ pub fn await_more(probe: &mut Probe, what: What, count: usize, from_us: u64) -> 
     let what = format!("{count} times {what:?}");
     probe.wait_until(&what, LIMIT, enough).unwrap_or_else(|e| panic!("{e}"))
 }
-
-/// The median round trip, in µs, of the requests answered after `from_us`.
-pub fn median_after(events: &[Event], from_us: u64) -> u64 {
-    let late = events.iter().filter(|event| event.at_us > from_us).cloned().collect::<Vec<_>>();
-    crate::probe::median_us(&late).expect("some questions were answered")
-}

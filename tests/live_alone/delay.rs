@@ -1,15 +1,19 @@
 //! Delays, measured by requests and numbered datagrams: as long as specified on the matching links,
-//! none on the others, in order unless `order: free` is set. Every number is a median and is
-//! compared with undisturbed links of the same run.
+//! none on the others, in order unless `order: free` is set. Each length is compared with
+//! undisturbed links of the same run. It is that of the shortest round trip, since waiting for a
+//! CPU only adds time; `make bench` measures how late packets are.
 
 use raftq_harness::clock::wait_for;
 use raftq_testkit::network::{
-    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, median_after, now_us,
+    Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, now_us,
 };
 use raftq_testkit::probe::{Probe, What, numbers};
 
-/// The number of exchanges for a median.
+/// The number of exchanges of a measurement.
 const MANY: usize = 40;
+
+/// What the rules add to one direction.
+const DELAY_US: i64 = 20_000;
 
 /// n2 and n3 answer, n1 and n4 send requests; every other pair has a link without traffic.
 const LINKS: [(usize, usize); 4] = [(0, 1), (0, 2), (3, 1), (3, 2)];
@@ -21,38 +25,51 @@ struct Meter {
     wire: (&'static str, Family),
 }
 
+/// The round trips of many requests, in µs.
+#[derive(Debug)]
+struct Trips {
+    shortest: i64,
+    median: i64,
+}
+
 impl Meter {
-    /// The median round trip of many requests from now on.
-    fn median_us(&mut self, from_us: u64) -> i64 {
+    /// Measures the requests that are sent after `from_us`.
+    fn trips(&mut self, from_us: u64) -> Trips {
         let events = await_more(&mut self.asker, What::Answered, MANY + 1, from_us);
+        let answered = events.iter().filter(|e| e.what == What::Answered && e.at_us > from_us);
         // The first request may have been sent before.
-        let first = events.iter().find(|e| e.what == What::Answered && e.at_us > from_us);
-        median_after(&events, first.expect("waited for").at_us).cast_signed()
+        let mut trips: Vec<i64> =
+            answered.skip(1).filter_map(|e| e.us).map(u64::cast_signed).collect();
+        trips.sort_unstable();
+        Trips { shortest: trips[0], median: trips[trips.len() / 2] }
     }
 }
 
-/// The median round trips of all links at the same time.
-fn medians(meters: &mut [Meter]) -> Vec<i64> {
+/// Measures all links at the same time.
+fn measure(meters: &mut [Meter]) -> Vec<Trips> {
     let from_us = now_us();
-    meters.iter_mut().map(|meter| meter.median_us(from_us)).collect()
+    meters.iter_mut().map(|meter| meter.trips(from_us)).collect()
 }
 
 /// Measures again: the link from n1 to n2 must be `added_us` slower than without a rule, and than
 /// its neighbour now; the others must be as fast as before.
-fn adds(meters: &mut [Meter], before: &[i64], added_us: i64, what: &str) {
-    let during = medians(meters);
-    for (i, meter) in meters.iter().enumerate() {
-        let Meter { link, wire, .. } = meter;
-        let more = during[i] - before[i];
-        let text = format!("{what}: {wire:?} {link:?}: {} us, before {} us", during[i], before[i]);
+fn adds(meters: &mut [Meter], before: &[Trips], added_us: i64, what: &str) {
+    let during = measure(meters);
+    for (i, Meter { link, wire, .. }) in meters.iter().enumerate() {
+        let (now, before) = (&during[i], &before[i]);
+        let text = format!("{what}: {wire:?} {link:?}: {now:?}, before {before:?}");
+        eprintln!("{text}");
+        let more = now.shortest - before.shortest;
         if *link == (0, 1) {
+            assert!(now.shortest >= added_us, "no packet is early: {text}");
             assert!((more - added_us).abs() <= 2_000, "{text}");
             // The undisturbed link of the same client is the next one in the list.
-            let beside = during[i] - during[i + 1];
-            assert!((beside - added_us).abs() <= 2_000, "{text}, beside {} us", during[i + 1]);
+            let beside = now.shortest - during[i + 1].shortest;
+            assert!((beside - added_us).abs() <= 2_000, "{text}, beside {:?}", during[i + 1]);
         } else {
             assert!(more.abs() <= 1_000, "{text}");
         }
+        assert!(now.median - now.shortest < DELAY_US / 2, "most are not delayed again: {text}");
     }
 }
 
@@ -68,21 +85,20 @@ fn delays(shape: Shape, args: &[&str]) {
         .collect();
     let mut meters: Vec<Meter> = Vec::new();
     for wire in wires {
-        let ask = |link| Meter {
-            asker: net.talk("ask", wire, link, "--count 6000 --every 60ms"),
-            link,
-            wire,
-        };
-        meters.extend(LINKS.map(ask));
+        for link in LINKS {
+            // With one period, the same clients would wait for each other in every exchange.
+            let args = format!("--count 6000 --every {}ms", 47 + meters.len());
+            meters.push(Meter { asker: net.talk("ask", wire, link, &args), link, wire });
+        }
     }
     let both = "rules: [{ name: both, between: [n1, n2], do: { delay: 20ms } }]\n";
     let mut raftq = Raftq::attach(&net, NOTHING, &[args, &["--json"]].concat());
-    let before = medians(&mut meters);
+    let before = measure(&mut meters);
     raftq.reload(both);
-    adds(&mut meters, &before, 40_000, "stops both over TCP");
+    adds(&mut meters, &before, 2 * DELAY_US, "both ways");
     let one = "rules: [{ name: one, from: n1, to: n2, do: { delay: 20ms } }]\n";
     raftq.reload(one);
-    adds(&mut meters, &before, 20_000, "one way");
+    adds(&mut meters, &before, DELAY_US, "one way");
     let ending = raftq.interrupt();
     ending.must_be_clean(0);
     assert_eq!(ending.of_rule("one", "matched"), ending.of_rule("one", "acted"), "{ending}");

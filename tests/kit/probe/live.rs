@@ -1,7 +1,7 @@
 //! Checks that the probe reports what happens to its sockets, over TCP and UDP, IPv4 and IPv6.
 
 use raftq_harness::netns::{BridgeOptions, Bridged};
-use raftq_testkit::probe::{Event, Probe, What, median_us, numbers};
+use raftq_testkit::probe::{Event, Probe, What, numbers};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ fn every_question_is_answered_on_every_transport_and_family() {
         let events = asker.finish(LIMIT).expect("it ends");
         let all: Vec<u32> = (0..20).collect();
         assert_eq!(numbers(&events, What::Answered), all, "{transport} {address}");
-        assert!(median_us(&events).is_some_and(|us| us < 5_000), "{events:?}");
+        let mut answers = events.iter().filter(|event| event.what == What::Answered);
+        assert!(answers.all(|answer| answer.us > Some(0)), "each has its round trip: {events:?}");
         reports(&mut server, What::Asked, &all);
     }
 }

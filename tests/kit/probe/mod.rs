@@ -204,15 +204,6 @@ pub fn numbers(events: &[Event], what: What) -> Vec<u32> {
     events.iter().filter(|event| event.what == what).filter_map(|event| event.n).collect()
 }
 
-/// The median round trip, in microseconds, of the requests that were answered in time.
-#[must_use]
-pub fn median_us(events: &[Event]) -> Option<u64> {
-    let answered = events.iter().filter(|event| event.what == What::Answered);
-    let mut trips: Vec<u64> = answered.filter_map(|event| event.us).collect();
-    trips.sort_unstable();
-    trips.get(trips.len() / 2).copied()
-}
-
 /// Finds the probe program: next to the calling program, or one directory up if that is a test.
 pub fn find_probe() -> Result<PathBuf> {
     let name = format!("raftq-probe{}", std::env::consts::EXE_SUFFIX);
