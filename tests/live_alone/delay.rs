@@ -58,7 +58,6 @@ fn adds(meters: &mut [Meter], before: &[Trips], added_us: i64, what: &str) {
     for (i, Meter { link, wire, .. }) in meters.iter().enumerate() {
         let (now, before) = (&during[i], &before[i]);
         let text = format!("{what}: {wire:?} {link:?}: {now:?}, before {before:?}");
-        eprintln!("{text}");
         let more = now.shortest - before.shortest;
         if *link == (0, 1) {
             assert!(now.shortest >= added_us, "no packet is early: {text}");
