@@ -1,7 +1,8 @@
 #!/bin/sh
 # test.sh PROFILE [NEXTEST ARGS...]: builds all tests as the user, and runs one group of them. The
 # profiles are in .config/nextest.toml; `built` only builds. With RAFTQ_BARE_PATH=1 the tests of
-# `make test` find only the binaries that its setup installs.
+# `make test` find only the binaries that its setup installs. RAFTQ_LEAVE_OUT is a filter of nextest
+# for tests that are not run.
 set -eu
 cd "$(dirname "$0")/.."
 # shellcheck source=/dev/null
@@ -29,6 +30,8 @@ if [ "$profile" = default ] && [ -n "${RAFTQ_BARE_PATH:-}" ]; then
     path=$scratch/bin
     tools/bare-path.sh "$path"
 fi
+
+[ -z "${RAFTQ_LEAVE_OUT:-}" ] || set -- --filterset "not ($RAFTQ_LEAVE_OUT)" "$@"
 
 who=root
 [ "$profile" != rootless ] || who=user
