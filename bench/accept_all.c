@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -115,6 +116,8 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: accept_all NETNS:QUEUE...\n");
 		return 4;
 	}
+	/* The driver stops this program with SIGINT, which a shell's background jobs ignore. */
+	signal(SIGINT, SIG_DFL);
 	for (int i = 1; i < argc; i++) {
 		char *colon = strchr(argv[i], ':');
 
