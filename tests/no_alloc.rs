@@ -251,13 +251,13 @@ fn messages_events_stalls_and_resets_allocate_nothing() {
     let mut bench = Bench::new(&lines, Limits { queues: 2, held: 300, flows: 150 });
     let mut reloads: Vec<_> = (0..8).map(|_| prepared(&lines, Some(&lines))).collect();
     let mut former = Vec::with_capacity(8);
-    let (mut turns, mut orphans) = (0, 0);
+    let (mut transitions, mut orphans) = (0, 0);
     let mut work = |rounds: std::ops::Range<u64>| {
         for round in rounds {
             let now = Nanos::from_micros(round * 700);
             bench.round(now);
-            bench.engine.report_turns(|turned| {
-                turns += u64::from(turned.watched);
+            bench.engine.report_transitions(|seen| {
+                transitions += u64::from(seen.watched);
                 true
             });
             (0..5).for_each(|node| {
@@ -293,7 +293,7 @@ fn messages_events_stalls_and_resets_allocate_nothing() {
         ("held trimmed", bench.ways.held_trimmed),
         ("silences", bench.ways.silences),
         ("edges", bench.ways.edges),
-        ("turns", turns),
+        ("transitions", transitions),
         ("left behind by resets", orphans),
     ] {
         assert!(count > 50, "{way}: {count} times");

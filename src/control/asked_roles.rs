@@ -2,10 +2,10 @@
 
 use super::context::Context;
 use crate::datapath::mailbox::Order;
-use crate::engine::Turned;
+use crate::engine::SeenTransition;
 use crate::nemesis::Happened;
 use crate::nemesis::host::RoleReport;
-use crate::observe::{Leaders, NodeState, ReportedRole, Turn};
+use crate::observe::{Leaders, NodeState, ReportedRole, Transition};
 use crate::packet::NodeId;
 use crate::results::recorder::ASKED;
 use crate::wire::Group;
@@ -21,15 +21,15 @@ pub(super) struct AskedRoles {
 impl AskedRoles {
     /// The changes since the last reports. Those of the first leader are `false`: it was found, not
     /// elected.
-    fn changes(&mut self, reports: &[Option<RoleReport>]) -> Vec<(Turn, bool)> {
+    fn changes(&mut self, reports: &[Option<RoleReport>]) -> Vec<(Transition, bool)> {
         let (mut changes, is_watched) = (Vec::new(), self.leaders.leader().is_some());
         self.nodes.resize(reports.len().max(1), NodeState::default());
         for (i, report) in reports.iter().enumerate().filter_map(|(i, it)| Some((i, (*it)?))) {
             let (before, node) = (self.nodes[i].role, &mut self.nodes[i]);
             let role = if report.leads { ReportedRole::Leader } else { ReportedRole::Follower };
             node.report(role, report.term);
-            let turns = self.leaders.hear(NodeId::at(i), before, node);
-            changes.extend(turns.iter().map(|turn| (turn, is_watched)));
+            let transitions = self.leaders.hear(NodeId::at(i), before, node);
+            changes.extend(transitions.iter().map(|transition| (transition, is_watched)));
         }
         changes
     }
@@ -46,11 +46,16 @@ impl AskedRoles {
         if self.nodes.is_empty() {
             cx.warn(ASKING.into());
         }
-        for (turn, watched) in self.changes(&reports) {
-            last = Some(turn.as_message(Group::ONLY).0);
-            let turned = Turned { at: Turned::WHEN_HEARD, turn, watched, group: Group::ONLY };
-            cx.attached.order(Order::Hear(turned))?;
-            if let Turn::LeaderElected { node, .. } = turn {
+        for (transition, watched) in self.changes(&reports) {
+            last = Some(transition.as_message(Group::ONLY).0);
+            let seen = SeenTransition {
+                at: SeenTransition::WHEN_HEARD,
+                transition,
+                watched,
+                group: Group::ONLY,
+            };
+            cx.attached.order(Order::Hear(seen))?;
+            if let Transition::LeaderElected { node, .. } = transition {
                 let name = cx.name(node).to_owned();
                 let what = format!("{name} leads, as it reports when asked");
                 cx.say(at, &what);
@@ -73,8 +78,8 @@ mod tests {
         let changes = rounds.iter().flat_map(|it| {
             roles.changes(&it.map(|(leads, term)| Some(RoleReport { leads, term })))
         });
-        let elected = |(turn, watched)| match turn {
-            Turn::LeaderElected { node, .. } => Some((node.0, watched)),
+        let elected = |(transition, watched)| match transition {
+            Transition::LeaderElected { node, .. } => Some((node.0, watched)),
             _ => None,
         };
         changes.filter_map(elected).collect()

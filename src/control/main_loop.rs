@@ -18,13 +18,13 @@ use super::{Progress, SETTLING, phases, status, suspend};
 use crate::attach::attached::address_changes::{LOOK_EVERY, RESTART};
 use crate::attach::outcome::Circumstances;
 use crate::datapath::mailbox::{Order, Report};
-use crate::engine::{Edge, Prepared, Silenced, Turned};
+use crate::engine::{Edge, Prepared, SeenTransition, Silenced};
 use crate::kernel::poll::{self, Poller};
 use crate::kernel::process::heartbeat::priority::RaisedPriority;
 use crate::kernel::process::signals::SignalRequest;
 use crate::nemesis::calls::Calls;
 use crate::nemesis::{Happened, ON_WIRE};
-use crate::observe::Turn;
+use crate::observe::Transition;
 use crate::results::facts::Fact;
 use crate::results::gap::Missing;
 use crate::time::Nanos;
@@ -234,7 +234,7 @@ impl<'a> Control<'a> {
                 self.requests.isolated(cx, &silenced);
             }
             Report::SilenceOver(fault, node, at) => rules.nemesis.isolation_over(fault, node, at),
-            Report::Turned(turned) => self.turned(turned),
+            Report::Transition(seen) => self.on_transition(seen),
             Report::Moved(node, addresses) => {
                 if let Err(error) = node_restarts::moved_elsewhere(cx, rules, node, &addresses) {
                     cx.passed_unseen(error.to_string());
@@ -270,31 +270,33 @@ impl<'a> Control<'a> {
     }
 
     /// A message showed that something changed, such as the leader.
-    fn turned(&mut self, turned: Turned) {
+    fn on_transition(&mut self, seen: SeenTransition) {
         let cx = &mut self.cx;
-        cx.run.failovers.inspect(|watch| watch.turned(&turned));
-        self.sequence.event_at(turned.turn.as_message(turned.group).0);
-        let event = match turned.turn {
-            Turn::LeaderElected { node, term } => {
+        cx.run.failovers.inspect(|watch| watch.on_transition(&seen));
+        self.sequence.event_at(seen.transition.as_message(seen.group).0);
+        let event = match seen.transition {
+            Transition::LeaderElected { node, term } => {
                 self.rules.nemesis.leader_seen(node, term);
                 Some((node, format!("leads in term {term}"), Fact::LeaderElected { term }))
             }
-            Turn::ElectionStarted { node, term } => {
+            Transition::ElectionStarted { node, term } => {
                 let what = format!("stands for election in term {term}");
                 Some((node, what, Fact::ElectionStarted { term }))
             }
             // These come with one of the others, or mean little to people.
-            Turn::TermChange { .. } | Turn::FirstEntry { .. } => None,
+            Transition::TermChange { .. } | Transition::FirstEntry { .. } => None,
         };
         if let Some((node, what, fact)) = event {
             let (nodes, what) = (vec![cx.name(node).into()], format!("{} {what}", cx.name(node)));
-            cx.say(turned.at, &what);
-            let happened = Happened::rule(turned.at, ON_WIRE, &what).with(Some(fact));
+            cx.say(seen.at, &what);
+            let happened = Happened::rule(seen.at, ON_WIRE, &what).with(Some(fact));
             cx.record(&Happened { nodes, ..happened });
         }
         if cx.attached.table.has_decoder_program() && cx.attached.copies.is_some() {
             // It fails only if the loop has ended, which is reported.
-            let _ = cx.attached.order(Order::Hear(Turned { at: Turned::WHEN_HEARD, ..turned }));
+            let _ = cx
+                .attached
+                .order(Order::Hear(SeenTransition { at: SeenTransition::WHEN_HEARD, ..seen }));
         }
     }
 

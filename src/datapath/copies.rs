@@ -13,12 +13,12 @@ use super::monitor::{MessageReader, Passage};
 use super::senders::{Between, Entered, Senders};
 use super::socket_lookup::Stacks;
 use super::wall_clock::WallClock;
-use crate::engine::{Content, Turned};
+use crate::engine::{Content, SeenTransition};
 use crate::kernel::net::translations::Translations;
 use crate::kernel::packets::tap::{Counted, LATEST, SHORT_MAX, Tap};
 use crate::kernel::poll;
 use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::observe::{Leaders, Turn};
+use crate::observe::{Leaders, Transition};
 use crate::packet::{Endpoint, NodeId, PacketView};
 use crate::rules::Table;
 use crate::rules::table::Node;
@@ -468,13 +468,14 @@ fn report(
     reports: &Post<Report>,
 ) {
     for message in content.messages {
-        for turn in leaders.receive(from, message, content.entries).iter() {
-            if at.is_none() && !matches!(turn, Turn::LeaderElected { .. }) {
+        for transition in leaders.receive(from, message, content.entries).iter() {
+            if at.is_none() && !matches!(transition, Transition::LeaderElected { .. }) {
                 continue;
             }
-            let watched = at.is_some() && leaders.is_watched(turn.term());
+            let watched = at.is_some() && leaders.is_watched(transition.term());
             let (at, group) = (at.unwrap_or_default(), message.group);
-            let _ = reports.send(Report::Turned(Turned { at, turn, watched, group }));
+            let _ =
+                reports.send(Report::Transition(SeenTransition { at, transition, watched, group }));
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use super::monitor::MessageReader;
 use crate::engine::identity::Identity;
-use crate::engine::{Edge, Prepared, Question, Reached, Silenced, SocketOwner, Turned};
+use crate::engine::{Edge, Prepared, Question, Reached, SeenTransition, Silenced, SocketOwner};
 use crate::kernel::net::translations::Translations;
 use crate::observe::Leaders;
 use crate::packet::{Endpoint, NodeId};
@@ -71,7 +71,7 @@ pub enum Order {
     /// All nodes have lost their data, so terms may begin again.
     AllWiped,
     /// Another host has observed this change.
-    Hear(Turned),
+    Hear(SeenTransition),
     /// A client has called this node, or was answered.
     Called(Event, NodeId),
     /// Let nothing to or from these nodes pass, for the fault with this index. If the last field is
@@ -104,7 +104,7 @@ pub enum Report {
     /// The silence of a node for this fault ended at this time of the rules' clock.
     SilenceOver(u16, NodeId, Nanos),
     /// A message showed that something changed: a term, an election, a leader.
-    Turned(Turned),
+    Transition(SeenTransition),
     /// A packet that a step waits for has come.
     Reached(Reached),
     /// Everything held is released.

@@ -213,7 +213,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         self.let_out(now)?;
         let more = self.reading && self.take_in()?;
         self.report_silences()?;
-        self.report_turns();
+        self.report_transitions();
         self.lanes.flush()?;
         self.stuck = self.lanes.have_unsent();
         if !self.left.is_empty() {
@@ -302,10 +302,10 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     }
 
     /// Reports the changes that messages have shown since the last call.
-    fn report_turns(&mut self) {
-        if self.engine.has_unreported_turns() {
+    fn report_transitions(&mut self) {
+        if self.engine.has_unreported_transitions() {
             let reports = &self.wiring.reports;
-            self.engine.report_turns(|turned| reports.send(Report::Turned(turned)).is_ok());
+            self.engine.report_transitions(|seen| reports.send(Report::Transition(seen)).is_ok());
         }
         let reports = &self.wiring.reports;
         self.engine.report_breakpoint(|reached| reports.send(Report::Reached(reached)).is_ok());
@@ -314,7 +314,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// Starts and ends rules, and releases packets that are due.
     fn let_out(&mut self, now: Nanos) -> io::Result<()> {
         // An event is reported before the rules that it has started.
-        self.report_turns();
+        self.report_transitions();
         self.let_go(now, |engine, reports, out| {
             let mut unreported = 0;
             let send_report = |edge| {
@@ -420,7 +420,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
                 Order::QueueAll(_) | Order::StartAfter(_) => {}
                 Order::Called(event, node) => self.engine.called(now, event, node),
                 Order::AllWiped => self.engine.all_wiped(),
-                Order::Hear(turned) => self.engine.hear(now, &turned),
+                Order::Hear(seen) => self.engine.hear(now, &seen),
                 Order::Silence(fault, nodes, drops_held) => {
                     if !self.engine.silence(now, fault, nodes, drops_held) {
                         log::error!(

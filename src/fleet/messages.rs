@@ -12,7 +12,7 @@
 //! What goes to `agent`, `run` and `work` is signed (`signed.rs`).
 
 use super::counters::Counted;
-use crate::engine::{Edge, Reached, Silenced, Turned};
+use crate::engine::{Edge, Reached, SeenTransition, Silenced};
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::round_trips::RoundTrip;
 use crate::kernel::net::topology::Nearness;
@@ -242,7 +242,11 @@ pub(super) enum ControllerCommand {
     /// A fault no longer needs the silence of a node, on all hosts or `only` on one.
     EndSilence { fault: u16, node: NodeId, only: Option<String> },
     /// `by` has observed this change; without it, the controller has asked the nodes.
-    Hear { turned: Turned, by: Option<String> },
+    Hear {
+        #[serde(rename = "turned")]
+        seen: SeenTransition,
+        by: Option<String>,
+    },
     /// A node has these addresses now; none while it is absent.
     Moved(NodeId, Vec<IpAddr>),
     /// Queue all links until this time of the rules' clock.
@@ -299,7 +303,8 @@ pub(super) struct Pong {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HostEvent {
     Edge(Edge),
-    Turned(Turned),
+    #[serde(rename = "Turned")]
+    Transition(SeenTransition),
     Reached(Reached),
     Silenced(Silenced),
     SilenceOver(u16, NodeId, Nanos),

@@ -4,7 +4,7 @@
 //! taken for options or lead elsewhere. Each error names the value that is not valid.
 
 use super::messages::{ControllerCommand, HostEvent, RequestBody, Step};
-use crate::engine::Turned;
+use crate::engine::SeenTransition;
 use crate::nemesis::foreign::NodeRequest;
 use crate::packet::{LinkId, NODES_MAX, NodeId};
 use crate::rules::host_faults::{HostFault, Needs};
@@ -82,7 +82,7 @@ pub(super) fn order(order: &ControllerCommand, count: usize) -> Valid {
         ControllerCommand::EndSilence { node: id, .. } | ControllerCommand::Called(_, id) => {
             node(*id, count)
         }
-        ControllerCommand::Hear { turned, .. } => turn(turned, count),
+        ControllerCommand::Hear { seen, .. } => transition(seen, count),
         ControllerCommand::Moved(id, addresses) => moved(*id, addresses, count),
         ControllerCommand::StartAfter(time) => {
             must(Duration::from(*time) <= TIME_MAX, "the time of the start")
@@ -102,7 +102,7 @@ pub(super) fn news(news: &HostEvent, table: &Table) -> Valid {
     match news {
         HostEvent::Edge(edge) => rule(&edge.rule),
         HostEvent::Adopted { active, .. } => active.iter().try_for_each(rule),
-        HostEvent::Turned(turned) => turn(turned, count),
+        HostEvent::Transition(seen) => transition(seen, count),
         HostEvent::Reached(reached) => rule(&reached.rule).and(link(reached.link)),
         HostEvent::Moved(id, addresses) => moved(*id, addresses, count),
         HostEvent::Silenced(silenced) => {
@@ -254,8 +254,8 @@ fn host_fault(fault: &HostFault) -> Valid {
     must(fault.get().is_valid(), "the setting of a fault")
 }
 
-fn turn(turned: &Turned, count: usize) -> Valid {
-    node(turned.turn.as_message(turned.group).0, count)
+fn transition(seen: &SeenTransition, count: usize) -> Valid {
+    node(seen.transition.as_message(seen.group).0, count)
 }
 
 fn node_set(nodes: NodeBits, count: usize) -> Valid {

@@ -18,11 +18,11 @@ mod roles;
 use crate::datapath::stored_packets::StoredPackets;
 use crate::engine::held::COPIES;
 use crate::engine::{
-    Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SocketOwner, Token,
-    Turned, Verdict, mangle,
+    Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SeenTransition,
+    SocketOwner, Token, Verdict, mangle,
 };
 use crate::nemesis::activation::Activator;
-use crate::observe::Turn;
+use crate::observe::Transition;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
 use crate::rules::table::Node;
@@ -230,13 +230,13 @@ impl Simulation {
         let now = self.now;
         say.packet(&output::Packet { number, at, link, fate, rule, extras, now, zero: ZERO })
             .map_err(unwritten)?;
-        let mut turns = Vec::new();
-        self.engine.report_turns(|turned| {
-            turns.push(turned);
+        let mut transitions = Vec::new();
+        self.engine.report_transitions(|seen| {
+            transitions.push(seen);
             true
         });
-        for turned in turns {
-            self.turned(&turned, say)?;
+        for seen in transitions {
+            self.on_transition(&seen, say)?;
         }
         // The effects of a message, or of a packet that triggers a fault, follow at once.
         self.step(self.now, say)
@@ -335,16 +335,22 @@ impl Simulation {
         say.left(&output::Released { number, at, link, dropped, trimmed, copy }).map_err(unwritten)
     }
 
-    fn turned(&mut self, turned: &Turned, say: &mut dyn SimulationOutput) -> Result<(), Error> {
+    fn on_transition(
+        &mut self,
+        seen: &SeenTransition,
+        say: &mut dyn SimulationOutput,
+    ) -> Result<(), Error> {
         let name = |node: NodeId| self.names[usize::from(node.0)].clone();
-        let what = match turned.turn {
-            Turn::LeaderElected { node, term } => format!("{} leads in term {term}", name(node)),
-            Turn::ElectionStarted { node, term } => {
+        let what = match seen.transition {
+            Transition::LeaderElected { node, term } => {
+                format!("{} leads in term {term}", name(node))
+            }
+            Transition::ElectionStarted { node, term } => {
                 format!("{} stands for election in term {term}", name(node))
             }
-            Turn::TermChange { .. } | Turn::FirstEntry { .. } => return Ok(()),
+            Transition::TermChange { .. } | Transition::FirstEntry { .. } => return Ok(()),
         };
-        let happened = SimulatedEvent { at: turned.at, rule: None, what };
+        let happened = SimulatedEvent { at: seen.at, rule: None, what };
         say.happened(&happened).map_err(unwritten)
     }
 

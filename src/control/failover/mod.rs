@@ -14,10 +14,10 @@ mod tracker;
 
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::counts::Tally;
-use crate::engine::Turned;
+use crate::engine::SeenTransition;
 use crate::kernel::process::capabilities::{NONE, limit_thread};
 use crate::nemesis::host::{Host, Views};
-use crate::observe::{Role, Turn};
+use crate::observe::{Role, Transition};
 use crate::packet::NodeId;
 use crate::results::event::Happened;
 use crate::results::failover::Failovers;
@@ -133,13 +133,16 @@ impl FailoverWatch {
     }
 
     /// A message has shown an election, or a leader.
-    pub(super) fn turned(&self, &Turned { at, turn, watched, .. }: &Turned) {
-        match turn {
-            Turn::LeaderElected { node, term } => {
+    pub(super) fn on_transition(
+        &self,
+        &SeenTransition { at, transition, watched, .. }: &SeenTransition,
+    ) {
+        match transition {
+            Transition::LeaderElected { node, term } => {
                 lock(&self.tracker).leads(at, usize::from(node.0), term, watched);
             }
-            Turn::ElectionStarted { .. } => lock(&self.tracker).note(at, [Change::Noticed]),
-            Turn::TermChange { .. } | Turn::FirstEntry { .. } => {}
+            Transition::ElectionStarted { .. } => lock(&self.tracker).note(at, [Change::Noticed]),
+            Transition::TermChange { .. } | Transition::FirstEntry { .. } => {}
         }
     }
 

@@ -73,7 +73,7 @@ struct Show<'a> {
 
 /// What a turn has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
+enum Input {
     Keys,
     Nothing,
     /// The terminal is gone.
@@ -94,10 +94,10 @@ impl Show<'_> {
                 screen.0.draw(|frame| draw(frame, &scene))?;
                 drawn = size;
             }
-            let turn = self.wait()?;
+            let input = self.wait()?;
             changed = self.receive();
             let over = matches!(self.view.source, Source::Over(_));
-            if turn == Turn::Gone || (over && self.options.until_end) {
+            if input == Input::Gone || (over && self.options.until_end) {
                 return Ok(());
             }
             let signal_request = self.signals.next();
@@ -106,7 +106,7 @@ impl Show<'_> {
             if matches!(signal_request, Some(SignalRequest::End | SignalRequest::Reload)) {
                 return Ok(());
             }
-            while turn == Turn::Keys && event::poll(MORE)? {
+            while input == Input::Keys && event::poll(MORE)? {
                 if let Event::Key(key) = event::read()?
                     && key.kind != KeyEventKind::Release
                 {
@@ -126,7 +126,7 @@ impl Show<'_> {
     }
 
     /// Waits briefly for keys and signals.
-    fn wait(&self) -> io::Result<Turn> {
+    fn wait(&self) -> io::Result<Input> {
         let keys = io::stdin();
         let mut fds = [
             PollFd::new(keys.as_fd(), PollFlags::POLLIN),
@@ -135,14 +135,14 @@ impl Show<'_> {
         match poll(&mut fds, PollTimeout::from(TURN_MS)) {
             Ok(_) => {}
             // A signal interrupted it, such as the one for a new size.
-            Err(Errno::EINTR) => return Ok(Turn::Nothing),
+            Err(Errno::EINTR) => return Ok(Input::Nothing),
             Err(e) => return Err(e.into()),
         }
         let gone = PollFlags::POLLHUP | PollFlags::POLLERR | PollFlags::POLLNVAL;
         Ok(match fds[0].revents() {
-            Some(events) if events.intersects(gone) => Turn::Gone,
-            Some(events) if events.contains(PollFlags::POLLIN) => Turn::Keys,
-            _ => Turn::Nothing,
+            Some(events) if events.intersects(gone) => Input::Gone,
+            Some(events) if events.contains(PollFlags::POLLIN) => Input::Keys,
+            _ => Input::Nothing,
         })
     }
 

@@ -212,7 +212,7 @@ impl Controller for AgentSession<'_> {
             | Report::Noted(..) => return,
             Report::Drained(_) => HostEvent::Observes,
             Report::Edge(edge) => HostEvent::Edge(*edge),
-            Report::Turned(turned) => HostEvent::Turned(*turned),
+            Report::Transition(seen) => HostEvent::Transition(*seen),
             Report::Reached(reached) => HostEvent::Reached(*reached),
             Report::Silenced(silenced) => HostEvent::Silenced(*silenced),
             Report::SilenceOver(fault, node, at) => HostEvent::SilenceOver(*fault, *node, *at),

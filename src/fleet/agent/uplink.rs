@@ -165,7 +165,7 @@ impl Uplink {
             ControllerCommand::Called(event, node) => Order::Called(event, node),
             ControllerCommand::AllWiped => Order::AllWiped,
             ControllerCommand::QueueAll(until) => Order::QueueAll(until),
-            ControllerCommand::Hear { turned, .. } => Order::Hear(turned),
+            ControllerCommand::Hear { seen, .. } => Order::Hear(seen),
         };
         self.commands.send(Command::Order(order)).is_ok()
     }

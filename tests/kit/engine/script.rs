@@ -32,7 +32,7 @@ use raftq::engine::{
     Changes, Content, Decision, Edge, Engine, Extras, Limits, Prepared, Question, Release,
     SocketOwner, Token, Verdict, mangle,
 };
-use raftq::observe::Turn;
+use raftq::observe::Transition;
 use raftq::packet::{PacketView, Proto};
 use raftq::rules::Table;
 use raftq::time::Nanos;
@@ -233,25 +233,27 @@ impl Player {
         let by = decision.rule.map(|r| &self.table.rules[usize::from(r)].name);
         let by = by.map_or(String::new(), |name| format!(" ({name})"));
         self.said.push(format!("#{} {said}{by}", self.packets));
-        self.report_turns();
+        self.report_transitions();
         self.drop_orphans();
         self.report_silences();
         said
     }
 
     /// Prints the events of a packet's messages, and the rules that they started or ended.
-    fn report_turns(&mut self) {
+    fn report_transitions(&mut self) {
         let (said, table) = (&mut self.said, &self.table);
         let engine = self.engine.as_mut().expect("a script starts first");
         let name = |node: raftq::packet::NodeId| &table.nodes[usize::from(node.0)].name;
-        engine.report_turns(|one| {
-            let what = match one.turn {
-                Turn::LeaderElected { node, term } => format!("{} leads term {term}", name(node)),
-                Turn::TermChange { term, .. } => format!("term {term}"),
-                Turn::ElectionStarted { node, term } => {
+        engine.report_transitions(|one| {
+            let what = match one.transition {
+                Transition::LeaderElected { node, term } => {
+                    format!("{} leads term {term}", name(node))
+                }
+                Transition::TermChange { term, .. } => format!("term {term}"),
+                Transition::ElectionStarted { node, term } => {
                     format!("{} asks for votes in term {term}", name(node))
                 }
-                Turn::FirstEntry { node, term } => {
+                Transition::FirstEntry { node, term } => {
                     format!("{} has sent its first entry of term {term}", name(node))
                 }
             };

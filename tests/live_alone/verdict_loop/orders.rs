@@ -4,9 +4,9 @@ use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
 use raftq::datapath::mailbox::{KnownConnections, Order};
 use raftq::datapath::monitor;
-use raftq::engine::Turned;
+use raftq::engine::SeenTransition;
 use raftq::kernel::queue::losses::Losses;
-use raftq::observe::Turn;
+use raftq::observe::Transition;
 use raftq::time::Nanos;
 use raftq_common::clock;
 use std::io::Write as _;
@@ -195,8 +195,8 @@ pub(crate) fn an_event_is_reported_before_the_rule_that_it_starts<Q: Tested>() {
     send(&b, N1, 0..1, 64);
     running.give_order(Order::Start(KnownConnections::default(), None));
     let is_elected = |report: &Report| {
-        let Report::Turned(Turned { turn, .. }) = report else { return false };
-        matches!(turn, Turn::LeaderElected { term: 2, .. })
+        let Report::Transition(SeenTransition { transition, .. }) = report else { return false };
+        matches!(transition, Transition::LeaderElected { term: 2, .. })
     };
     let first =
         running.await_report(|report| is_elected(report) || matches!(report, Report::Edge(_)));

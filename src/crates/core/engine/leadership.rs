@@ -3,7 +3,7 @@
 
 use super::identity::Ends;
 use super::{Edge, Engine};
-use crate::observe::{Leaders, Turn};
+use crate::observe::{Leaders, Transition};
 use crate::packet::{LinkId, NodeId, PacketView};
 use crate::rules::table::{Event, ResolvedSides};
 use crate::time::Nanos;
@@ -11,24 +11,25 @@ use crate::wire::{Entry, Group, Message};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Limit of turns that are not reported yet; further ones are never reported.
+/// Limit of transitions that are not reported yet; further ones are never reported.
 const UNREPORTED_MAX: usize = 256;
 
 /// A change that a message has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Turned {
+pub struct SeenTransition {
     /// When, since the start of the rules' clock.
     pub at: Nanos,
     /// What changed.
-    pub turn: Turn,
+    #[serde(rename = "turn")]
+    pub transition: Transition,
     /// Whether raftq observed the change itself. If a term began before the first message of its
-    /// group was read, its leader is found, not elected; such a turn activates no rule.
+    /// group was read, its leader is found, not elected; such a transition activates no rule.
     pub watched: bool,
     /// The group.
     pub group: Group,
 }
 
-impl Turned {
+impl SeenTransition {
     /// The time of a change that no verdict loop has seen: rules count from when one hears of it,
     /// and that one triggers their faults.
     pub const WHEN_HEARD: Nanos = Nanos::MAX;
@@ -53,7 +54,7 @@ pub(super) struct Leadership {
     pub(super) bound: Option<NodeId>,
     /// The highest term in which each event has activated rules, in the order of [`Event::ALL`].
     acted: [u64; Event::ALL.len()],
-    unreported: Vec<Turned>,
+    unreported: Vec<SeenTransition>,
 }
 
 impl Leadership {
@@ -62,9 +63,9 @@ impl Leadership {
         Self { leaders: Leaders::of(group), bound: None, acted: Default::default(), unreported }
     }
 
-    fn note(&mut self, turned: Turned) {
+    fn note(&mut self, seen: SeenTransition) {
         if self.unreported.len() < UNREPORTED_MAX {
-            self.unreported.push(turned);
+            self.unreported.push(seen);
         }
     }
 }
@@ -85,28 +86,28 @@ impl Engine {
         let nodes = self.plan.table.nodes.len();
         let by = link.or(from.map(|node| LinkId::new(node, node, nodes)));
         for message in messages {
-            let turns = self.leadership.leaders.receive(from, message, entries);
+            let transitions = self.leadership.leaders.receive(from, message, entries);
             if self.plan.follows() {
                 self.follow_leader();
             }
-            if turns.is_new_start {
+            if transitions.is_new_start {
                 self.leadership.acted.fill(0);
             }
-            if turns.is_empty() {
+            if transitions.is_empty() {
                 continue;
             }
             let at = now.saturating_sub(self.start.unwrap_or(now));
-            for turn in turns.iter() {
+            for transition in transitions.iter() {
                 // Without rules only the leader matters, and no other host may act on it later.
                 let is_idle = self.observes && self.start.is_none();
-                if is_idle && !matches!(turn, Turn::LeaderElected { .. }) {
+                if is_idle && !matches!(transition, Transition::LeaderElected { .. }) {
                     continue;
                 }
-                let watched = !is_idle && self.leadership.leaders.is_watched(turn.term());
+                let watched = !is_idle && self.leadership.leaders.is_watched(transition.term());
                 let group = message.group;
-                self.leadership.note(Turned { at, turn, watched, group });
+                self.leadership.note(SeenTransition { at, transition, watched, group });
                 if let (true, Some(by), true) = (watched, by, self.start.is_some()) {
-                    self.turned(at, at, turn, by);
+                    self.on_transition(at, at, transition, by);
                 }
             }
         }
@@ -114,8 +115,8 @@ impl Engine {
 
     /// Takes over a change that was observed on another host. Rules that follow it become active,
     /// unless it was observed here, too. Their time counts from the change itself.
-    pub fn hear(&mut self, now: Nanos, heard: &Turned) {
-        let (node, message) = heard.turn.as_message(heard.group);
+    pub fn hear(&mut self, now: Nanos, heard: &SeenTransition) {
+        let (node, message) = heard.transition.as_message(heard.group);
         self.leadership.leaders.receive(Some(node), &message, &[]);
         if self.plan.follows() {
             self.follow_leader();
@@ -123,7 +124,7 @@ impl Engine {
         if let (true, Some(start)) = (heard.watched, self.start) {
             let t = now.saturating_sub(start);
             let by = LinkId::new(node, node, self.plan.table.nodes.len());
-            self.turned(t, heard.at.min(t), heard.turn, by);
+            self.on_transition(t, heard.at.min(t), heard.transition, by);
         }
     }
 
@@ -175,19 +176,21 @@ impl Engine {
     }
 
     /// Activates or schedules the rules that follow an event, which happened at `since`.
-    fn turned(&mut self, t: Nanos, since: Nanos, turn: Turn, by: LinkId) {
+    fn on_transition(&mut self, t: Nanos, since: Nanos, transition: Transition, by: LinkId) {
         let current = self.leadership.leaders.leader().map(|(node, _)| node);
-        let (event, leader, candidate) = match turn {
-            Turn::LeaderElected { node, .. } => (Event::LeaderElected, Some(node), None),
-            Turn::FirstEntry { node, .. } => (Event::FirstEntry, Some(node), None),
-            Turn::ElectionStarted { node, .. } => (Event::ElectionStarted, current, Some(node)),
-            Turn::TermChange { .. } => (Event::TermChange, current, None),
+        let (event, leader, candidate) = match transition {
+            Transition::LeaderElected { node, .. } => (Event::LeaderElected, Some(node), None),
+            Transition::FirstEntry { node, .. } => (Event::FirstEntry, Some(node), None),
+            Transition::ElectionStarted { node, .. } => {
+                (Event::ElectionStarted, current, Some(node))
+            }
+            Transition::TermChange { .. } => (Event::TermChange, current, None),
         };
         let acted = &mut self.leadership.acted[event as usize];
-        if *acted >= turn.term() {
+        if *acted >= transition.term() {
             return;
         }
-        *acted = turn.term();
+        *acted = transition.term();
         self.end_holds_by(event);
         self.activate(t, since, event, ResolvedSides { leader, candidate, current, choice: 0 }, by);
     }
@@ -244,15 +247,15 @@ impl Engine {
         self.leadership.leaders.leader()
     }
 
-    /// Whether there are turns that are not reported yet.
+    /// Whether there are transitions that are not reported yet.
     #[inline]
     #[must_use]
-    pub fn has_unreported_turns(&self) -> bool {
+    pub fn has_unreported_transitions(&self) -> bool {
         !self.leadership.unreported.is_empty()
     }
 
-    /// Passes each turn to `report`, once. If `report` returns false, the turn is reported again.
-    pub fn report_turns(&mut self, mut report: impl FnMut(Turned) -> bool) {
-        self.leadership.unreported.retain(|turned| !report(*turned));
+    /// Passes each transition to `report`, once. If `report` returns false, it is reported again.
+    pub fn report_transitions(&mut self, mut report: impl FnMut(SeenTransition) -> bool) {
+        self.leadership.unreported.retain(|seen| !report(*seen));
     }
 }

@@ -64,7 +64,7 @@ pub use breakpoint::Reached;
 pub use heal::Rst;
 pub use impair::{Copies, Damage};
 pub use layout::Edge;
-pub use leadership::{Content, Turned};
+pub use leadership::{Content, SeenTransition};
 pub use packet_facts::Facts;
 pub use prepared::Prepared;
 pub use sender_lookup::{Question, SocketOwner};

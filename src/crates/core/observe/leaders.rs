@@ -13,7 +13,7 @@ pub const GROUPS_MAX: usize = 16;
 
 /// A change that a message shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Turn {
+pub enum Transition {
     /// A member sent as leader, in a higher term than any leader before.
     LeaderElected {
         /// The leader's node.
@@ -45,7 +45,7 @@ pub enum Turn {
     },
 }
 
-impl Turn {
+impl Transition {
     /// The term to which it belongs.
     #[must_use]
     pub const fn term(self) -> u64 {
@@ -78,28 +78,28 @@ impl Turn {
 
 /// The changes that one message shows: at most three.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Turns {
-    turns: [Option<Turn>; 3],
+pub struct Transitions {
+    transitions: [Option<Transition>; 3],
     /// Whether terms have begun again with this message.
     pub is_new_start: bool,
 }
 
-impl Turns {
-    fn push(&mut self, turn: Turn) {
-        if let Some(free) = self.turns.iter_mut().find(|free| free.is_none()) {
-            *free = Some(turn);
+impl Transitions {
+    fn push(&mut self, transition: Transition) {
+        if let Some(free) = self.transitions.iter_mut().find(|free| free.is_none()) {
+            *free = Some(transition);
         }
     }
 
     /// Whether nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.turns[0].is_none()
+        self.transitions[0].is_none()
     }
 
     /// The changes in this order: a new term, the election, the leader, its first entry.
-    pub fn iter(&self) -> impl Iterator<Item = Turn> + '_ {
-        self.turns.iter().flatten().copied()
+    pub fn iter(&self) -> impl Iterator<Item = Transition> + '_ {
+        self.transitions.iter().flatten().copied()
     }
 }
 
@@ -172,20 +172,25 @@ impl Leaders {
     /// Reads one message. Returns the changes that it shows in the selected group.
     ///
     /// `entries` are those whose terms are known, as the decoder returns them.
-    pub fn receive(&mut self, from: Option<NodeId>, message: &Message, entries: &[Entry]) -> Turns {
+    pub fn receive(
+        &mut self,
+        from: Option<NodeId>,
+        message: &Message,
+        entries: &[Entry],
+    ) -> Transitions {
         // Only a term that a member has adopted proves that the group exists.
         let place = match adopted_term(message) {
             Some(_) => self.place(message.group),
             None => self.known(message.group),
         };
-        let Some(place) = place else { return Turns::default() };
-        let turns = self.groups[place].receive(from, message, entries);
-        if self.counts() == Some(place) { turns } else { Turns::default() }
+        let Some(place) = place else { return Transitions::default() };
+        let transitions = self.groups[place].receive(from, message, entries);
+        if self.counts() == Some(place) { transitions } else { Transitions::default() }
     }
 
     /// Reads what a node has reported, if there are no messages. Without terms, each node that
     /// begins to lead begins one.
-    pub fn hear(&mut self, node: NodeId, before: Role, now: &NodeState) -> Turns {
+    pub fn hear(&mut self, node: NodeId, before: Role, now: &NodeState) -> Transitions {
         let leads = now.role == Role::Leader;
         let begun = (leads && before != Role::Leader).then(|| self.term() + 1);
         let kind = if leads { Kind::Heartbeat } else { Kind::HeartbeatResponse };
@@ -284,10 +289,15 @@ impl Leaders {
 }
 
 impl State {
-    fn receive(&mut self, from: Option<NodeId>, message: &Message, entries: &[Entry]) -> Turns {
-        let mut turns = Turns::default();
+    fn receive(
+        &mut self,
+        from: Option<NodeId>,
+        message: &Message,
+        entries: &[Entry],
+    ) -> Transitions {
+        let mut transitions = Transitions::default();
         self.active |= bit(from);
-        let Some(term) = adopted_term(message) else { return turns };
+        let Some(term) = adopted_term(message) else { return transitions };
         let asks = message.kind == Kind::VoteRequest;
         let is_known = term == self.leader_term && (from.is_none() || from == self.leader);
         if self.is_wiped
@@ -296,7 +306,7 @@ impl State {
         {
             let (group, active) = (self.group, self.active);
             *self = Self { group, active, base: Some(0), ..Leaders::default().groups[0] };
-            turns.is_new_start = true;
+            transitions.is_new_start = true;
         }
         // The first vote request begins a term, so such a term is seen from its beginning.
         self.base.get_or_insert(term - u64::from(asks));
@@ -306,7 +316,7 @@ impl State {
             && term > self.reported_term
         {
             self.reported_term = term;
-            turns.push(Turn::TermChange { term, by });
+            transitions.push(Transition::TermChange { term, by });
         }
         if asks && term >= self.vote_term {
             if term > self.vote_term {
@@ -315,12 +325,12 @@ impl State {
             if let Some(node) = from
                 && self.candidates == 0
             {
-                turns.push(Turn::ElectionStarted { node, term });
+                transitions.push(Transition::ElectionStarted { node, term });
             }
             self.candidates |= bit(from);
         }
         if !message.kind.is_leaders() || term < self.leader_term {
-            return turns;
+            return transitions;
         }
         if term > self.leader_term {
             (self.leader_term, self.leader, self.has_written) = (term, None, false);
@@ -329,7 +339,7 @@ impl State {
         if self.leader.is_none() {
             self.leader = from;
             if let Some(node) = from {
-                turns.push(Turn::LeaderElected { node, term });
+                transitions.push(Transition::LeaderElected { node, term });
             }
         }
         let writes = message.kind == Kind::Append && message.entries > 0;
@@ -339,9 +349,9 @@ impl State {
             && Self::is_own(message, entries, term)
         {
             self.has_written = true;
-            turns.push(Turn::FirstEntry { node, term });
+            transitions.push(Transition::FirstEntry { node, term });
         }
-        turns
+        transitions
     }
 
     /// Whether an append with entries contains one of the leader's own term: an entry has that

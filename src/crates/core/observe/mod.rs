@@ -48,7 +48,7 @@ pub use alarm::{ALARMS_MAX, Alarm, Invariant};
 pub use alarm_text::member_text;
 pub use doubts::Doubts;
 pub use events::{Event, Seen};
-pub use leaders::{GROUPS_MAX, Leaders, Turn, Turns};
+pub use leaders::{GROUPS_MAX, Leaders, Transition, Transitions};
 pub use model::{ClusterState, NodeState, ReportedRole, Role, TermRange, adopted_term};
 pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,

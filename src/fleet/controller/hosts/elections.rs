@@ -2,20 +2,20 @@
 
 use super::Agents;
 use crate::datapath::mailbox::Report;
-use crate::engine::Turned;
+use crate::engine::SeenTransition;
 use crate::fleet::messages::ControllerCommand;
-use crate::observe::{Leaders, Turn};
+use crate::observe::{Leaders, Transition};
 use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::table::Event;
 
-pub(super) struct Turns {
+pub(super) struct Transitions {
     leaders: Leaders,
     /// The term and the node of the last event of each kind, in the order of [`Event::ALL`].
     passed: [(u64, Option<NodeId>); Event::ALL.len()],
 }
 
-impl Turns {
+impl Transitions {
     pub(super) fn new(table: &Table) -> Self {
         Self { leaders: Leaders::of(table.group.as_deref()), passed: Default::default() }
     }
@@ -26,51 +26,50 @@ impl Turns {
 }
 
 impl Agents {
-    pub(super) fn turned(&mut self, i: usize, turned: &Turned) {
-        let (node, message) = turned.turn.as_message(turned.group);
-        let turns = self.turns.leaders.receive(Some(node), &message, &[]);
-        let is_new = !turns.is_empty();
-        if turns.is_new_start {
-            self.turns.passed = Default::default();
+    pub(super) fn on_transition(&mut self, i: usize, seen: &SeenTransition) {
+        let (node, message) = seen.transition.as_message(seen.group);
+        let transitions = self.transitions.leaders.receive(Some(node), &message, &[]);
+        let is_new = !transitions.is_empty();
+        if transitions.is_new_start {
+            self.transitions.passed = Default::default();
         }
-        let event = match turned.turn {
-            Turn::LeaderElected { .. } => Event::LeaderElected,
-            Turn::TermChange { .. } => Event::TermChange,
-            Turn::ElectionStarted { .. } => Event::ElectionStarted,
-            Turn::FirstEntry { .. } => Event::FirstEntry,
+        let event = match seen.transition {
+            Transition::LeaderElected { .. } => Event::LeaderElected,
+            Transition::TermChange { .. } => Event::TermChange,
+            Transition::ElectionStarted { .. } => Event::ElectionStarted,
+            Transition::FirstEntry { .. } => Event::FirstEntry,
         };
-        let (term, first) = self.turns.passed[event as usize];
-        let starts_rules = turned.watched && term < turned.turn.term();
+        let (term, first) = self.transitions.passed[event as usize];
+        let starts_rules = seen.watched && term < seen.transition.term();
         if starts_rules {
-            self.turns.passed[event as usize] = (turned.turn.term(), Some(node));
+            self.transitions.passed[event as usize] = (seen.transition.term(), Some(node));
         }
-        if turned.watched && event != Event::TermChange && first.is_some_and(|first| first != node)
-        {
-            self.report_rival(i, event, turned);
+        if seen.watched && event != Event::TermChange && first.is_some_and(|first| first != node) {
+            self.report_rival(i, event, seen);
         }
         if starts_rules || is_new {
             self.order_all(ControllerCommand::Hear {
-                turned: *turned,
+                seen: *seen,
                 by: Some(self.hosts[i].link.agent.clone()),
             });
         }
         if is_new {
-            self.report(Report::Turned(*turned));
+            self.report(Report::Transition(*seen));
         }
     }
 
     /// A host has observed an event of another node than the last one. If that started a rule there
     /// which another host had started before, they may mean different nodes, as in a split vote.
-    fn report_rival(&mut self, i: usize, event: Event, turned: &Turned) {
+    fn report_rival(&mut self, i: usize, event: Event, seen: &SeenTransition) {
         let rival = self.current.table().rules.iter().enumerate().find(|(at, rule)| {
             let follows = rule.sides.is_some() && rule.on.is_some_and(|on| on.event == event);
-            follows && self.rules.is_second(*at, i, turned.at)
+            follows && self.rules.is_second(*at, i, seen.at)
         });
         if let Some((_, rule)) = rival {
             self.report(Report::Unseen(format!(
                 "{:.3} s after the start two hosts started `{}` for events of different nodes, \
                  before they heard of each other: it may not have the same links everywhere",
-                turned.at.as_secs_f64(),
+                seen.at.as_secs_f64(),
                 rule.name
             )));
         }

@@ -34,7 +34,7 @@ use crate::kernel::queue::Faults;
 use crate::kernel::queue::losses::Losses;
 use crate::results::gap::{Gap, Missing};
 use crate::time::Nanos;
-use elections::Turns;
+use elections::Transitions;
 use raftq_bus::{Bucket, Bus};
 use raftq_common::clock;
 use silences::Silences;
@@ -84,7 +84,7 @@ pub(super) struct Agents {
     rules: Rules,
     tables: Tables,
     silences: Silences,
-    turns: Turns,
+    transitions: Transitions,
     sent: Sent,
     /// The first order that a host has missed.
     missed: Option<u64>,
@@ -102,7 +102,7 @@ impl Agents {
         let locals: Vec<_> = hosts.iter().map(|host| host.local.clone()).collect();
         let mut agents = Self {
             rules: Rules::new(table, &locals, &vec![Some(Vec::new()); hosts.len()]),
-            turns: Turns::new(table),
+            transitions: Transitions::new(table),
             wiring,
             hosts,
             current,
@@ -181,7 +181,7 @@ impl Agents {
             Order::Silence(fault, nodes, drops_held) => self.silence(fault, nodes, drops_held),
             Order::EndSilence(fault, node) => self.end_silence(fault, node),
             Order::Called(event, node) => self.order_all(ControllerCommand::Called(event, node)),
-            Order::Hear(turned) => self.order_all(ControllerCommand::Hear { turned, by: None }),
+            Order::Hear(seen) => self.order_all(ControllerCommand::Hear { seen, by: None }),
             Order::QueueAll(until) => self.order_all(ControllerCommand::QueueAll(until)),
             Order::StartAfter(lead) => {
                 self.wiring.start = self.wiring.origin + lead;
@@ -197,7 +197,7 @@ impl Agents {
                 self.order_all(ControllerCommand::End);
             }
             Order::AllWiped => {
-                self.turns.all_wiped();
+                self.transitions.all_wiped();
                 self.order_all(ControllerCommand::AllWiped);
             }
             // These are about the packets of one host, or come from this thread.
@@ -251,7 +251,7 @@ impl Agents {
         match news {
             HostEvent::Edge(edge) => self.edge(i, version, edge),
             HostEvent::Adopted { at, active } => self.adopted(i, version, at, active),
-            HostEvent::Turned(turned) => self.turned(i, &turned),
+            HostEvent::Transition(seen) => self.on_transition(i, &seen),
             HostEvent::Reached(reached) => self.report(Report::Reached(reached)),
             HostEvent::Silenced(silenced) => self.silenced(i, silenced),
             HostEvent::SilenceOver(fault, node, at) => self.silence_over(i, fault, node, at),

@@ -1,12 +1,12 @@
 //! The leader, and the changes that the verdict loop gets.
 
-use super::super::{Event, Leaders, Role, Turn, adopted_term};
+use super::super::{Event, Leaders, Role, Transition, adopted_term};
 use super::events;
 use crate::packet::NodeId;
 use crate::wire::{Group, Kind, Message, Position};
 
 /// Passes a script to `leaders`. Returns the changes of each line.
-fn receive(leaders: &mut Leaders, script: &str) -> Vec<Vec<Turn>> {
+fn receive(leaders: &mut Leaders, script: &str) -> Vec<Vec<Transition>> {
     let heard = events(script).into_iter().map(|event| {
         let Event::Seen(seen) = event else { panic!("messages only") };
         leaders.receive(seen.from, &seen.message, &seen.entries).iter().collect()
@@ -23,10 +23,11 @@ fn terms_may_begin_again_after_all_data_is_lost() {
         let mut leaders = Leaders::default();
         receive(&mut leaders, "n1>n2 beat 5");
         leaders.all_wiped();
-        let turns = receive(&mut leaders, script).concat();
-        let elected =
-            |it: &&Turn| matches!(it, Turn::LeaderElected { .. }) && leaders.is_watched(it.term());
-        (leaders.leader(), turns.iter().filter(elected).count())
+        let transitions = receive(&mut leaders, script).concat();
+        let elected = |it: &&Transition| {
+            matches!(it, Transition::LeaderElected { .. }) && leaders.is_watched(it.term())
+        };
+        (leaders.leader(), transitions.iter().filter(elected).count())
     };
     assert_eq!(after("n1>n2 beat 5\nn2>n1 vote 1 last 0/0\nn2>n1 beat 1"), (Some((N2, 1)), 1));
     assert_eq!(after("n2>n1 beat 5"), (Some((N2, 5)), 1));
@@ -38,7 +39,7 @@ fn terms_may_begin_again_after_all_data_is_lost() {
 #[test]
 fn an_election_turns_step_by_step() {
     let mut leaders = Leaders::default();
-    let turns = receive(
+    let transitions = receive(
         &mut leaders,
         "
         n2>n1 prevote 5 last 3/4
@@ -51,14 +52,17 @@ fn an_election_turns_step_by_step() {
         ",
     );
     assert_eq!(
-        turns,
+        transitions,
         [
             vec![],
-            vec![Turn::TermChange { term: 5, by: N2 }, Turn::ElectionStarted { node: N2, term: 5 }],
+            vec![
+                Transition::TermChange { term: 5, by: N2 },
+                Transition::ElectionStarted { node: N2, term: 5 }
+            ],
             vec![],
             vec![],
-            vec![Turn::LeaderElected { node: N2, term: 5 }],
-            vec![Turn::FirstEntry { node: N2, term: 5 }],
+            vec![Transition::LeaderElected { node: N2, term: 5 }],
+            vec![Transition::FirstEntry { node: N2, term: 5 }],
             vec![],
         ]
     );
@@ -69,14 +73,14 @@ fn an_election_turns_step_by_step() {
         (Role::Unknown, Role::Unknown)
     );
     // One message can show all of it.
-    let turns = receive(&mut leaders, "n1>n2 append 7 at 4/5 + 5/7");
+    let transitions = receive(&mut leaders, "n1>n2 append 7 at 4/5 + 5/7");
     let term = 7;
     assert_eq!(
-        turns[0],
+        transitions[0],
         [
-            Turn::TermChange { term, by: N1 },
-            Turn::LeaderElected { node: N1, term },
-            Turn::FirstEntry { node: N1, term },
+            Transition::TermChange { term, by: N1 },
+            Transition::LeaderElected { node: N1, term },
+            Transition::FirstEntry { node: N1, term },
         ]
     );
 }
@@ -102,9 +106,12 @@ fn a_leader_without_a_node_leads_once_its_node_is_known() {
     let beat = Message { term: Some(3), ..Message::new(Kind::Heartbeat) };
     assert!(leaders.receive(None, &beat, &[]).is_empty());
     assert_eq!((leaders.leader(), leaders.term()), (None, 3));
-    let turns: Vec<Turn> = leaders.receive(Some(N1), &beat, &[]).iter().collect();
+    let transitions: Vec<Transition> = leaders.receive(Some(N1), &beat, &[]).iter().collect();
     let term = 3;
-    assert_eq!(turns, [Turn::TermChange { term, by: N1 }, Turn::LeaderElected { node: N1, term }]);
+    assert_eq!(
+        transitions,
+        [Transition::TermChange { term, by: N1 }, Transition::LeaderElected { node: N1, term }]
+    );
 }
 
 #[test]
@@ -115,21 +122,22 @@ fn a_change_shown_by_an_unknown_sender_is_reported_with_the_next_known_one() {
     let vote = Message { term: Some(term), ..Message::new(Kind::VoteRequest) };
     let previous = Some(Position { index: 1, term });
     let append = Message { entries: 1, previous, kind: Kind::Append, ..vote };
-    let mut turns = |from, message| leaders.receive(from, &message, &[]).iter().collect::<Vec<_>>();
-    assert_eq!(turns(None, vote), []);
+    let mut transitions =
+        |from, message| leaders.receive(from, &message, &[]).iter().collect::<Vec<_>>();
+    assert_eq!(transitions(None, vote), []);
     // A message of an older term shows nothing new.
     let beat = Message { term: Some(2), ..Message::new(Kind::Heartbeat) };
-    assert_eq!(turns(Some(N1), beat), []);
-    let started = Turn::ElectionStarted { node: N2, term };
-    assert_eq!(turns(Some(N2), vote), [Turn::TermChange { term, by: N2 }, started]);
-    assert_eq!(turns(Some(N1), vote), []);
-    assert_eq!(turns(None, append), []);
+    assert_eq!(transitions(Some(N1), beat), []);
+    let started = Transition::ElectionStarted { node: N2, term };
+    assert_eq!(transitions(Some(N2), vote), [Transition::TermChange { term, by: N2 }, started]);
+    assert_eq!(transitions(Some(N1), vote), []);
+    assert_eq!(transitions(None, append), []);
     let node = N2;
     assert_eq!(
-        turns(Some(N2), append),
-        [Turn::LeaderElected { node, term }, Turn::FirstEntry { node, term }]
+        transitions(Some(N2), append),
+        [Transition::LeaderElected { node, term }, Transition::FirstEntry { node, term }]
     );
-    assert_eq!(turns(Some(N2), append), []);
+    assert_eq!(transitions(Some(N2), append), []);
 }
 
 #[test]
