@@ -55,7 +55,11 @@ impl Engine {
             let step = plan.layout.steps.get(usize::from(rule));
             step.and_then(Step::holds).is_none() || plan.ended.binary_search(&rule).is_ok()
         };
-        let ended = |held: &Held| held.by.is_some_and(has_ended);
+        // A reload may have given the rule other links.
+        let ended = |held: &Held| {
+            held.by
+                .is_some_and(|rule| has_ended(rule) || !plan.layout.covers(rule, held.facts.link))
+        };
         if !self.held.iter().any(ended) {
             return;
         }

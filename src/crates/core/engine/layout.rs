@@ -423,9 +423,8 @@ impl Layout {
         let (Some(special), Some(former)) = (&mut step.special, &old.special) else { return };
         special.inherit(former);
         step.active = old.active && t < old.edge;
-        (step.start, step.since) = (old.start, old.since);
-        // `advance` checks it again at once.
-        step.edge = t;
+        // An edge before the old one would arm a rule again that has already fired.
+        (step.start, step.since, step.edge) = (old.start, old.since, old.edge);
         self.next_edge = t;
         self.refresh(rule);
     }
