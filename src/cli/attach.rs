@@ -199,13 +199,19 @@ fn wire_max(text: &str) -> Result<u64, String> {
 }
 
 impl AttachArgs {
-    /// Rejects an output that is one of the input files.
+    /// Rejects an output that is one of the input files, or another output.
     fn refuse_overwriting(&self) -> Result<(), Error> {
         let file = |path: &PathBuf| path.canonicalize().ok().filter(|path| path.is_file());
         let adapter = self.target.adapter.as_ref().map(PathBuf::from);
         let inputs = [&self.rules, &self.target.cluster, &adapter];
         let inputs: Vec<_> = inputs.into_iter().flatten().filter_map(file).collect();
         let outputs = [&self.trace, &self.pcap, &self.wire].into_iter().flatten();
+        let mut named = std::collections::HashSet::new();
+        let mut files = outputs.clone().filter(|path| !path.exists() || path.is_file());
+        if let Some(path) = files.find(|path| !named.insert(std::path::absolute(path).ok())) {
+            let why = format!("{} is named for two outputs", path.display());
+            return Err(Error::input_with_hint(why, "name a file for each"));
+        }
         outputs.filter_map(file).find(|path| inputs.contains(path)).map_or(Ok(()), |path| {
             let why = format!("{} is an input, and would be overwritten", path.display());
             Err(Error::input_with_hint(why, "name another file for the output"))

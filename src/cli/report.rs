@@ -6,8 +6,10 @@ use crate::experiment::repeat::Repeat;
 use crate::kernel::terminal::color;
 use crate::report;
 use crate::report::compare::Comparison;
+use crate::results::directory::REPORT;
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
 use crate::results::ownership;
+use crate::results::stored_run::StoredRun;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io};
@@ -36,6 +38,12 @@ pub(super) struct ReportArgs {
 
 /// Writes the report and prints its path, or compares runs.
 pub(super) fn run(args: &ReportArgs) -> ExitCode {
+    if let Some(path) = args.out.iter().chain(&args.html).find(|path| report::is_recorded(path)) {
+        return bad_input(&format!(
+            "raftq: {} belongs to a run, and would be overwritten\n  help: name another file\n",
+            path.display()
+        ));
+    }
     match args.runs.as_slice() {
         [directory] if args.baseline.is_empty() && !Repeat::is_there(directory) => {
             if args.html.is_some() {
@@ -90,6 +98,15 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
         Ok(story) => story,
         Err(why) => return bad_input(&format!("raftq: {why}\n")),
     };
+    if !args.json
+        && args.out.is_none()
+        && let Some(missing) = lost_since_report(directory)
+    {
+        return bad_input(&format!(
+            "raftq: {missing} is missing, so a new {REPORT} would show less than the old one\n  \
+             help: copy the whole directory, or name a file with --out\n"
+        ));
+    }
     let text = if args.json {
         serde_json::to_string(&story).unwrap_or_default() + "\n"
     } else {
@@ -103,6 +120,13 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
     };
     status::print_result(args.json, &text);
     ExitCode::from(HOLDS)
+}
+
+/// A history that the run had, if its report is all that is left of it.
+fn lost_since_report(directory: &Path) -> Option<String> {
+    let run = StoredRun::at(directory);
+    let mut names = run.summary().ok()?.histories.into_iter().map(|(name, _)| name);
+    names.find(|name| run.has(REPORT) && !run.has(name) && !run.has(&format!("{name}.gz")))
 }
 
 /// Writes the report of a run that has just ended. Returns the text of its result, with the first

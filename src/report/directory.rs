@@ -54,6 +54,14 @@ pub(super) fn open(directory: &Path) -> Result<StoredRun<'_>, Unreadable> {
     StoredRun::open(directory).map_err(|why| Unreadable::new(why, hint))
 }
 
+/// Whether this file is part of what a run has recorded, and cannot be written again.
+#[must_use]
+pub fn is_recorded(path: &Path) -> bool {
+    let Ok(path) = path.canonicalize() else { return false };
+    let run = path.parent().and_then(|directory| StoredRun::open(directory).ok());
+    run.is_some_and(|run| files(run, &[]).iter().any(|file| path.ends_with(&file.name)))
+}
+
 /// The files that exist.
 pub(super) fn files(run: StoredRun<'_>, nodes: &[String]) -> Vec<FileInfo> {
     let mut files = Vec::new();

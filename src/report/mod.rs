@@ -43,7 +43,7 @@ mod violations;
 mod wire;
 
 pub use builder::read_story;
-pub use directory::Unreadable;
+pub use directory::{Unreadable, is_recorded};
 pub use violations::headline;
 
 use crate::results::ownership;

@@ -60,6 +60,22 @@ fn run_directories_are_judged_and_reported() {
 }
 
 #[test]
+fn a_report_destroys_nothing_of_its_run() {
+    let (_scratch, run) = unpacked("run-embedded.tar.gz");
+    let (history, page) = (format!("{run}/history.jsonl"), format!("{run}/report.html"));
+    assert!(raftq(&["report", &run]).status.success());
+    let is_kept = |file: &str, args: &[&str]| {
+        let before = fs::read(file).expect("a file");
+        raftq(args).status.code() == Some(4) && fs::read(file).expect("a file") == before
+    };
+    assert!(is_kept(&history, &["report", &run, "--out", &history]));
+    assert!(is_kept(&history, &["report", &run, &run, "--html", &history]));
+    fs::remove_file(&history).expect("a history");
+    assert!(is_kept(&page, &["report", &run]));
+    assert!(raftq(&["report", &run, "--out", &page]).status.success());
+}
+
+#[test]
 fn the_violation_of_a_hunt_is_judged_and_reported() {
     for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz"] {
         let (_scratch, hunt) = unpacked(archive);

@@ -4,7 +4,7 @@
 //! as far as both runs went: by function, key and written value. The generation of a key, and the
 //! value that a compare-and-set expects, depend on the system's responses and are left out.
 
-use crate::results::directory::TRACE;
+use crate::results::directory::{EVENTS, TRACE};
 use crate::results::facts::Fact;
 use crate::results::stored_run::{Lines, Recorded, StoredRun};
 use crate::time::Nanos;
@@ -104,6 +104,10 @@ type Edges = BTreeMap<(String, String), Vec<Edge>>;
 fn schedule(first: StoredRun<'_>, second: StoredRun<'_>) -> Schedule {
     let (was, is) = (edges(first), edges(second));
     let mut result = Schedule::default();
+    if !first.has(EVENTS) {
+        result.note(format!("not compared: the first run has no {EVENTS}"));
+        return result;
+    }
     for (key @ (rule, what), was) in &was {
         let is = is.get(key).map_or(&[][..], Vec::as_slice);
         result.events += was.len();
