@@ -33,6 +33,7 @@ macro_rules! fixtures {
 
 fixtures! {
     steps,
+    a_commit_cannot_be_expected_in_no_time,
     payloads_that_are_too_short,
     a_bottleneck_that_nothing_passes,
     rules_that_come_back_at_once,

@@ -101,6 +101,13 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
     let expected = reader.field(&object, "expect", |r, it| r.one_of(it, [(COMMIT, ())]));
     let expected = expected.map(|at| At { value: Awaited::ExpectedCommit, span: at.span });
     entry.until = reader.field(&object, "until", until).or(expected);
+    if let Some(within) = &entry.within
+        && within.value == Nanos::ZERO
+        && object.key("expect").is_some()
+    {
+        let error = Diagnostic::error("no cluster can commit within 0s").at(within.span);
+        reader.report(error.help("allow for an election, as in `within: 10s`"));
+    }
     combinations(reader, &object, node);
     entry.rule.broken = reader.sink.errors() > before;
     Some(entry)
