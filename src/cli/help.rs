@@ -57,7 +57,7 @@ const EXAMPLES: &[&str] = &[
     "raftq report runs/before runs/after --html compared.html",
     "raftq check runs/20261126T211500-storm",
     "sudo raftq doctor --rules partition.yaml",
-    "sudo raftq agent --fleet nats://10.0.0.9:4747 --fleet-nkey key --controller-key key.pub",
+    "sudo raftq agent --fleet nats://host1:4747 --fleet-nkey key --controller-key controller.pub",
     "raftq fleet up --ssh host1,host2,host3",
     "raftq fleet down",
     "raftq fleet keys keys",

@@ -50,7 +50,8 @@ impl Adapter {
     fn members_fields(&self) -> Result<&MembersFields> {
         self.inner.file.members.as_ref().ok_or_else(|| {
             Error::new(format!(
-                "the adapter {} cannot find the members of a cluster: it has no `members`",
+                "the adapter {} cannot find the members of a cluster: it has no `members`; \
+                 list the nodes in a rule file, or name their containers or pods",
                 self.name()
             ))
         })

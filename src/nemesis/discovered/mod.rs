@@ -89,7 +89,7 @@ impl Found {
         let (reported, by) = match ask_members(adapter, urls, nodes, names) {
             Ok(found) => found,
             Err(error) if table.is_some_and(|table| Self::needs_no_members(urls, table)) => {
-                if !urls.is_empty() {
+                if !urls.is_empty() && adapter.check_members(&[]).is_ok() {
                     log::warn!("{}; each node of the file is asked at its URL", error.message);
                 }
                 (Vec::new(), "")
