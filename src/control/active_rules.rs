@@ -3,6 +3,7 @@
 
 use super::activations::Activations;
 use super::context::Context;
+use super::edited_rules::EditedRules;
 use super::event_log::of_raftq;
 use super::event_rules::Awaited;
 use super::healing::Healing;
@@ -66,6 +67,7 @@ pub(super) struct ActiveRules<'a> {
     active: BTreeSet<u16>,
     activations: Activations,
     healing: Healing,
+    edited: EditedRules,
     has_steps_left: bool,
 }
 
@@ -81,6 +83,7 @@ impl<'a> ActiveRules<'a> {
             active: BTreeSet::new(),
             activations: Activations::default(),
             healing: Healing::default(),
+            edited: EditedRules::default(),
         }
     }
 
@@ -282,6 +285,11 @@ impl<'a> ActiveRules<'a> {
             gone.retain(|rule| rule.activations > 0 && !kept.contains(&*rule.name));
             cx.add_gaps(idle_rules(&gone, cx.t().as_secs_f64()));
             adopted.replaced = Some((replacement.source, replacement.end));
+            self.edited.reloaded(
+                self.nemesis.file(),
+                former.counters(),
+                replacement.nemesis.file(),
+            );
             self.nemesis.succeed(replacement.nemesis);
         }
         let is_rule = |i: &u16| !table.rules[usize::from(*i)].is_breakpoint();
@@ -345,7 +353,8 @@ impl<'a> ActiveRules<'a> {
         for happened in self.nemesis.happened().into_iter().chain(active) {
             cx.record(&happened);
         }
-        for failure in self.nemesis.failures() {
+        let idle = self.edited.gaps(&cx.attached.table, &cx.attached.counters, t);
+        for failure in self.nemesis.failures().iter().chain(&idle) {
             result.warnings.push(failure.cause.clone());
             result.gaps.push(failure.clone());
         }

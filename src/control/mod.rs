@@ -19,6 +19,7 @@ pub mod api;
 mod asked_roles;
 mod context;
 mod deadline;
+mod edited_rules;
 mod event_log;
 pub(crate) mod event_rules;
 mod evidence;

@@ -101,6 +101,8 @@ impl Nemesis<'_> {
                 "no leader was known"
             } else if self.rules.is_off(what) {
                 "it was switched off"
+            } else if !is_ordered && self.fault(i).window.by_switch() {
+                "it was not switched on"
             } else if is_ordered || self.rules.state_while_inactive(what) == State::Waiting {
                 "its time did not come"
             } else {

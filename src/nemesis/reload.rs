@@ -28,10 +28,7 @@ impl Nemesis<'_> {
                 return Err(Error::with_hint(why, hint));
             }
             if state.by_packet && !self.rules.is_off(Target::Fault(i)) {
-                let why = format!(
-                    "`{}` is waiting for a packet, which may come at any moment",
-                    fault.name
-                );
+                let why = format!("`{}` is a fault that a packet or an event triggers", fault.name);
                 return Err(Error::with_hint(why, "switch it off first"));
             }
         }
@@ -85,9 +82,11 @@ impl Nemesis<'_> {
         (0..self.file().faults.len()).for_each(|i| self.observe(Target::Fault(i), Ok(())));
         let span = (0.0, self.undone.unwrap_or_default().as_secs_f64());
         self.failures.extend(std::mem::take(&mut self.obligations).into_gaps(span));
-        for (new, state) in next.rules.file().faults.iter().zip(&mut next.states) {
-            let mut former = self.file().faults.iter().zip(&self.states);
-            state.has_acted = former.any(|(old, it)| it.has_acted && old == new);
+        for (old, state) in self.states.iter().enumerate() {
+            if let Some(Target::Fault(new)) = next.rules.unchanged(&self.rules, Target::Fault(old))
+            {
+                next.states[new].has_acted = state.has_acted;
+            }
         }
         next.worker = next.worker.take().or(self.worker.take());
         next.happened.splice(0..0, std::mem::take(&mut self.happened));

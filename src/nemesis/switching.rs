@@ -42,7 +42,15 @@ impl Nemesis<'_> {
                 self.check_injectable(i, lasts, length)?;
             }
             let until = length.map(|length| t + length);
-            return self.switch_on(t, target, until).map(|()| until);
+            self.switch_on(t, target, until)?;
+            // Its fault may be active already.
+            if let Target::Rule(i) = target
+                && let Some(trigger) = self.file().rules[i].trigger()
+                && self.can_undo(trigger.fault.into())
+            {
+                self.rules.end_with_switch(trigger.fault.into());
+            }
+            return Ok(until);
         }
         let healed = match target {
             Target::Fault(i) => (to == To::Off || self.states[i].is_switched_on).then_some(i),

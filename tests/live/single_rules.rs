@@ -81,6 +81,9 @@ fn a_rule_ends_with_the_connection_of_its_client() {
     let ended = must(&socket, "GET", "/v1/events?kind=rule_ended&after=0&within=6s", None);
     assert_eq!(ended, json!({ "events": [] }));
     must_be_cut(&mut asker);
+    // A loaded rule of the same name takes over the switch, and the connection with it.
+    must(&socket, "PUT", "/v1/rules", Some(&WAITS.replace("cut it", CUT_NAME)));
+    must_be_cut(&mut asker);
     drop(stream);
     assert_eq!(next_event(&socket, "rule_ended", &added), CUT_NAME);
     must_be_healed(&mut asker);

@@ -295,3 +295,41 @@ fn what_is_done_to_a_process_is_done_and_undone_by_name() {
     // The process continues in any case.
     is_installed(false);
 }
+
+#[test]
+fn each_switch_arms_a_trigger_again_or_sets_the_end_of_its_fault() {
+    let (net, mut server) = pair();
+    let (_asker, n2) = (asker(&net), server.process().pid());
+    let rules = "rules: [{ name: still, at: switch, to: n2, node: n2, do: pause }]\n";
+    let raftq = Raftq::attach(&net, rules, &["--json", "--allow-process-faults"]);
+    let socket = socket(&raftq);
+    must_switch(&socket, "still", &json!({ "switch": "on" }));
+    wait_for("the pause", LIMIT, STEP, || is_stopped(n2).then_some(())).expect("it comes");
+    must_switch(&socket, "still", &json!({ "switch": "on", "for": "200ms" }));
+    must_have_been_stopped(n2);
+    must_switch(&socket, "still", &json!({ "switch": "off" }));
+    let short = rules.replace("pause", "pause, for: 200ms");
+    let load = || (call(&socket, "PUT", "/v1/rules", Some(&short)).0 == 200).then_some(());
+    wait_for("the end of the fault", LIMIT, STEP, load).expect("it is loaded");
+    for _ in 0..2 {
+        must_switch(&socket, "still", &json!({ "switch": "on" }));
+        must_have_been_stopped(n2);
+    }
+    assert_eq!(raftq.interrupt().of_rule("still", "acted"), 3);
+}
+
+#[test]
+fn a_rule_that_a_reload_has_changed_has_to_act_again() {
+    let (net, _server) = pair();
+    let mut asker = asker(&net);
+    let raftq = Raftq::attach(&net, WAITS, &["--json"]);
+    let socket = socket(&raftq);
+    must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
+    must_be_cut(&mut asker);
+    let changed = WAITS.replace("do:", "where: { proto: tcp }, do:");
+    assert_eq!(call(&socket, "PUT", "/v1/rules", Some(&changed)).0, 200);
+    must_be_healed(&mut asker);
+    let ending = raftq.interrupt();
+    assert_eq!(ending.code, 3, "{ending}");
+    assert!(ending.to_string().contains("after a reload had changed it"), "{ending}");
+}

@@ -208,7 +208,12 @@ impl Requests {
             Err((why, hint)) => return Ok(Some(Response::error(409, &why, hint))),
         };
         match target {
-            Target::Rule(_) => {
+            Target::Rule(i) => {
+                if to == To::On
+                    && let Some(inactive) = rules.nemesis.rules().table_to_rearm(i)
+                {
+                    rules.order(cx, inactive)?;
+                }
                 self.pending.push((Until::Adopted(rules.apply(cx)?), caller, change));
             }
             Target::Fault(i) if rules.nemesis.is_isolating(i) => {
@@ -321,7 +326,7 @@ impl Requests {
     /// A table has come into force.
     pub(super) fn adopted(&mut self, cx: &mut Context<'_>, table: &Adopted) {
         if table.replaced.is_some() {
-            self.single = SingleRules::default();
+            self.single.replace_by(&cx.attached.table);
         }
         self.confirm_pending(cx, table.t, Until::Adopted(table.ticket));
     }

@@ -46,6 +46,16 @@ impl SingleRules {
         self.removed.insert(name);
     }
 
+    /// Forgets the added rules. If a loaded rule has the name of one that ends with a connection,
+    /// it has taken over that rule's switch, and so it ends with the connection too.
+    pub(super) fn replace_by(&mut self, table: &Table) {
+        let removed = std::mem::take(&mut self.removed);
+        self.added.retain(|it| {
+            it.held_by.is_some() && has(table, &it.name) && !removed.contains(&it.name)
+        });
+        self.added.iter_mut().for_each(|it| it.written.clear());
+    }
+
     /// The rule that ends with the connection of this call.
     pub(super) fn held_by(&self, call: u64) -> Option<String> {
         self.added.iter().find(|added| added.held_by == Some(call)).map(|added| added.name.clone())

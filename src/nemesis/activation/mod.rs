@@ -8,9 +8,11 @@
 //! A rule that depends on roles is parked, which means never active, until its time comes. Then its
 //! links are found from the leader at that moment, and stay bound until the rule ends.
 //!
-//! `schedule.rs` knows what is due, and `switches.rs` what the user has overruled.
+//! `schedule.rs` knows what is due, `switches.rs` what the user has overruled, and `reload.rs` what
+//! outlasts a reload.
 
 pub mod binding;
+mod reload;
 mod schedule;
 mod switches;
 
@@ -308,28 +310,6 @@ impl Activator {
         self.schedule.in_force(target, t);
     }
 
-    /// Takes over from the rules that these replace at `t`. What would be active at `t` is due, and
-    /// switches stay with their names. Returns the rules that are switched on, with their ends: in
-    /// this file they may be about other nodes, so they have to be activated again.
-    pub fn succeed(&mut self, t: Nanos, former: &Self) -> Vec<(Target, Option<Nanos>)> {
-        self.schedule.restart(t);
-        let mut on = Vec::new();
-        for target in self.targets() {
-            let name = self.name(target);
-            let was_fault = || former.file.faults.iter().any(|fault| fault.name == name);
-            let was_rule = || former.file.rules.iter().any(|rule| rule.name == name);
-            let is_same_kind = |_: &&Switched| {
-                if matches!(target, Target::Rule(_)) { was_rule() } else { was_fault() }
-            };
-            match (former.switches.of(name).filter(is_same_kind), target) {
-                (Some(Switched::Off), _) => self.deactivate(target, End::Off),
-                (Some(Switched::On(until, _)), Target::Rule(_)) => on.push((target, *until)),
-                _ => {}
-            }
-        }
-        on
-    }
-
     /// Takes in the rules and faults that were appended to [`Activator::file`].
     pub fn extend(&mut self, all: &Table) {
         let known = self.file.rules.len();
@@ -356,6 +336,18 @@ impl Activator {
     pub fn take_table(&mut self) -> Arc<Table> {
         self.is_changed = false;
         self.table()
+    }
+
+    /// If the fault that this rule triggers is over: the table in which the rule is inactive. A
+    /// rule triggers once in each activation, so that table has to come before another one.
+    #[must_use]
+    pub fn table_to_rearm(&self, rule: usize) -> Option<Arc<Table>> {
+        let fault = Target::Fault(usize::from(self.file.rules[rule].trigger()?.fault));
+        (self.schedule.has_started(fault) && !self.schedule.is_active(fault)).then(|| {
+            let mut table = self.table();
+            Arc::make_mut(&mut table).rules[rule].window = Window::NEVER;
+            table
+        })
     }
 
     /// The table without switches.

@@ -43,6 +43,8 @@ struct Item {
     since: Nanos,
     /// When it could have begun: its time in the file, or the end of a wait.
     ready: Nanos,
+    /// The end of its next activation, if that continues one from before a reload.
+    kept_end: Option<Nanos>,
 }
 
 /// Everything that the verdict loop does not start by itself.
@@ -75,6 +77,7 @@ impl Schedule {
                 planned_end,
                 since,
                 ready,
+                kept_end: None,
             }
         };
         Self { items: rules.chain(faults).map(item).collect() }
@@ -96,6 +99,19 @@ impl Schedule {
     pub(super) fn restart(&mut self, t: Nanos) {
         for item in self.items.iter_mut().filter(|item| !item.by_packet) {
             (item.next, item.ready) = (item.window.covering(t), t);
+        }
+    }
+
+    /// Lets `what` go on at `t` where `old` was before a reload: if that was active, it keeps its
+    /// end, and otherwise it does not repeat a start that has passed.
+    pub(super) fn resume(&mut self, what: Target, t: Nanos, former: &Self, old: Target) {
+        let Some(old) = former.items.iter().find(|item| item.what == old) else { return };
+        let is_due = |item: &Item| item.next.is_some_and(|next| next.start <= t);
+        if let Some(item) = self.items.iter_mut().find(|item| item.what == what && is_due(item)) {
+            item.kept_end = old.ends;
+            if old.ends.is_none() && !is_due(old) {
+                item.next = start_after(item.window, t + Nanos(1));
+            }
         }
     }
 
@@ -130,7 +146,7 @@ impl Schedule {
         };
         // Activations that a packet starts have no number in the file, so they are counted here.
         let number = item.next.map_or(item.activation, |next| next.number);
-        let ends = item.window.end_of(number, t);
+        let ends = item.kept_end.take().unwrap_or_else(|| item.window.end_of(number, t));
         let planned = item.next.filter(|next| next.start <= t);
         item.ready = planned.map_or(t, |it| it.start.max(item.ready).min(t));
         (item.planned_end, item.since) = (planned.map_or(Nanos::MAX, |it| it.end), t);
@@ -190,6 +206,7 @@ impl Schedule {
     pub(super) fn passed(&mut self, what: Target, t: Nanos) {
         if let Some(item) = self.items.iter_mut().find(|item| item.what == what) {
             item.next = start_after(item.window, t + Nanos(1)).filter(|_| !item.by_packet);
+            item.kept_end = None;
         }
     }
 

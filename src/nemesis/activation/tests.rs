@@ -87,6 +87,57 @@ fn a_rule_with_roles_waits_for_a_leader_and_keeps_its_links_when_it_is_extended(
 }
 
 #[test]
+fn a_reload_prolongs_an_active_rule_only_if_its_times_have_changed() {
+    let file = |length| format!("  - {{ name: r, from: leader, do: drop, at: 1s, for: {length} }}");
+    let (mut first, it) = (activator(&file("3s")), Target::Rule(0));
+    first.activate(s(1), it, Start::Schedule(0), B).expect("b leads");
+    for (length, end) in [("3s", 4), ("5s", 8)] {
+        let mut second = activator(&file(length));
+        second.succeed(s(3), &first);
+        second.activate(s(3), it, Start::Schedule(0), B).expect("b leads");
+        assert_eq!(second.table().rules[0].window.activation(s(3)), Some((s(3), s(end))));
+    }
+}
+
+#[test]
+fn a_reload_does_not_repeat_a_fault_that_was_done() {
+    let wipe = "  - { node: a, do: wipe, at: 1s }\n";
+    let mut rules = activator(wipe);
+    rules.activate(s(1), Target::Fault(0), Start::Schedule(0), B).expect("a named node");
+    rules.deactivate(Target::Fault(0), End::Over);
+    let moved = format!("  - {{ node: b, do: wipe, at: 1s }}\n{wipe}");
+    for (file, due) in [(wipe, vec![]), (&moved, vec![Due::Start(Target::Fault(0), 0)])] {
+        let former = std::mem::replace(&mut rules, activator(file));
+        rules.succeed(s(5), &former);
+        assert_eq!(rules.schedule().due(s(5)), due, "{file}");
+    }
+}
+
+#[test]
+fn the_switch_of_an_unnamed_rule_stays_with_it_when_it_moves() {
+    let [slow, slower, cut] = ["{ delay: 5ms }", "{ delay: 9ms }", "drop"]
+        .map(|action| format!("  - {{ from: a, do: {action}, at: switch }}\n"));
+    let mut first = activator(&format!("{slow}{cut}"));
+    first.activate(s(1), Target::Rule(0), Start::Switch(None), None).expect("named nodes");
+    let on = |file: &str| activator(file).succeed(s(2), &first);
+    assert_eq!(on(&format!("{cut}{slow}")), [(Target::Rule(1), None)]);
+    assert_eq!(on(&format!("{slower}{cut}")), [(Target::Rule(0), None)]);
+    assert_eq!(on(&cut), []);
+}
+
+#[test]
+fn a_trigger_is_armed_again_only_after_its_fault() {
+    let mut rules = activator("  - { name: p, from: b, do: pause, at: switch, for: 1s }\n");
+    rules.activate(s(1), Target::Rule(0), Start::Switch(None), None).expect("named nodes");
+    assert_eq!(rules.table_to_rearm(0), None);
+    rules.activate(s(2), Target::Fault(0), Start::Trigger, None).expect("its node is known");
+    assert_eq!(rules.table_to_rearm(0), None);
+    rules.deactivate(Target::Fault(0), End::Over);
+    assert_eq!(rules.table_to_rearm(0).map(|table| table.rules[0].window), Some(Window::NEVER));
+    assert_eq!(rules.table().rules[0].window, Window::ALWAYS);
+}
+
+#[test]
 fn a_fault_that_is_switched_off_skips_its_times() {
     let mut rules = activator("  - { node: leader, do: pause, at: 1s, for: 1s, every: 5s }\n");
     let it = Target::Fault(0);
