@@ -198,8 +198,13 @@ impl<'a> ActiveRules<'a> {
                 "load them by `raftq rules load FILE`",
             ));
         }
-        let mut nemesis = self.nemesis.successor(table, cx.t())?;
+        let mut named = table.clone();
+        let has_moved = self.nemesis.rules().keep_names(&mut named);
+        let mut nemesis = self.nemesis.successor(&named, cx.t())?;
         let ticket = self.order(cx, nemesis.take_table())?;
+        if has_moved {
+            cx.say(cx.t(), "unnamed rules have moved, and keep their numbers: `raftq rules list`");
+        }
         let replacement = Replacement { nemesis, end: cx.run.end_of(table), source };
         self.ordered.back_mut().expect("it was just ordered").replacement =
             Some(replacement.into());

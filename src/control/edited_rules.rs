@@ -13,11 +13,12 @@ pub(super) struct EditedRules(HashMap<String, u64>);
 impl EditedRules {
     /// The rules of `new` replace those of `old`, which had these counters.
     pub(super) fn reloaded(&mut self, old: &Table, counters: &Counters, new: &Table) {
-        let new: HashMap<_, _> = new.rules.iter().map(|rule| (&rule.name, rule)).collect();
-        self.0.retain(|name, _| new.contains_key(name));
-        for (rule, counts) in old.rules.iter().zip(&counters.rules) {
+        let places: HashMap<_, _> = new.rules.iter().map(|rule| &rule.name).zip(0..).collect();
+        self.0.retain(|name, _| places.contains_key(name));
+        for (i, (rule, counts)) in old.rules.iter().zip(&counters.rules).enumerate() {
             let acted = counts.acted.get();
-            if acted > 0 && new.get(&rule.name).is_some_and(|new| !new.acts_like(rule)) {
+            let is_changed = |place: &usize| new.effect_of_rule(*place) != old.effect_of_rule(i);
+            if acted > 0 && places.get(&rule.name).is_some_and(is_changed) {
                 self.0.insert(rule.name.clone(), acted);
             }
         }

@@ -38,7 +38,8 @@ impl Experiment {
         }
         if adapter.leader_source().is_none() && !self.is_survey {
             let why = "without `status`, `write` or `protocol`, nothing shows the leader";
-            let help = format!("`raftq new protocol --adapter {}` finds the last", adapter.name());
+            let help =
+                format!("`raftq new protocol --adapter {}` writes a `protocol`", adapter.name());
             return Err(scenario.refuse_rule(why, &help));
         }
         Ok(())

@@ -1,8 +1,17 @@
-//! What the rules of a loaded file take over from those that they replace.
+//! What the rules of a loaded file take over from those that they replace. All of it goes by name.
 
 use super::{Activator, End, Switched, Target};
+use crate::rules::Table;
 use crate::rules::table::Window;
 use crate::time::Nanos;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+/// A rule or fault with a default name, such as `rule 2`.
+struct Unnamed<'a> {
+    name: &'a str,
+    effect: u64,
+    times: Window,
+}
 
 impl Activator {
     /// Takes over from the rules that these replace at `t`. What would be active at `t` is due, but
@@ -29,39 +38,48 @@ impl Activator {
     /// The successor of a former rule or fault, if it does the same at the same times.
     #[must_use]
     pub fn unchanged(&self, former: &Self, old: Target) -> Option<Target> {
-        self.successor_of(former, old)
-            .filter(|&new| self.acts_like(new, former, old) && self.times(new) == former.times(old))
+        self.successor_of(former, old).filter(|&new| {
+            self.effect(new) == former.effect(old) && self.times(new) == former.times(old)
+        })
+    }
+
+    /// Renames the unnamed rules of a table that is to replace these, since a default name is the
+    /// position in the file: a rule that has moved keeps its name, and a new one in its place gets
+    /// an unused name. Returns whether any was renamed.
+    pub fn keep_names(&self, table: &mut Table) -> bool {
+        let loaded = Self::new(table, false);
+        let names = renamed(self.unnamed(), loaded.unnamed());
+        let faults = table.faults.iter_mut().map(|fault| &mut fault.name);
+        for name in table.rules.iter_mut().map(|rule| &mut rule.name).chain(faults) {
+            if let Some(kept) = names.get(name.as_str()) {
+                name.clone_from(kept);
+            }
+        }
+        names.iter().any(|(written, kept)| written != kept)
+    }
+
+    fn unnamed(&self) -> Vec<Unnamed<'_>> {
+        // A triggered fault has the name of its rule, which comes first.
+        let mut seen = HashSet::new();
+        let unnamed = |target| {
+            let name = self.name(target);
+            name.strip_prefix("rule ")?.parse::<usize>().ok()?;
+            let (effect, times) = (self.effect(target), self.times(target));
+            seen.insert(name).then_some(Unnamed { name, effect, times })
+        };
+        self.targets().filter_map(unnamed).collect()
     }
 
     fn successor_of(&self, former: &Self, old: Target) -> Option<Target> {
-        self.closest(former, old).filter(|&new| former.closest(self, new) == Some(old))
-    }
-
-    /// The counterpart of a rule or fault of another file: the one with its name. But a default
-    /// name, such as `rule 2`, changes when a rule is inserted, so there the content counts first.
-    fn closest(&self, other: &Self, theirs: Target) -> Option<Target> {
-        let name = other.name(theirs);
         let is_fault = |target| matches!(target, Target::Fault(_));
-        let ranked = |own: Target| {
-            let has_name = self.name(own) == name && is_fault(own) == is_fault(theirs);
-            let is_alike = is_default(name)
-                && is_default(self.name(own))
-                && self.acts_like(own, other, theirs);
-            let is_equal = is_alike && self.times(own) == other.times(theirs);
-            (has_name || is_alike).then_some(([is_equal, is_alike, has_name], own))
-        };
-        self.targets().filter_map(ranked).max_by_key(|(rank, _)| *rank).map(|(_, own)| own)
+        self.targets()
+            .find(|&new| is_fault(new) == is_fault(old) && self.name(new) == former.name(old))
     }
 
-    fn acts_like(&self, own: Target, other: &Self, theirs: Target) -> bool {
-        match (own, theirs) {
-            (Target::Rule(i), Target::Rule(j)) => {
-                self.file.rules[i].acts_like(&other.file.rules[j])
-            }
-            (Target::Fault(i), Target::Fault(j)) => {
-                self.file.faults[i].acts_like(&other.file.faults[j])
-            }
-            _ => false,
+    fn effect(&self, target: Target) -> u64 {
+        match target {
+            Target::Rule(i) => self.file.effect_of_rule(i),
+            Target::Fault(i) => self.file.effect_of_fault(i),
         }
     }
 
@@ -75,6 +93,35 @@ impl Activator {
     }
 }
 
-fn is_default(name: &str) -> bool {
-    name.strip_prefix("rule ").is_some_and(|number| number.parse::<usize>().is_ok())
+/// The names that new rules get instead of their own. The closest matches are paired first.
+fn renamed<'a>(old: Vec<Unnamed<'a>>, mut new: Vec<Unnamed<'a>>) -> BTreeMap<&'a str, String> {
+    let former: HashSet<&str> = old.iter().map(|rule| rule.name).collect();
+    let written: HashSet<&str> = new.iter().map(|rule| rule.name).collect();
+    let (mut names, mut unpaired) = (BTreeMap::new(), old);
+    for (effect, times, name) in [
+        (true, true, true),
+        (true, true, false),
+        (true, false, true),
+        (true, false, false),
+        (false, false, true),
+    ] {
+        let key = |rule: &Unnamed<'a>| {
+            (effect.then_some(rule.effect), times.then_some(rule.times), name.then_some(rule.name))
+        };
+        let mut by_key: HashMap<_, Vec<&str>> = HashMap::new();
+        for rule in unpaired.iter().rev() {
+            by_key.entry(key(rule)).or_default().push(rule.name);
+        }
+        new.retain(|rule| {
+            let kept = by_key.get_mut(&key(rule)).and_then(Vec::pop);
+            names.extend(kept.map(|kept| (rule.name, kept.to_owned())));
+            kept.is_none()
+        });
+        let left: HashSet<&str> = by_key.into_values().flatten().collect();
+        unpaired.retain(|rule| left.contains(rule.name));
+    }
+    let numbered = (1..).map(|number: usize| format!("rule {number}"));
+    let unused = numbered.filter(|name| !former.contains(&**name) && !written.contains(&**name));
+    names.extend(new.iter().map(|rule| rule.name).filter(|name| former.contains(name)).zip(unused));
+    names
 }

@@ -99,6 +99,15 @@ fn a_reload_prolongs_an_active_rule_only_if_its_times_have_changed() {
     }
 }
 
+/// The rules of a file that is loaded at 5 s, and those that are switched on.
+fn loaded(former: &Activator, file: &str) -> (Activator, Vec<(Target, Option<Nanos>)>) {
+    let mut table = Table::clone(activator(file).file());
+    former.keep_names(&mut table);
+    let mut rules = Activator::new(&table, false);
+    let on = rules.succeed(s(5), former);
+    (rules, on)
+}
+
 #[test]
 fn a_reload_does_not_repeat_a_fault_that_was_done() {
     let wipe = "  - { node: a, do: wipe, at: 1s }\n";
@@ -107,22 +116,28 @@ fn a_reload_does_not_repeat_a_fault_that_was_done() {
     rules.deactivate(Target::Fault(0), End::Over);
     let moved = format!("  - {{ node: b, do: wipe, at: 1s }}\n{wipe}");
     for (file, due) in [(wipe, vec![]), (&moved, vec![Due::Start(Target::Fault(0), 0)])] {
-        let former = std::mem::replace(&mut rules, activator(file));
-        rules.succeed(s(5), &former);
+        rules = loaded(&rules, file).0;
         assert_eq!(rules.schedule().due(s(5)), due, "{file}");
     }
 }
 
 #[test]
-fn the_switch_of_an_unnamed_rule_stays_with_it_when_it_moves() {
+fn an_unnamed_rule_keeps_its_name_and_its_switch_when_it_moves() {
     let [slow, slower, cut] = ["{ delay: 5ms }", "{ delay: 9ms }", "drop"]
         .map(|action| format!("  - {{ from: a, do: {action}, at: switch }}\n"));
     let mut first = activator(&format!("{slow}{cut}"));
     first.activate(s(1), Target::Rule(0), Start::Switch(None), None).expect("named nodes");
-    let on = |file: &str| activator(file).succeed(s(2), &first);
-    assert_eq!(on(&format!("{cut}{slow}")), [(Target::Rule(1), None)]);
-    assert_eq!(on(&format!("{slower}{cut}")), [(Target::Rule(0), None)]);
-    assert_eq!(on(&cut), []);
+    for (file, names, on) in [
+        (format!("{cut}{slow}"), &["rule 2", "rule 1"][..], Some(1)),
+        (format!("{slower}{cut}"), &["rule 1", "rule 2"], Some(0)),
+        (format!("{slower}{slow}{cut}"), &["rule 4", "rule 1", "rule 2"], Some(1)),
+        (format!("{slow}{cut}{slow}"), &["rule 1", "rule 2", "rule 3"], Some(0)),
+        (cut.clone(), &["rule 2"], None),
+    ] {
+        let (rules, switched) = loaded(&first, &file);
+        assert_eq!(rules.targets().map(|it| rules.name(it)).collect::<Vec<_>>(), names, "{file}");
+        assert_eq!(switched, Vec::from_iter(on.map(|i| (Target::Rule(i), None))), "{file}");
+    }
 }
 
 #[test]

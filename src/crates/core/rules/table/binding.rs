@@ -1,7 +1,7 @@
 //! Finds the nodes of rules and faults that become active at a time: words such as `leader` may
 //! mean other nodes each time. The engine does the same for rules that follow an event.
 
-use super::{Action, Fault, NodeBits, Rule, Trigger, Until};
+use super::{Action, Fault, NodeBits, Rule, Trigger};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
 use raftq_common::number::to_u16;
@@ -78,39 +78,9 @@ impl Rule {
         };
         Bound { links, actions: self.actions.iter().map(action).collect() }
     }
-
-    /// Whether both do the same to the same packets, whatever their names, their times, their
-    /// places in a table, and the nodes to which their words are bound.
-    #[must_use]
-    pub fn acts_like(&self, other: &Self) -> bool {
-        let is_bound = self.words.is_some();
-        let is_same = |pair: (&Action, &Action)| match pair {
-            (Action::Trigger(own), Action::Trigger(theirs)) => {
-                is_bound || own.nodes == theirs.nodes
-            }
-            (Action::Hold(own), Action::Hold(theirs))
-                if matches!((own.until, theirs.until), (Until::Rule(_), Until::Rule(_))) =>
-            {
-                true
-            }
-            (own, theirs) => own == theirs,
-        };
-        (&self.words, &self.sides, &self.filter) == (&other.words, &other.sides, &other.filter)
-            && self.on.map(|on| on.event) == other.on.map(|on| on.event)
-            && self.actions.len() == other.actions.len()
-            && self.actions.iter().zip(&other.actions).all(is_same)
-            && (is_bound || self.links == other.links)
-    }
 }
 
 impl Fault {
-    /// Whether both do the same to the same nodes, whatever their names and times.
-    #[must_use]
-    pub fn acts_like(&self, other: &Self) -> bool {
-        (self.action, &self.host, &self.words) == (other.action, &other.host, &other.words)
-            && (self.words.is_some() || self.nodes == other.nodes)
-    }
-
     /// The nodes on which it is performed if `leader` leads a cluster of `nodes`.
     #[must_use]
     pub fn bind(

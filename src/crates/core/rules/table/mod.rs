@@ -6,6 +6,7 @@
 
 pub mod affected;
 pub mod binding;
+mod effect;
 pub mod steps;
 pub(crate) mod window;
 

@@ -33,7 +33,7 @@ pub struct Phase {
 }
 
 /// When a rule is active, counted from the moment the first table came into force.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Window {
     /// Start of the first activation; for a range, the value that was drawn.
     pub at: Nanos,
@@ -51,7 +51,7 @@ pub struct Window {
 }
 
 /// The random parts, drawn for each activation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Draws {
     /// The key of the draws, from the seed and the rule's name.
     pub key: u64,
