@@ -122,11 +122,11 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
     ExitCode::from(HOLDS)
 }
 
-/// A history that the run had, if its report is all that is left of it.
+/// The name of a history that is missing in a directory which already has a report.
 fn lost_since_report(directory: &Path) -> Option<String> {
     let run = StoredRun::at(directory);
     let mut names = run.summary().ok()?.histories.into_iter().map(|(name, _)| name);
-    names.find(|name| run.has(REPORT) && !run.has(name) && !run.has(&format!("{name}.gz")))
+    names.find(|name| run.has(REPORT) && !run.has(name))
 }
 
 /// Writes the report of a run that has just ended. Returns the text of its result, with the first

@@ -203,7 +203,7 @@ impl<'a> ActiveRules<'a> {
         let mut nemesis = self.nemesis.successor(&named, cx.t())?;
         let ticket = self.order(cx, nemesis.take_table())?;
         if has_moved {
-            cx.say(cx.t(), "unnamed rules have moved, and keep their numbers: `raftq rules list`");
+            cx.say(cx.t(), "unnamed rules keep their old numbers; `raftq rules list` shows them");
         }
         let replacement = Replacement { nemesis, end: cx.run.end_of(table), source };
         self.ordered.back_mut().expect("it was just ordered").replacement =
@@ -290,11 +290,8 @@ impl<'a> ActiveRules<'a> {
             gone.retain(|rule| rule.activations > 0 && !kept.contains(&*rule.name));
             cx.add_gaps(idle_rules(&gone, cx.t().as_secs_f64()));
             adopted.replaced = Some((replacement.source, replacement.end));
-            self.edited.reloaded(
-                self.nemesis.file(),
-                former.counters(),
-                replacement.nemesis.file(),
-            );
+            let (old, new) = (self.nemesis.file(), replacement.nemesis.file());
+            cx.add_gaps(self.edited.reloaded(old, former.counters(), new, t));
             self.nemesis.succeed(replacement.nemesis);
         }
         let is_rule = |i: &u16| !table.rules[usize::from(*i)].is_breakpoint();

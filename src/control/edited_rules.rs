@@ -11,17 +11,26 @@ use std::collections::HashMap;
 pub(super) struct EditedRules(HashMap<String, u64>);
 
 impl EditedRules {
-    /// The rules of `new` replace those of `old`, which had these counters.
-    pub(super) fn reloaded(&mut self, old: &Table, counters: &Counters, new: &Table) {
+    /// The rules of `new` replace those of `old`, which had these counters at `t`. Returns the gaps
+    /// of the changed rules that are removed now.
+    pub(super) fn reloaded(
+        &mut self,
+        old: &Table,
+        counters: &Counters,
+        new: &Table,
+        t: Nanos,
+    ) -> Vec<Gap> {
         let places: HashMap<_, _> = new.rules.iter().map(|rule| &rule.name).zip(0..).collect();
-        self.0.retain(|name, _| places.contains_key(name));
+        let removed = Self(self.0.extract_if(|name, _| !places.contains_key(name)).collect());
         for (i, (rule, counts)) in old.rules.iter().zip(&counters.rules).enumerate() {
             let acted = counts.acted.get();
-            let is_changed = |place: &usize| new.effect_of_rule(*place) != old.effect_of_rule(i);
+            let is_changed =
+                |place: &usize| new.rule_fingerprint(*place) != old.rule_fingerprint(i);
             if acted > 0 && places.get(&rule.name).is_some_and(is_changed) {
                 self.0.insert(rule.name.clone(), acted);
             }
         }
+        removed.gaps(old, counters, t)
     }
 
     /// A gap for each rule that has not acted since its change, in a run that ends at `t`.

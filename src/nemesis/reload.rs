@@ -28,7 +28,8 @@ impl Nemesis<'_> {
                 return Err(Error::with_hint(why, hint));
             }
             if state.by_packet && !self.rules.is_off(Target::Fault(i)) {
-                let why = format!("`{}` is a fault that a packet or an event triggers", fault.name);
+                let why =
+                    format!("`{}` might be triggered while the rules are replaced", fault.name);
                 return Err(Error::with_hint(why, "switch it off first"));
             }
         }

@@ -322,14 +322,18 @@ fn each_switch_arms_a_trigger_again_or_sets_the_end_of_its_fault() {
 fn a_rule_that_a_reload_has_changed_has_to_act_again() {
     let (net, _server) = pair();
     let mut asker = asker(&net);
-    let raftq = Raftq::attach(&net, WAITS, &["--json"]);
-    let socket = socket(&raftq);
-    must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
-    must_be_cut(&mut asker);
     let changed = WAITS.replace("do:", "where: { proto: tcp }, do:");
-    assert_eq!(call(&socket, "PUT", "/v1/rules", Some(&changed)).0, 200);
-    must_be_healed(&mut asker);
-    let ending = raftq.interrupt();
-    assert_eq!(ending.code, 3, "{ending}");
-    assert!(ending.to_string().contains("after a reload had changed it"), "{ending}");
+    for files in [&[&*changed][..], &[&changed, NOTHING]] {
+        let raftq = Raftq::attach(&net, WAITS, &["--json"]);
+        let socket = socket(&raftq);
+        must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
+        must_be_cut(&mut asker);
+        for file in files {
+            assert_eq!(call(&socket, "PUT", "/v1/rules", Some(file)).0, 200);
+        }
+        must_be_healed(&mut asker);
+        let ending = raftq.interrupt();
+        assert_eq!(ending.code, 3, "{ending}");
+        assert!(ending.to_string().contains("after a reload had changed it"), "{ending}");
+    }
 }

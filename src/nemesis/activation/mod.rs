@@ -338,8 +338,8 @@ impl Activator {
         self.table()
     }
 
-    /// If the fault that this rule triggers is over: the table in which the rule is inactive. A
-    /// rule triggers once in each activation, so that table has to come before another one.
+    /// The current table with this rule inactive, if the rule has triggered a fault that is over.
+    /// A rule triggers once per activation, so it has to end before it can trigger again.
     #[must_use]
     pub fn table_to_rearm(&self, rule: usize) -> Option<Arc<Table>> {
         let fault = Target::Fault(usize::from(self.file.rules[rule].trigger()?.fault));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 /// A rule or fault with a default name, such as `rule 2`.
 struct Unnamed<'a> {
     name: &'a str,
-    effect: u64,
+    fingerprint: u64,
     times: Window,
 }
 
@@ -39,7 +39,7 @@ impl Activator {
     #[must_use]
     pub fn unchanged(&self, former: &Self, old: Target) -> Option<Target> {
         self.successor_of(former, old).filter(|&new| {
-            self.effect(new) == former.effect(old) && self.times(new) == former.times(old)
+            self.fingerprint(new) == former.fingerprint(old) && self.times(new) == former.times(old)
         })
     }
 
@@ -64,8 +64,8 @@ impl Activator {
         let unnamed = |target| {
             let name = self.name(target);
             name.strip_prefix("rule ")?.parse::<usize>().ok()?;
-            let (effect, times) = (self.effect(target), self.times(target));
-            seen.insert(name).then_some(Unnamed { name, effect, times })
+            let (fingerprint, times) = (self.fingerprint(target), self.times(target));
+            seen.insert(name).then_some(Unnamed { name, fingerprint, times })
         };
         self.targets().filter_map(unnamed).collect()
     }
@@ -76,10 +76,10 @@ impl Activator {
             .find(|&new| is_fault(new) == is_fault(old) && self.name(new) == former.name(old))
     }
 
-    fn effect(&self, target: Target) -> u64 {
+    fn fingerprint(&self, target: Target) -> u64 {
         match target {
-            Target::Rule(i) => self.file.effect_of_rule(i),
-            Target::Fault(i) => self.file.effect_of_fault(i),
+            Target::Rule(i) => self.file.rule_fingerprint(i),
+            Target::Fault(i) => self.file.fault_fingerprint(i),
         }
     }
 
@@ -98,7 +98,8 @@ fn renamed<'a>(old: Vec<Unnamed<'a>>, mut new: Vec<Unnamed<'a>>) -> BTreeMap<&'a
     let former: HashSet<&str> = old.iter().map(|rule| rule.name).collect();
     let written: HashSet<&str> = new.iter().map(|rule| rule.name).collect();
     let (mut names, mut unpaired) = (BTreeMap::new(), old);
-    for (effect, times, name) in [
+    // What has to be equal in each pass.
+    for (fingerprint, times, name) in [
         (true, true, true),
         (true, true, false),
         (true, false, true),
@@ -106,7 +107,11 @@ fn renamed<'a>(old: Vec<Unnamed<'a>>, mut new: Vec<Unnamed<'a>>) -> BTreeMap<&'a
         (false, false, true),
     ] {
         let key = |rule: &Unnamed<'a>| {
-            (effect.then_some(rule.effect), times.then_some(rule.times), name.then_some(rule.name))
+            (
+                fingerprint.then_some(rule.fingerprint),
+                times.then_some(rule.times),
+                name.then_some(rule.name),
+            )
         };
         let mut by_key: HashMap<_, Vec<&str>> = HashMap::new();
         for rule in unpaired.iter().rev() {

@@ -141,6 +141,16 @@ fn an_unnamed_rule_keeps_its_name_and_its_switch_when_it_moves() {
 }
 
 #[test]
+fn a_reload_compares_the_bytes_of_a_pattern_and_not_its_index() {
+    let rule =
+        |name, text| format!("  - {{ name: {name}, where: {{ contains: {text} }}, do: drop }}\n");
+    let first = activator(&rule("r", "vote"));
+    let unchanged = |file: &str| activator(file).unchanged(&first, Target::Rule(0));
+    assert_eq!(unchanged(&rule("r", "append")), None);
+    assert_eq!(unchanged(&(rule("s", "append") + &rule("r", "vote"))), Some(Target::Rule(1)));
+}
+
+#[test]
 fn a_trigger_is_armed_again_only_after_its_fault() {
     let mut rules = activator("  - { name: p, from: b, do: pause, at: switch, for: 1s }\n");
     rules.activate(s(1), Target::Rule(0), Start::Switch(None), None).expect("named nodes");

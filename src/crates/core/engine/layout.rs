@@ -423,7 +423,7 @@ impl Layout {
         let (Some(special), Some(former)) = (&mut step.special, &old.special) else { return };
         special.inherit(former);
         step.active = old.active && t < old.edge;
-        // An edge before the old one would arm a rule again that has already fired.
+        // `advance` clears `fired` at each edge, so an earlier edge would let the rule fire twice.
         (step.start, step.since, step.edge) = (old.start, old.since, old.edge);
         self.next_edge = t;
         self.refresh(rule);

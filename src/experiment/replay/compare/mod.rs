@@ -102,12 +102,12 @@ struct Edge {
 type Edges = BTreeMap<(String, String), Vec<Edge>>;
 
 fn schedule(first: StoredRun<'_>, second: StoredRun<'_>) -> Schedule {
-    let (was, is) = (edges(first), edges(second));
     let mut result = Schedule::default();
     if !first.has(EVENTS) {
         result.note(format!("not compared: the first run has no {EVENTS}"));
         return result;
     }
+    let (was, is) = (edges(first), edges(second));
     for (key @ (rule, what), was) in &was {
         let is = is.get(key).map_or(&[][..], Vec::as_slice);
         result.events += was.len();

@@ -6,7 +6,7 @@
 
 pub mod affected;
 pub mod binding;
-mod effect;
+mod fingerprint;
 pub mod steps;
 pub(crate) mod window;
 
