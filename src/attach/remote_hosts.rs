@@ -13,7 +13,7 @@ use crate::datapath::verdict_loop::LoopResults;
 use crate::engine::counters::Counters;
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::net::topology::{Plan, Topology};
-use crate::kernel::process::heartbeat::Heartbeat;
+use crate::kernel::process::heartbeat::{Heartbeat, Phase};
 use crate::kernel::process::sched::Urgency;
 use crate::kernel::queue::losses::Losses;
 use crate::kernel::recovery::paused::Paused;
@@ -63,16 +63,31 @@ pub struct Remote {
 impl Attached {
     /// Attached to a cluster on other hosts.
     pub fn to_others(remote: Remote) -> Result<Self, Error> {
+        let attached = Self::without_kernel(remote)?;
+        // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which
+        // the missing control socket explains.
+        if let Err(e) = attached.record.save() {
+            log::info!("{e}");
+        }
+        Ok(attached)
+    }
+
+    /// Attached to a simulated verdict loop, which is that of other hosts if it `is_elsewhere`.
+    pub fn simulated(remote: Remote, is_elsewhere: bool) -> Result<Self, Error> {
+        let mut attached = Self::without_kernel(remote)?;
+        if !is_elsewhere {
+            (attached.elsewhere, attached.arrived) = (None, None);
+            attached.heartbeat.change(Phase::Detached, Phase::Attached);
+        }
+        Ok(attached)
+    }
+
+    fn without_kernel(remote: Remote) -> Result<Self, Error> {
         let plan =
             Plan { topology: Topology::Namespaces, sites: Vec::new(), reason: remote.reason };
         let no_memory = |e: io::Error| Error::new(format!("cannot allocate shared memory ({e})"));
         let heartbeat = Arc::new(Heartbeat::new().map_err(no_memory)?);
         let record = Record::new(&remote.table.nodes, &plan)?;
-        // `raftq rules` and `raftq watch` find this run by it. Without root there is none, which
-        // the missing control socket explains.
-        if let Err(e) = record.save() {
-            log::info!("{e}");
-        }
         Ok(Self {
             paused: Arc::new(Paused::new(&record.run_id)),
             following: Following::of(&remote.table.nodes),
@@ -127,6 +142,11 @@ impl Attached {
             return said;
         }
         format!("{said}, guardian {}", self.guardian_pid())
+    }
+
+    /// Whether packets are queued on this host.
+    pub(super) fn has_queues(&self) -> bool {
+        !self.plan.sites.is_empty()
     }
 
     /// Whether all nodes are on other hosts.

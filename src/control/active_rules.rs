@@ -205,7 +205,7 @@ impl<'a> ActiveRules<'a> {
         if has_moved {
             cx.say(cx.t(), "unnamed rules keep their old numbers; `raftq rules list` shows them");
         }
-        let replacement = Replacement { nemesis, end: cx.run.end_of(table), source };
+        let replacement = Replacement { nemesis, end: cx.run.end_of(table, cx.lasts), source };
         self.ordered.back_mut().expect("it was just ordered").replacement =
             Some(replacement.into());
         Ok(ticket)

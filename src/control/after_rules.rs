@@ -37,7 +37,9 @@ pub struct Observing {
 }
 
 impl RulesEnded {
-    pub(super) fn detach(self, controller: Option<&dyn Controller>) -> Outcome {
+    /// Detaches, and adds up the result.
+    #[must_use]
+    pub fn detach(self, controller: Option<&dyn Controller>) -> Outcome {
         // In a fleet the hosts stop reading with the rules.
         let is_alone = controller.is_none() && !self.attached.is_elsewhere();
         if is_alone && may_bring_evidence(&self.attached, &self.circumstances) {

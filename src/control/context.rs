@@ -1,6 +1,7 @@
 //! What every part of the main thread needs: the attached cluster, the rules' clock, and a place to
 //! report events, warnings and gaps.
 
+use super::environment::Environment;
 use super::event_log::{EventLog, of_raftq};
 use super::status::Status;
 use super::{CHECK_EVERY, Run};
@@ -20,6 +21,9 @@ const GAPS_MAX: usize = 200;
 
 pub(super) struct Context<'a> {
     pub(super) run: &'a Run<'a>,
+    pub(super) environment: &'a dyn Environment,
+    /// How long the run lasts, if its rules do not decide that.
+    pub(super) lasts: Option<Nanos>,
     pub(super) attached: Attached,
     pub(super) status: Status,
     pub(super) events: EventLog,
@@ -31,9 +35,15 @@ pub(super) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(run: &'a Run<'a>, attached: Attached, status: Status) -> Self {
+    pub(super) fn new(
+        run: &'a Run<'a>,
+        environment: &'a dyn Environment,
+        lasts: Option<Nanos>,
+        attached: Attached,
+        status: Status,
+    ) -> Self {
         let (events, unprinted, gaps) = Default::default();
-        Self { run, attached, status, events, printed: 0, unprinted, gaps }
+        Self { run, environment, lasts, attached, status, events, printed: 0, unprinted, gaps }
     }
 
     /// The time on the rules' clock.

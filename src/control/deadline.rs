@@ -11,6 +11,9 @@ use crate::rules::table::ProcessAction::{Crash, Kill, Stop};
 use crate::rules::table::{Fault, Rule};
 use crate::time::Nanos;
 
+/// How long the fault phase continues after the last start of a rule, if rules have no end.
+const LASTS: Nanos = Nanos::from_secs(10);
+
 /// The end of a run, in times of the host's clock.
 pub(super) struct Deadline {
     at: Option<Nanos>,
@@ -43,7 +46,7 @@ impl Deadline {
     /// was switched off may be switched on again, so it does not make the run shorter.
     pub(super) fn adopted(&mut self, cx: &Context<'_>, rules: &ActiveRules<'_>, table: &Adopted) {
         // An experiment ends by its phases, and a run whose time was given ends after that time.
-        if cx.run.lasts.is_some() || cx.run.beside.is_some() {
+        if cx.lasts.is_some() || cx.run.beside.is_some() {
             return;
         }
         let start = cx.attached.start;
@@ -69,13 +72,13 @@ impl Deadline {
         if steps.has_stopped() {
             return true;
         }
-        let continues = cx.run.lasts.is_none() && (cx.run.behind.is_some() || !steps.is_done());
+        let continues = cx.lasts.is_none() && (cx.run.behind.is_some() || !steps.is_done());
         if continues || !self.are_rules_over(cx, rules, now) {
             self.recovery.over_since = None;
             return false;
         }
         // An experiment has its own phases for this, and `--for` is the time until raftq detaches.
-        let waits = cx.run.beside.is_none() && cx.run.lasts.is_none();
+        let waits = cx.run.beside.is_none() && cx.lasts.is_none();
         cx.run.failovers.filter(|_| waits).is_none_or(|it| self.recovery.is_over(cx, it, now))
     }
 
@@ -83,7 +86,7 @@ impl Deadline {
     /// rule or fault is waited for.
     fn are_rules_over(&self, cx: &Context<'_>, rules: &ActiveRules<'_>, now: Nanos) -> bool {
         let (table, t) = (&cx.attached.table, now.saturating_sub(cx.attached.start));
-        let is_given = cx.run.lasts.is_some();
+        let is_given = cx.lasts.is_some();
         // The verdict loop and other hosts report a little later that their rules have ended.
         let is_recent = self.at.is_some_and(|until| now < until + SETTLING);
         let may_end =
@@ -105,11 +108,18 @@ impl Deadline {
 }
 
 impl Run<'_> {
+    /// The time that was given, or that of an experiment whose rules have no end.
+    pub(super) fn length(&self, table: &Table) -> Option<Nanos> {
+        let is_endless =
+            end_of(table, None).is_none_or(|end| end == Nanos::ZERO && table.steps.is_empty());
+        self.lasts.or((self.beside.is_some() && is_endless).then(|| last_start(table) + LASTS))
+    }
+
     /// As [`end_of`]. But without `for`, raftq does not start again a process that it did not
     /// start, so a fault that ends such a process is over at once.
-    pub(super) fn end_of(&self, table: &Table) -> Option<Nanos> {
+    pub(super) fn end_of(&self, table: &Table, lasts: Option<Nanos>) -> Option<Nanos> {
         if !self.only_signals() {
-            return end_of(table, self.lasts);
+            return end_of(table, lasts);
         }
         let mut once = table.clone();
         for (i, fault) in once.faults.iter_mut().enumerate() {
@@ -118,7 +128,7 @@ impl Run<'_> {
                 fault.window.lasts = Some(Nanos(1));
             }
         }
-        end_of(&once, self.lasts)
+        end_of(&once, lasts)
     }
 
     fn only_signals(&self) -> bool {
@@ -144,6 +154,13 @@ fn has_only_final_faults(cx: &Context<'_>, rules: &ActiveRules<'_>, t: Nanos) ->
         && table.faults.iter().all(|fault| ends(fault) && !fault.window.by_switch())
         && table.rules.iter().all(is_over)
         && rules.active(table).all(|rule| rule.trigger().is_some())
+}
+
+fn last_start(table: &Table) -> Nanos {
+    let rules = table.rules.iter().map(|rule| &rule.window);
+    let windows = rules.chain(table.faults.iter().map(|fault| &fault.window));
+    let timed = windows.filter(|window| !window.by_switch());
+    timed.map(|window| window.at).max().unwrap_or(Nanos::ZERO)
 }
 
 fn has_switch(table: &Table) -> bool {

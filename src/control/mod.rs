@@ -20,6 +20,7 @@ mod asked_roles;
 mod context;
 mod deadline;
 mod edited_rules;
+pub mod environment;
 mod event_log;
 pub(crate) mod event_rules;
 mod evidence;
@@ -55,14 +56,14 @@ use after_rules::RulesEnded;
 use context::Context;
 use deadline::Deadline;
 pub(crate) use deadline::end_of;
+use environment::{Environment, Process};
 use failover::FailoverWatch;
 use main_loop::Control;
 use raftq_common::Error;
 use remote::Controller;
 use requests::Requests;
 use selecting::how_queued;
-use signal_requests::{Embedding, SignalRequests};
-use status::Status;
+use signal_requests::Embedding;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
@@ -139,10 +140,20 @@ pub fn apply<T>(
     run: &Run<'_>,
     finish: impl FnOnce(RulesEnded) -> T,
 ) -> Result<T, Error> {
-    let signal_requests = SignalRequests::of(run.behind.as_ref())?;
+    apply_in(&Process, table, run, finish)
+}
+
+/// As [`apply`], in any environment.
+pub fn apply_in<T>(
+    environment: &dyn Environment,
+    table: Table,
+    run: &Run<'_>,
+    finish: impl FnOnce(RulesEnded) -> T,
+) -> Result<T, Error> {
+    let signal_requests = environment.signals(run)?;
     // Counted first, because a user may close the terminal as soon as something is printed.
     let terminals = terminals();
-    let mut status = Status::new(run.quiet).mute(run.behind.is_some());
+    let mut status = environment.status(run);
     // A controller binds roles, applies faults, takes steps and ends the run.
     let (rules, faults, steps) = Default::default();
     let idle = run.controller.map(|_| Table { rules, faults, steps, ..table.clone() });
@@ -151,7 +162,8 @@ pub fn apply<T>(
     let sequence = steps::Sequence::new(scheduled, run.host.as_ref())?;
     // Opened before any rule starts, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
-    let (written, whole) = (run.end_of(scheduled), end_of(scheduled, None));
+    let lasts = run.length(scheduled);
+    let (written, whole) = (run.end_of(scheduled, lasts), end_of(scheduled, None));
     let table = Arc::new(parked(table));
     let mut attached = match run.attach {
         Some(attach) => attach(table, &run.options)?,
@@ -184,16 +196,18 @@ pub fn apply<T>(
             let ended = || Error::new("the run was ended before its rules' clock started");
             (Requests::default(), early.ok_or_else(ended)?)
         }
-        None => (Requests::serve(&mut attached, loopback, &mut status)?, Vec::new()),
+        None => {
+            (Requests::new(environment.serve(&mut attached, loopback, &mut status)?), Vec::new())
+        }
     };
     // Threads that were started before have given up their privileges themselves.
-    node_restarts::limit_privileges(run);
+    environment.limit_privileges(run);
     if let Some(behind) = &run.behind {
         (behind.ready)(attached.run_id());
     }
-    let mut cx = Context::new(run, attached, status);
+    let mut cx = Context::new(run, environment, lasts, attached, status);
     cx.print_warnings();
-    if let Some((lasts, whole)) = run.lasts.zip(whole).filter(|(lasts, whole)| lasts < whole) {
+    if let Some((lasts, whole)) = lasts.zip(whole).filter(|(lasts, whole)| lasts < whole) {
         let [lasts, whole] = [lasts, whole].map(Nanos::as_secs_f64);
         cx.warn(format!("--for ends the rules after {lasts:.1} s of their {whole:.1} s"));
     }

@@ -18,8 +18,10 @@ pub struct Embedding<'a> {
 }
 
 /// The source of requests.
-pub(crate) enum SignalRequests<'a> {
+pub enum SignalRequests<'a> {
+    /// The signals of this process.
     Signals(Signals),
+    /// A channel.
     Mail(&'a Inbox<SignalRequest>),
 }
 

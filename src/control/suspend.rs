@@ -27,7 +27,7 @@ pub(super) fn stop(
         return Ok(None);
     }
     cx.status.warn("stopped: the cluster runs undisturbed until raftq is continued");
-    signals.stop_here().map_err(|e| Error::new(format!("cannot stop ({e})")))?;
+    cx.environment.stop(signals).map_err(|e| Error::new(format!("cannot stop ({e})")))?;
     cx.attached.come_back()?;
     rules.selecting = Selecting::after(cx.t());
     cx.status.warn("continued: the rules are active again");

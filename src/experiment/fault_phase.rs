@@ -29,9 +29,6 @@ use std::sync::Arc;
 /// The most actions on nodes that the summary lists; `events.jsonl` has them all.
 pub const HAPPENED_MAX: usize = 200;
 
-/// How long the fault phase continues after the last start of a rule, if rules have no end.
-const LASTS: Nanos = Nanos::from_secs(10);
-
 /// The result of the fault phase, and what was done to nodes in it.
 pub(super) struct Disturbed {
     pub(super) observing: Observing,
@@ -107,11 +104,6 @@ impl RunState<'_> {
         failovers: &FailoverWatch,
     ) -> Result<Disturbed, Error> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
-        let lasts = self.run.scenario.lasts.or_else(|| {
-            control::end_of(&table, None)
-                .is_none_or(|end| end == Nanos::ZERO && table.steps.is_empty())
-                .then(|| last_start(&table) + LASTS)
-        });
         episodes.known().catch_up.wire = attached.tally().map(Tally::lagging).unwrap_or_default();
         let done = RefCell::new(Vec::new());
         let reach = RefCell::new(Reachability::default());
@@ -163,7 +155,7 @@ impl RunState<'_> {
         };
         let run = Run {
             options: self.attach_options(),
-            lasts,
+            lasts: self.run.scenario.lasts,
             quiet: self.run.quiet,
             reload: Box::new(|| {
                 let mut compiled = scenario.compile(&yaml)?;
@@ -206,11 +198,4 @@ impl RunState<'_> {
         let known = episodes.known().clone();
         Ok(Disturbed { observing, partitions, done, fast_clocks, cuts, expected, known })
     }
-}
-
-fn last_start(table: &Table) -> Nanos {
-    let rules = table.rules.iter().map(|rule| &rule.window);
-    let windows = rules.chain(table.faults.iter().map(|fault| &fault.window));
-    let timed = windows.filter(|window| !window.by_switch());
-    timed.map(|window| window.at).max().unwrap_or(Nanos::ZERO)
 }

@@ -31,14 +31,17 @@ impl Calls {
         let (post, wanted) = (self.post.clone(), Arc::clone(&self.wanted));
         layered(sessions, move |node, request, call| {
             let report = |read, write| {
-                let event: Event = if request.only_reads() { read } else { write };
-                if wanted.load(Ordering::Relaxed) & 1 << event as u32 != 0 {
-                    let _ = post.send((event, NodeId::at(node)));
-                }
+                let event = if request.only_reads() { read } else { write };
+                report(&post, &wanted, event, NodeId::at(node));
             };
             report(Event::ReadCalled, Event::WriteCalled);
             call(request).inspect(|_| report(Event::ReadAnswered, Event::WriteAnswered))
         })
+    }
+
+    /// Reports an event of a simulated client, if a rule waits for it.
+    pub fn report(&self, event: Event, node: NodeId) {
+        report(&self.post, &self.wanted, event, node);
     }
 
     /// Becomes readable when there are events.
@@ -55,5 +58,11 @@ impl Calls {
         all.sort_by_key(|(event, _)| *event as u32);
         all.dedup_by_key(|(event, _)| *event);
         all
+    }
+}
+
+fn report(post: &Post<(Event, NodeId)>, wanted: &AtomicU32, event: Event, node: NodeId) {
+    if wanted.load(Ordering::Relaxed) & 1 << event as u32 != 0 {
+        let _ = post.send((event, node));
     }
 }

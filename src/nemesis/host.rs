@@ -11,8 +11,10 @@ use super::cluster_host;
 use super::discovered::Found;
 pub use super::discovered::RoleReport;
 use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early};
-use super::job::{Done, Failure, Job, JobResult};
+use super::healer::{Healer, HealerThread};
+use super::job::{Done, Failure, Job, JobResult, Jobs};
 use super::permission::FaultFlags;
+use super::worker::Worker;
 use crate::attach::attached::Attached;
 use crate::datapath::monitor::RestartNotifier;
 use crate::kernel::process::capabilities::{self, Capability};
@@ -46,6 +48,18 @@ pub trait Judge: Send + Sync {
     fn is_over(&self) -> bool;
 }
 
+/// The nodes of a simulation, which runs on the main thread.
+pub trait SimulatedNodes: Send + Sync {
+    /// What each node reports; `None` if they cannot be asked.
+    fn reports(&self) -> Option<Vec<Option<RoleReport>>>;
+
+    /// Replaces the threads that do jobs.
+    fn worker(&self) -> Box<dyn Jobs>;
+
+    /// Replaces the thread that calls [`Judge::heal`].
+    fn healer(&self) -> Box<dyn Healer>;
+}
+
 /// A cluster that raftq can ask and act on. Nodes are indexed as in the table.
 #[derive(Clone, Default)]
 pub struct Host {
@@ -63,6 +77,7 @@ pub struct Host {
     needs_helpers: bool,
     /// Reaches the code that checks the messages.
     notifier: Arc<OnceLock<RestartNotifier>>,
+    simulated: Option<Arc<dyn SimulatedNodes>>,
 }
 
 impl Host {
@@ -89,9 +104,48 @@ impl Host {
         Ok(Self { cluster: Some(Arc::clone(cluster)), calls: Some(Arc::new(calls)), ..self })
     }
 
+    /// A simulated cluster, which has clients if it has a judge.
+    pub fn simulated(
+        nodes: Arc<dyn SimulatedNodes>,
+        judge: Option<Arc<dyn Judge>>,
+        allows: FaultFlags,
+    ) -> std::io::Result<Self> {
+        let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
+        let judge = judge.map(OnceLock::from).unwrap_or_default();
+        Ok(Self { calls, judge, allows, simulated: Some(nodes), ..Self::default() })
+    }
+
+    /// Starts the threads that do jobs on so many nodes.
+    pub(crate) fn worker(self: &Arc<Self>, nodes: usize) -> Result<Box<dyn Jobs>, Error> {
+        if let Some(simulated) = &self.simulated {
+            return Ok(simulated.worker());
+        }
+        let host = Arc::clone(self);
+        match Worker::start(self, nodes, move |job| host.perform(job)) {
+            Ok(worker) => Ok(Box::new(worker)),
+            Err(e) => Err(Error::new(format!("cannot start a thread for faults ({e})"))),
+        }
+    }
+
+    /// Begins to wait until all members are back. `None` if raftq does not drive the clients.
+    pub(crate) fn heal(&self, is_stopped: bool) -> Option<Box<dyn Healer>> {
+        let judge = self.judge()?;
+        Some(match &self.simulated {
+            Some(simulated) => simulated.healer(),
+            None => Box::new(HealerThread::start(is_stopped, move |stop| judge.heal(stop))),
+        })
+    }
+
+    fn simulated_reports(&self) -> Option<Vec<Option<RoleReport>>> {
+        self.simulated.as_ref()?.reports()
+    }
+
     /// The leader, as last reported. Does not wait.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
+        if let Some(reports) = self.simulated_reports() {
+            return reports.iter().position(|report| report.is_some_and(|it| it.leads));
+        }
         match &self.cluster {
             Some(cluster) => cluster.roles().leader().map(|(leader, _)| leader),
             None => self.found.as_ref()?.leader(),
@@ -101,6 +155,9 @@ impl Host {
     /// What each node has reported in the last second. Does not wait.
     #[must_use]
     pub fn reports(&self) -> Vec<Option<RoleReport>> {
+        if let Some(reports) = self.simulated_reports() {
+            return reports;
+        }
         match &self.cluster {
             Some(it) => (0..it.size()).map(|node| it.roles().fresh(node).map(Into::into)).collect(),
             None => self.found.as_ref().map(|found| found.reports()).unwrap_or_default(),
@@ -124,7 +181,7 @@ impl Host {
     /// Whether the nodes can be asked who leads.
     #[must_use]
     pub fn knows_leader(&self) -> bool {
-        self.cluster.is_some() || self.found.is_some()
+        self.cluster.is_some() || self.found.is_some() || self.simulated_reports().is_some()
     }
 
     /// What judges the cluster between steps, if raftq drives its clients.

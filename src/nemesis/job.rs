@@ -5,7 +5,7 @@ use crate::rules::table::ProcessAction;
 
 /// Why a job has not done what its rule says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub enum Failure {
     /// Nothing went wrong, but the fault had no effect, or ended early.
     Missed(String),
     /// The job failed.
@@ -15,33 +15,58 @@ pub(super) enum Failure {
 }
 
 /// A remark on a job that was done, or its failure.
-pub(super) type JobResult = Result<Option<String>, Failure>;
+pub type JobResult = Result<Option<String>, Failure>;
 
 /// The result of an action: done, maybe with a remark, or why it was not done.
 pub(super) type Done = Result<Option<String>, String>;
 
 /// An action on a node, or its undoing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Job {
+pub struct Job {
     /// The fault it belongs to, by its index in the table.
-    pub(super) fault: usize,
+    pub fault: usize,
     /// The action.
-    pub(super) action: ProcessAction,
+    pub action: ProcessAction,
     /// Its settings, if it is a fault of the host.
-    pub(super) host: Option<Activation>,
+    pub host: Option<Activation>,
     /// The index of the node.
-    pub(super) node: usize,
+    pub node: usize,
     /// Whether the action is to be undone.
-    pub(super) undo: bool,
+    pub undo: bool,
     /// The node that is only asked for it, once.
-    pub(super) via: Option<usize>,
+    pub via: Option<usize>,
     /// Whether it ends or starts a container that raftq did not start.
-    pub(super) by_runtime: bool,
+    pub by_runtime: bool,
     /// Whether that container has to stay down until the action is undone.
-    pub(super) keeps_down: bool,
+    pub keeps_down: bool,
+}
+
+/// Does jobs in the background. Dropping it gives up those that are under way.
+pub trait Jobs {
+    /// Hands over the jobs of one fault. They wait until all containers are back whose start was
+    /// ordered before.
+    fn order(&mut self, jobs: &[Job]);
+
+    /// The next job that is done, if one is.
+    fn done(&mut self) -> Option<(Job, JobResult)>;
+
+    /// The jobs whose results were not read yet.
+    fn open(&self) -> &[Job];
 }
 
 impl Job {
+    /// Jobs of the same lane are done in order.
+    #[must_use]
+    pub fn lane(&self) -> usize {
+        let is_of_node = self.by_runtime || self.action == ProcessAction::Stop || !self.is_slow();
+        match self {
+            Self { via: Some(_), .. } => 0,
+            _ if is_of_node => 2 + 2 * self.node,
+            Self { host: Some(_), .. } => 3 + 2 * self.node,
+            _ => 1,
+        }
+    }
+
     /// Whether it brings back a node that was down, other than by undoing.
     #[must_use]
     pub(super) fn revives(&self) -> bool {
@@ -60,12 +85,14 @@ impl Job {
     }
 
     /// Whether it only ends a fault.
-    pub(super) fn heals(&self) -> bool {
+    #[must_use]
+    pub fn heals(&self) -> bool {
         self.undo || matches!(self.action, ProcessAction::Start | ProcessAction::Resume)
     }
 
     /// Whether its node is meant to be back afterwards.
-    pub(super) fn restores(&self) -> bool {
+    #[must_use]
+    pub fn restores(&self) -> bool {
         self.heals() || self.action == ProcessAction::Restart
     }
 }

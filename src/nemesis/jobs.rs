@@ -4,7 +4,6 @@ use super::Nemesis;
 use super::activation::{Target, binding};
 use super::allowed_faults::{Reach, may_end_node};
 use super::job::{Failure, Job, JobResult, ends_node};
-use super::worker::Worker;
 use crate::kernel::poll;
 use crate::packet::NodeId;
 use crate::results::facts::Fact;
@@ -46,7 +45,7 @@ impl Nemesis<'_> {
 
     /// The jobs that are under way.
     pub(super) fn jobs(&self) -> &[Job] {
-        self.worker.as_ref().map_or(&[], Worker::open)
+        self.worker.as_ref().map_or(&[], |it| it.open())
     }
 
     /// Those of these nodes that a fault may end, if only a minority may be down at a time.
@@ -72,7 +71,7 @@ impl Nemesis<'_> {
 
     /// Reads the results of jobs, and ends each isolation that only had to last until then.
     pub(super) fn receive(&mut self, t: Nanos) {
-        while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
+        while let Some((job, result)) = self.worker.as_mut().and_then(|it| it.done()) {
             // A node that crashed is isolated until it is started again. So is one that the
             // kubelet may start earlier.
             let is_down = job.action.takes_host_down() || job.keeps_down;
@@ -181,7 +180,7 @@ impl Nemesis<'_> {
     pub(super) fn wait_for_jobs(&mut self, t: Nanos) {
         let limit = clock::now_ns() + SETTLING;
         while clock::now_ns() < limit {
-            while let Some((job, result)) = self.worker.as_mut().and_then(Worker::done) {
+            while let Some((job, result)) = self.worker.as_mut().and_then(|it| it.done()) {
                 self.note_done(t, &job, result);
             }
             if self.jobs().is_empty() {

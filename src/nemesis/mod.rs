@@ -13,8 +13,9 @@ pub mod calls;
 pub(crate) mod cluster_host;
 pub mod discovered;
 pub mod foreign;
+pub mod healer;
 pub mod host;
-mod job;
+pub mod job;
 mod jobs;
 mod leadership;
 pub mod permission;
@@ -37,11 +38,11 @@ use crate::rules::table::{Fault, NodeBits};
 use crate::time::Nanos;
 use activation::{Activator, Due, End, Leader, NotStarted, Start, Target, binding};
 use allowed_faults::Reach;
+use job::Jobs;
 use leadership::Leadership;
 use raftq_common::Error;
 use raftq_harness::number::to_u16;
 use std::sync::Arc;
-use worker::Worker;
 
 pub use crate::results::event::{Happened, ON_WIRE};
 
@@ -92,7 +93,7 @@ struct FaultState {
 pub struct Nemesis<'a> {
     rules: Activator,
     hosted: Option<&'a Hosted>,
-    worker: Option<Worker>,
+    worker: Option<Box<dyn Jobs>>,
     /// The names of the nodes.
     names: Vec<String>,
     /// The state of each fault.
@@ -128,12 +129,7 @@ impl<'a> Nemesis<'a> {
             && !self.file().faults.is_empty()
             && self.worker.is_none()
         {
-            let host = Arc::clone(&hosted.host);
-            let worker =
-                Worker::start(&hosted.host, self.names.len(), move |job| host.perform(job));
-            let worker = worker
-                .map_err(|e| Error::new(format!("cannot start a thread for faults ({e})")))?;
-            self.worker = Some(worker);
+            self.worker = Some(hosted.host.worker(self.names.len())?);
         }
         Ok(())
     }

@@ -5,10 +5,9 @@
 //! wait for the cluster share another lane: they may wait for a node that has to be resumed.
 
 use super::host::Host;
-use super::job::{Failure, Job, JobResult};
+use super::job::{Failure, Job, JobResult, Jobs};
 use crate::kernel::process::capabilities::limit_thread;
 use crate::kernel::recovery::record;
-use crate::rules::table::ProcessAction;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use std::io;
 use std::sync::Arc;
@@ -63,37 +62,28 @@ impl Worker {
         let lanes = names.map(lane).collect::<io::Result<_>>()?;
         Ok(Self { lanes, shared, done, open: Vec::new(), returning: Vec::new() })
     }
+}
 
-    /// Hands over the jobs of one fault. It waits until all containers are back whose start was
-    /// ordered before.
-    pub(super) fn order(&mut self, jobs: &[Job]) {
+impl Jobs for Worker {
+    fn order(&mut self, jobs: &[Job]) {
         self.returning.retain(|it| it.try_recv() == Err(TryRecvError::Empty));
         let earlier = self.returning.clone();
         for job in jobs {
-            let is_of_node = job.by_runtime || job.action == ProcessAction::Stop || !job.is_slow();
-            let lane = match job {
-                Job { via: Some(_), .. } => 0,
-                _ if is_of_node => 2 + 2 * job.node,
-                Job { host: Some(_), .. } => 3 + 2 * job.node,
-                _ => 1,
-            };
             let (until_done, done) = unbounded();
             self.returning.extend((job.by_runtime && job.restores()).then_some(done));
             let after = if job.heals() { Vec::new() } else { earlier.clone() };
             let task = Task { job: job.clone(), after, _until_done: until_done };
-            self.open.extend(self.lanes[lane].0.send(task).ok().map(|()| job.clone()));
+            self.open.extend(self.lanes[job.lane()].0.send(task).ok().map(|()| job.clone()));
         }
     }
 
-    /// The next job that is done, if one is.
-    pub(super) fn done(&mut self) -> Option<(Job, JobResult)> {
+    fn done(&mut self) -> Option<(Job, JobResult)> {
         let (job, result) = self.done.try_recv().ok()?;
         let at = self.open.iter().position(|open| *open == job)?;
         Some((self.open.swap_remove(at), result))
     }
 
-    /// The jobs that are under way.
-    pub(super) fn open(&self) -> &[Job] {
+    fn open(&self) -> &[Job] {
         &self.open
     }
 }
@@ -134,7 +124,7 @@ impl Drop for Worker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ProcessAction::{Kill, Pause, Replace, Resume, Start, Transfer};
+    use crate::rules::table::ProcessAction::{self, Kill, Pause, Replace, Resume, Start, Transfer};
     use raftq_common::clock::wait_for;
     use std::time::Duration;
 

@@ -146,7 +146,7 @@ impl Attached {
             && all_go_on
             && let Err(e) = self.record.forget()
             // The controller of a fleet has no record if it is not root.
-            && !(self.elsewhere.is_some() && e.kind() == std::io::ErrorKind::PermissionDenied)
+            && (self.has_queues() || e.kind() != std::io::ErrorKind::PermissionDenied)
         {
             note(format!("could not delete the record under /run ({e}); run `raftq clean`"));
         }

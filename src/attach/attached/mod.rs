@@ -351,7 +351,7 @@ impl Attached {
 
     /// Starts a guardian if none is running. Returns whether it started one.
     pub fn keep_guarded(&mut self) -> Result<bool, Error> {
-        if self.is_elsewhere() {
+        if !self.has_queues() {
             return Ok(false);
         }
         if self.guardian.as_mut().is_some_and(|guardian| !guardian.is_gone()) {
@@ -388,6 +388,16 @@ impl Attached {
 
     /// Puts the rules in again after [`Attached::step_aside`]. The rules' clock has kept running.
     pub fn come_back(&mut self) -> Result<(), Error> {
+        if self.has_queues() {
+            self.install_again()?;
+        } else {
+            self.heartbeat.change(Phase::Detached, Phase::Attached);
+        }
+        self.paused.open();
+        self.start_clock_at(self.start)
+    }
+
+    fn install_again(&mut self) -> Result<(), Error> {
         let lock = record::lock()?;
         self.record.installed.clear();
         let others = record::installed();
@@ -417,9 +427,7 @@ impl Attached {
         if self.following.has_vacated() {
             self.select_again()?;
         }
-        drop(lock);
-        self.paused.open();
-        self.start_clock_at(self.start)
+        Ok(())
     }
 
     /// Where to report restarts of the cluster's processes, if the wire is watched.

@@ -90,6 +90,12 @@ impl Server {
         Ok(Self { calls, answers, end, bell, thread: Some(thread) })
     }
 
+    /// A server without sockets, whose clients have the other ends of these channels.
+    #[must_use]
+    pub fn of_channels(calls: Inbox<Call>, answers: Post<(u64, Response)>) -> Self {
+        Self { bell: calls.bell.clone(), calls, answers, end: Arc::default(), thread: None }
+    }
+
     /// Answers a request.
     pub fn answer(&self, id: u64, answer: Response) {
         // There is room for the responses to all waiting clients. Others are not needed.

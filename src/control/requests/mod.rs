@@ -10,12 +10,10 @@ use super::api::round_trips::RoundTrips;
 use super::api::serve::{Call, Server};
 use super::api::{Command, Created, Switch, To};
 use super::context::Context;
-use super::status::Status;
 use super::views::{View, live_snapshot, metric_values};
-use crate::attach::attached::Attached;
 use crate::engine::Silenced;
 use crate::kernel::control_socket::http::Response;
-use crate::kernel::control_socket::listener::{ControlListener, Visitor};
+use crate::kernel::control_socket::listener::Visitor;
 use crate::nemesis::Happened;
 use crate::nemesis::activation::Target;
 use crate::results::facts::Fact;
@@ -72,33 +70,8 @@ enum Change {
 type Reply = Result<Option<Response>, Error>;
 
 impl Requests {
-    /// Starts the API. If there is no control socket, raftq warns and continues. A loopback address
-    /// that was asked for is required, and open by now.
-    pub(super) fn serve(
-        attached: &mut Attached,
-        loopback: Option<ControlListener>,
-        status: &mut Status,
-    ) -> Result<Self, Error> {
-        let mut listeners = Vec::new();
-        let has_switch = attached.table.rules.iter().any(|rule| rule.window.by_switch())
-            || attached.table.faults.iter().any(|fault| fault.window.by_switch());
-        match ControlListener::own(attached.run_id()) {
-            Ok(own) => listeners.push(own),
-            // A user without root, as with Kubernetes, misses it only for a switch.
-            Err(_) if !nix::unistd::geteuid().is_root() && !has_switch => {}
-            Err(e) => attached.warnings.push(format!(
-                "there is no control socket, so `raftq rules` cannot reach this run ({e})"
-            )),
-        }
-        if let Some(listener) = loopback {
-            status.say(&format!("the API is at {listener}"));
-            if listener.token().is_none() {
-                status.say("any user of this host can switch rules there; see --listen-token");
-            }
-            listeners.push(listener);
-        }
-        let server = (!listeners.is_empty()).then(|| Server::start(listeners)).transpose()?;
-        Ok(Self { server, ..Self::default() })
+    pub(super) fn new(server: Option<Server>) -> Self {
+        Self { server, ..Self::default() }
     }
 
     /// Readable when there may be a request.

@@ -6,7 +6,7 @@ use crate::control::active_rules::ActiveRules;
 use crate::control::context::Context;
 use crate::engine::{Edge, Reached};
 use crate::nemesis::activation::Start;
-use crate::nemesis::host::Judge;
+use crate::nemesis::healer::Healer;
 use crate::nemesis::{Happened, Hosted, Nemesis};
 use crate::results::facts::Fact;
 use crate::rules::Table;
@@ -14,9 +14,6 @@ use crate::rules::table::NodeBits;
 use crate::rules::table::steps::{Act, Step, Wait};
 use crate::time::Nanos;
 use raftq_common::Error;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
 
 /// How often conditions are checked that send no event.
 pub(super) const POLL: Nanos = Nanos::from_millis(4);
@@ -40,13 +37,7 @@ pub(super) struct Waiting {
     reached_at: Option<Nanos>,
     /// Since when its rules are known to apply. An earlier write may have passed before them.
     in_force_at: Option<Nanos>,
-    healer: Option<Healer>,
-}
-
-/// The thread that waits for the members. Dropping this ends it.
-struct Healer {
-    thread: Option<JoinHandle<Result<(), String>>>,
-    stop: Arc<AtomicBool>,
+    healer: Option<Box<dyn Healer>>,
 }
 
 /// Refuses steps that need the clients of an experiment, if there are none.
@@ -104,30 +95,6 @@ impl Waiting {
             Wait::Event(_, event) => event.word(),
             Wait::Commit { .. } => "commit",
             Wait::Healed => "heal",
-        }
-    }
-}
-
-impl Healer {
-    fn start(judge: Arc<dyn Judge>, is_stopped: bool) -> Result<Self, String> {
-        let stop = Arc::new(AtomicBool::new(is_stopped));
-        let stopped = Arc::clone(&stop);
-        let thread = std::thread::Builder::new().name("raftq-heal".into());
-        let thread = thread.spawn(move || judge.heal(&stopped));
-        Ok(Self { thread: Some(thread.map_err(|e| format!("cannot start a thread ({e})"))?), stop })
-    }
-
-    fn result(&mut self) -> Option<Result<(), String>> {
-        let thread = self.thread.take_if(|thread| thread.is_finished())?;
-        Some(thread.join().unwrap_or_else(|_| Err("a thread panicked".into())))
-    }
-}
-
-impl Drop for Healer {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
         }
     }
 }
@@ -243,7 +210,7 @@ impl Sequence {
         let judge = cx.judge();
         let came = match waiting.wait {
             Wait::Healed => {
-                let healed = self.has_healed(rules, waiting, judge)?;
+                let healed = self.has_healed(rules, waiting, cx.run.host.as_ref())?;
                 return Some(healed.inspect_err(|why| self.stop(cx, why)).is_ok());
             }
             Wait::Time => {
@@ -307,21 +274,18 @@ impl Sequence {
         &self,
         rules: &ActiveRules<'_>,
         waiting: &mut Waiting,
-        judge: Option<Arc<dyn Judge>>,
+        hosted: Option<&Hosted>,
     ) -> Option<Result<(), String>> {
         if !rules.is_in_force() || !self.ending.is_empty() || !rules.nemesis.is_idle() {
             return None;
         }
-        let Some(judge) = judge else { return Some(Ok(())) };
         if waiting.healer.is_none() {
-            match Healer::start(judge, self.is_stopped) {
-                Ok(healer) => waiting.healer = Some(healer),
-                Err(why) => return Some(Err(why)),
+            match hosted.and_then(|it| it.host.heal(self.is_stopped)) {
+                Some(healer) => waiting.healer = Some(healer),
+                None => return Some(Ok(())),
             }
         }
-        let healer = waiting.healer.as_mut()?;
-        healer.stop.store(self.is_stopped, Ordering::Relaxed);
-        healer.result()
+        waiting.healer.as_mut()?.result(self.is_stopped)
     }
 
     /// The run ends, whether or not all steps were taken.

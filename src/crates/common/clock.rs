@@ -2,7 +2,7 @@
 //! and its error names the condition.
 
 use crate::time::Nanos;
-use crate::{Error, Result};
+use crate::{Error, Result, virtual_time};
 use nix::poll::{PollTimeout, poll};
 use nix::time::{ClockId, clock_gettime};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,6 +21,9 @@ pub fn now() -> Duration {
 #[must_use]
 #[inline]
 pub fn now_ns() -> Nanos {
+    if let Some(now) = virtual_time::now() {
+        return now;
+    }
     let t = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("CLOCK_MONOTONIC exists on Linux");
     Nanos(t.tv_sec().cast_unsigned() * 1_000_000_000 + t.tv_nsec().cast_unsigned())
 }
@@ -131,6 +134,9 @@ pub fn wait_for<T>(
 /// Sleeps for `duration`. Use this only for the interval of a poll or the rate of a sender, never
 /// as a guess at how long something else takes.
 pub fn pause(duration: Duration) {
+    if virtual_time::wait(duration.into(), || false) {
+        return;
+    }
     let deadline = Deadline::after(duration);
     while !deadline.passed() {
         // A signal may end the poll early, so the loop checks the clock and ignores the result.

@@ -28,5 +28,6 @@ pub mod process;
 pub mod schema;
 pub mod text;
 pub mod time;
+pub mod virtual_time;
 
 pub use error::{Error, Result};

@@ -5,6 +5,7 @@
 
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use raftq_common::virtual_time;
 use raftq_core::time::Nanos;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
@@ -40,6 +41,8 @@ impl Poller {
     /// many are ready. [`Nanos::MAX`] waits for ever. A signal ends the wait early.
     pub fn wait(&mut self, timeout: Nanos) -> io::Result<usize> {
         self.ready.fill(false);
+        let is_ready = || wait(&self.epoll, &mut self.events, Nanos::ZERO).is_ok_and(|n| n > 0);
+        let timeout = if virtual_time::wait(timeout, is_ready) { Nanos::ZERO } else { timeout };
         let count = match wait(&self.epoll, &mut self.events, timeout) {
             Ok(count) => count,
             Err(e) if e.kind() == io::ErrorKind::Interrupted => 0,
@@ -118,6 +121,9 @@ fn wait(epoll: &Epoll, events: &mut [EpollEvent], timeout: Nanos) -> io::Result<
 /// Sleeps, for callers that can miss nothing meanwhile; a signal ends it early.
 #[expect(unsafe_code, reason = "a poll of nothing, with a timeout in nanoseconds")]
 pub fn pause(time: Nanos) {
+    if virtual_time::wait(time, || false) {
+        return;
+    }
     let spec = timespec(time);
     // SAFETY: no descriptors, no mask; the timespec lives through the call.
     unsafe { libc::ppoll(std::ptr::null_mut(), 0, &raw const spec, std::ptr::null()) };
