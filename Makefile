@@ -14,7 +14,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 .PHONY: help setup setup-host setup-test setup-dev setup-labs setup-systems setup-dist build build-raftq build-bench install uninstall dist demo demo-etcd \
 	$(FINDS:%=find-%) test test-quick test-docs test-timing test-systems tests-built \
 	test-all $(SCENARIOS:%=test-%) test-bugs test-bugs-wire \
-	test-upgrade test-healthy test-busy test-bare test-stock test-deaths test-mistakes test-endings test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
+	test-upgrade test-healthy test-busy test-bare test-stock test-deaths test-mistakes test-endings test-simulation test-fleet test-labs finds bench-hunt bench-bugs bench-mutants bench-shrink bench-fleet bench-disk bench-long \
 	check bench bench-clients bench-check bench-decode bench-table fuzz \
 	lint lint-rust lint-text lint-web lint-scripts page pictures clean-host
 
@@ -36,6 +36,7 @@ help:
 	@echo 'make test-deaths each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-mistakes  each wrong name, path, field and port in turn (MISTAKES=n: a sample)'
 	@echo 'make test-endings   each signal in each phase on a running cluster'
+	@echo 'make test-simulation  random rules and inputs in virtual time, for 30 minutes (SECONDS=n SEED=n)'
 	@echo 'make test-labs   only Docker and Kubernetes; nodes get 20 new addresses in a cut (TRIES=n)'
 	@echo 'make test-fleet  clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME   one scenario: $(SCENARIOS)'
@@ -152,6 +153,10 @@ test-mistakes: setup-test
 
 test-endings: setup-test
 	@RAFTQ_ENDINGS=all tools/test.sh long running::endings::
+
+test-simulation: setup-host
+	@tools/run.sh user env RAFTQ_SIMULATION_SECONDS=$(or $(SECONDS),1800) RAFTQ_SIMULATION_SEED=$(or $(SEED),0) \
+		cargo test --workspace --test simulation -- --nocapture random_scripts
 
 test-deaths: setup-test
 	@RAFTQ_DEATHS=20 tools/test.sh long --no-capture death::

@@ -1,0 +1,69 @@
+//! Reads the packets, the pauses and the elections from the output of `node.py`.
+
+use crate::history::{History, JobRecord, Packet};
+use crate::script::Ms;
+use raftq::wire::Kind;
+use std::collections::HashMap;
+
+/// How often a node logs that it runs.
+const TICK: Ms = 25;
+
+/// The time and the words of each whole line.
+pub(super) fn lines(log: &str, start: Ms) -> impl Iterator<Item = (Ms, Vec<&str>)> {
+    log.split_inclusive('\n').filter_map(move |line| {
+        let mut words = line.strip_suffix('\n')?.split(' ');
+        Some((words.next()?.parse::<Ms>().ok()? - start, words.collect()))
+    })
+}
+
+/// Returns the longest time for which a node got no CPU.
+pub(super) fn read(logs: &[String], start: Ms, end: Ms, history: &mut History) -> Ms {
+    let (mut sent, mut arrived, mut pauses, mut stall) =
+        (Vec::new(), HashMap::new(), Vec::new(), 0);
+    for (node, log) in logs.iter().enumerate() {
+        let mut ran = 0;
+        for (t, words) in lines(log, start).filter(|line| line.0 > 0) {
+            match words[..] {
+                ["sent", id, to, kind] => {
+                    let kind =
+                        Kind::ALL.into_iter().find(|it| it.word() == kind).unwrap_or(Kind::Other);
+                    let to = to.parse().expect("a node");
+                    sent.push((
+                        id,
+                        Packet { sent: t, from: node, to, kind, arrived: None, is_timed: true },
+                    ));
+                    history.leaders.extend((kind == Kind::VoteRequest).then_some((t, Some(node))));
+                }
+                ["got", id] => _ = arrived.entry(id).or_insert(t),
+                ["continued"] => pauses.push((node, std::mem::replace(&mut ran, t), t)),
+                _ => stall = stall.max(t - std::mem::replace(&mut ran, t) - TICK),
+            }
+        }
+    }
+    for (id, mut packet) in sent.into_iter().filter(|it| it.1.sent < end) {
+        packet.arrived = arrived.get(id).copied();
+        // A paused node logs a packet later than its host has sent or received it.
+        let is_late = |&(node, from, to): &(usize, Ms, Ms)| {
+            (node == packet.to && packet.arrived.is_some_and(|at| (from..=to + TICK).contains(&at)))
+                || (node == packet.from && (from..=to).contains(&packet.sent))
+        };
+        packet.is_timed = !pauses.iter().any(is_late);
+        history.packets.push(packet);
+    }
+    for (node, from, to) in pauses {
+        let job = |undo, at| JobRecord {
+            action: "pause",
+            node,
+            undo,
+            ordered: at,
+            done: at,
+            ..JobRecord::default()
+        };
+        history.jobs.push(job(false, from));
+        history.jobs.extend((to < history.end).then(|| job(true, to)));
+    }
+    history.packets.sort_by_key(|it| it.sent);
+    history.jobs.sort_by_key(|it| it.ordered);
+    history.leaders.sort_unstable();
+    stall
+}
