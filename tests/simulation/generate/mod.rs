@@ -1,25 +1,20 @@
-//! Turns a seed into a script. Each seed uses only some kinds of inputs, so that these meet each
-//! other often (Groce et al., "Swarm Testing", 2012).
+//! Turns a seed into a script.
 
+mod mix;
 mod rules;
 mod schema;
 
 use crate::flow::{self, items};
 use crate::script::{Input, Mode, Ms, NODES, Script};
 use crate::vocabulary::CLIENT_EVENTS;
+use mix::{Edit, Kind, Mix};
 use raftq::control::api::To;
 use serde_json::{Value, json};
 
 struct Generator {
     random: fastrand::Rng,
     mode: Mode,
-    /// The share of rules on nodes, and of rules with an event, in percent.
-    faults: u32,
-    events: u32,
-    /// The same for rules with `where`, and for faults that a packet triggers.
-    conditions: u32,
-    /// The ways in which loads change the file.
-    edits: Vec<u32>,
+    mix: Mix,
     /// All files so far. The last one is in force.
     files: Vec<Value>,
     /// The rules that were added, and whether each is still there.
@@ -30,46 +25,14 @@ struct Generator {
     leader: usize,
 }
 
-type Kind = fn(&mut Generator) -> Input;
-
-/// The kinds of inputs: the percentage of seeds that use one, and its weight there.
-const KINDS: [(u32, usize, Kind); 11] = [
-    (45, 4, Generator::switch),
-    (50, 4, Generator::load),
-    (15, 4, Generator::add_or_remove),
-    (30, 2, Generator::event),
-    (15, 1, |it| Input::Idle(it.pick(&[1_500, 4_000, 9_000]))),
-    (15, 2, |it| Input::Slow(it.node(), it.pick(&[150, 700, 1_800, 3_300]))),
-    (8, 1, |it| Input::Fail(it.node())),
-    (10, 1, |it| Input::Suspend(it.pick(&[700, 3_000]))),
-    (6, 1, |it| Input::Starve(it.pick(&[300, 1_200, 3_300]))),
-    (10, 1, |it| Input::Snapshot(it.leader)),
-    (10, 1, |_| Input::List),
-];
-
 pub(crate) fn script(seed: u64) -> Script {
     use Mode::{Attach, Containers, Exec, Run, Signals};
     let mut random = fastrand::Rng::with_seed(seed);
     let mode =
         random.choice([Attach, Signals, Signals, Containers, Containers, Run, Run, Run, Exec]);
-    let (mode, faults, events) =
-        (mode.expect("a mode"), random.u32(0..4) * 33, random.u32(0..4) * 25);
+    let (mode, mix) = (mode.expect("a mode"), Mix::draw(&mut random));
     let (files, added, off, names, leader) = Default::default();
-    let conditions = random.choice([0, 15, 30, 80]).expect("a share");
-    let edits = (0..random.u32(2..7)).map(|_| random.u32(0..15)).collect();
-    let mut it = Generator {
-        random,
-        mode,
-        faults,
-        events,
-        conditions,
-        edits,
-        files,
-        added,
-        off,
-        names,
-        leader,
-    };
+    let mut it = Generator { random, mode, mix, files, added, off, names, leader };
     let is_fleet = mode != Exec && it.chance(15);
     let (file, inputs) = (it.first_file(), it.inputs());
     // Often so long that all inputs come.
@@ -80,7 +43,8 @@ pub(crate) fn script(seed: u64) -> Script {
         is_leaderless: it.chance(8),
         is_busy: it.chance(50),
         lag: if is_fleet { it.pick(&[3, 15]) } else { it.pick(&[0, 1, 1, 8]) },
-        lasts: (mode != Exec && it.chance(45)).then(|| (least + it.random.i64(2..16)) * 500),
+        lasts: (mode != Exec && it.chance(it.mix.limits))
+            .then(|| (least + it.random.i64(2..16)) * 500),
         file,
         inputs,
     }
@@ -109,10 +73,7 @@ impl Generator {
     }
 
     fn inputs(&mut self) -> Vec<(Ms, Input)> {
-        let mut kinds: Vec<Kind> = vec![Self::event];
-        for (percent, weight, kind) in KINDS {
-            kinds.extend(vec![kind; if self.chance(percent) { weight } else { 0 }]);
-        }
+        let mut kinds = self.mix.inputs.clone();
         let file = flow::show(self.file());
         if ["on: ", "until: ", "snapshot"].iter().any(|word| file.contains(word)) {
             kinds.extend([Self::event as Kind; 3]);
@@ -122,20 +83,23 @@ impl Generator {
             kinds.push(|_| Input::Idle(6_000));
         }
         let (most, pause) = (self.pick(&[2, 6, 10, 10, 30]), self.pick(&[700, 1_500, 3_000]));
-        let (races, mut t, mut inputs) = (self.pick(&[0, 0, 10, 50]), 20, Vec::new());
+        let (mut t, mut inputs) = (20, Vec::new());
         for _ in 0..self.random.usize(most / 3..=most) {
-            t += match (self.chance(races), self.chance(60)) {
+            t += match (self.chance(self.mix.races), self.chance(60)) {
                 (true, true) => self.pick(&[0, 0, 1, 2, 5]),
                 // Rules begin and end at multiples of 500 ms.
                 (true, false) => (500 - t % 500 + self.random.i64(-3..6)).max(0),
                 (false, _) => self.random.i64(100..pause),
             };
-            let input = self.pick(&kinds)(self);
+            // The manual has a special case for a load after `off`.
+            let is_off = matches!(inputs.last(), Some((_, Input::Switch(To::Off, ..))));
+            let input =
+                if is_off && self.chance(25) { self.load() } else { self.pick(&kinds)(self) };
             if self.mode != Mode::Exec || !matches!(input, Input::Suspend(_) | Input::Hangup(_)) {
                 inputs.push((t, input));
             }
         }
-        if self.mode == Mode::Exec || self.chance(65) {
+        if self.mode == Mode::Exec || self.chance(self.mix.limits) {
             let most = self.pick(&[10, 3_000, 15_000, 15_000]);
             inputs.push((t + self.random.i64(0..most), Input::Interrupt));
         }
@@ -190,17 +154,21 @@ impl Generator {
         let mut file = self.file().clone();
         let mut rules = items(&file["rules"]).to_vec();
         let i = self.random.usize(..rules.len().max(1));
-        match if rules.is_empty() { self.random.u32(0..3) } else { self.pick(&self.edits.clone()) }
-        {
-            0 | 1 => rules = items(&self.pick(&self.files.clone())["rules"]).to_vec(),
-            2 | 3 => rules.insert(i, self.rule()),
-            4 => rules.clear(),
-            5 => _ = rules.remove(i),
-            6 => self.random.shuffle(&mut rules),
-            7 => rules[i]["name"] = self.name().into(),
-            8 | 9 => rules[i] = self.valid(|it| it.retimed(&rules[i])),
-            10..=12 => rules[i] = self.valid(|it| it.edited(&rules[i])),
-            _ => {}
+        let edits = if rules.is_empty() {
+            vec![Edit::Earlier, Edit::Added]
+        } else {
+            self.mix.edits.clone()
+        };
+        match self.pick(&edits) {
+            Edit::Same => {}
+            Edit::Earlier => rules = items(&self.pick(&self.files.clone())["rules"]).to_vec(),
+            Edit::Added => rules.insert(i, self.rule()),
+            Edit::Emptied => rules.clear(),
+            Edit::Removed => _ = rules.remove(i),
+            Edit::Reordered => self.random.shuffle(&mut rules),
+            Edit::Renamed => rules[i]["name"] = self.name().into(),
+            Edit::Retimed => rules[i] = self.valid(|it| it.retimed(&rules[i])),
+            Edit::Changed => rules[i] = self.valid(|it| it.edited(&rules[i])),
         }
         file["rules"] = rules.into();
         if self.chance(90) {

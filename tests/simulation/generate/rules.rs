@@ -47,7 +47,7 @@ impl Generator {
         self.files = vec![file.clone()];
         let has_steps = self.mode != Mode::Exec && self.chance(15);
         let has_few = has_steps || self.mode == Mode::Exec;
-        let count = self.pick(if has_few { &[0, 0, 1] } else { &[1, 1, 1, 2, 2, 2, 3, 5] });
+        let count = if has_few { self.pick(&[0, 0, 1]) } else { self.mix.rules };
         file["rules"] = (0..count).map(|_| self.rule()).collect();
         while has_steps && (file["steps"].is_null() || compile(&file).is_err()) {
             file["steps"] = (0..self.random.usize(1..6)).map(|i| self.step(i)).collect();
@@ -64,7 +64,12 @@ impl Generator {
     }
 
     pub(super) fn length(&mut self) -> Ms {
-        self.prefer(5, &[500, 1_000, 1_500, 2_000, 4_000, 7_000, 12_000, 40_000])
+        let is_long = self.chance(self.mix.long);
+        self.pick(if is_long {
+            &[7_000, 12_000, 12_000, 35_000]
+        } else {
+            &[500, 1_000, 1_500, 2_000, 4_000]
+        })
     }
 
     /// Draws until the compiler accepts the rule. A few rules need more than the mode allows.
@@ -82,8 +87,9 @@ impl Generator {
     }
 
     pub(super) fn rule(&mut self) -> Value {
-        let is_fault = self.chance(self.faults) && (self.mode != Mode::Attach || self.chance(3));
-        let has_event = self.chance(self.events);
+        let is_fault =
+            self.chance(self.mix.faults) && (self.mode != Mode::Attach || self.chance(3));
+        let has_event = self.chance(self.mix.events);
         let mut rule = self.valid(|it| {
             let mut rule = it.effect(is_fault, true);
             if has_event {
@@ -132,7 +138,7 @@ impl Generator {
             0 => rule["optional"] = (rule["optional"] != true).into(),
             1 => rule = json!({ "name": rule["name"].as_str().unwrap_or("r0"), "do": "drop" }),
             2..=4 => rule["do"] = self.action(is_fault),
-            5..=12 if !is_fault => rule["where"] = parse(self.prefer(3, &CONDITIONS).0),
+            5..=11 if !is_fault => rule["where"] = parse(self.prefer(3, &CONDITIONS).0),
             5..=8 => rule["do"] = self.action(is_fault),
             _ if is_fault => rule["node"] = self.set(),
             _ => {
@@ -155,19 +161,19 @@ impl Generator {
     fn action(&mut self, is_fault: bool) -> Value {
         let mode = if self.mode == Mode::Attach { Mode::Signals } else { self.mode };
         let faults: Vec<_> = NODE_ACTIONS.iter().filter(|it| allows(mode, it.2)).collect();
-        parse(if is_fault { self.prefer(4, &faults).0 } else { self.prefer(4, &PACKET_ACTIONS).0 })
+        parse(if is_fault { self.prefer(4, &faults).0 } else { self.prefer(3, &PACKET_ACTIONS).0 })
     }
 
     fn effect(&mut self, is_fault: bool, may_trigger: bool) -> Value {
         let mut rule = json!({ "do": self.action(is_fault) });
-        let has_links = !is_fault || (may_trigger && self.chance(self.conditions));
+        let has_links = !is_fault || (may_trigger && self.chance(self.mix.conditions));
         if !has_links || (is_fault && self.chance(30)) {
             rule["node"] = self.set();
         }
         if has_links {
             self.add_links(&mut rule);
         }
-        if has_links && self.chance(if is_fault { 60 } else { self.conditions }) {
+        if has_links && self.chance(if is_fault { 60 } else { self.mix.conditions }) {
             rule["where"] = parse(self.prefer(3, &CONDITIONS[if is_fault { 3 } else { 0 }..]).0);
         }
         rule
@@ -205,7 +211,7 @@ impl Generator {
             rule["at"] = "switch".into();
         } else {
             let (at, pause) = (self.random.i64(0..10) * 500, self.pick(&[0, 1_000, 1_500, 9_000]));
-            if self.chance(75) {
+            if self.chance(75 - self.mix.long / 2) {
                 rule["at"] = self.time_or_range(at);
             }
             repeats = self.chance(25);
@@ -219,7 +225,7 @@ impl Generator {
     }
 
     fn step(&mut self, index: usize) -> Value {
-        let is_fault = self.mode != Mode::Attach && self.chance(self.faults);
+        let is_fault = self.mode != Mode::Attach && self.chance(self.mix.faults);
         let (is_experiment, length) = (self.mode == Mode::Run, time(self.length()));
         let mut step = match self.random.u32(0..20) {
             0 | 1 => return "heal".into(),

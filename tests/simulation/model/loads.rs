@@ -37,6 +37,12 @@ impl Model<'_> {
                 Some(r) => self.change(r, spec, when),
                 None => self.introduce(spec, when),
             };
+            // The manual does not say for which of a rule's names other random times are drawn.
+            let rule = &self.rules[r];
+            let is_renamed = rule.names.iter().any(|it| *it != rule.spec.name);
+            if is_renamed && rule.spec.has_ranges() && rule.last_input == when {
+                self.give_up(r, when.lo);
+            }
             self.rules[r].names.push(name);
             self.rules[r].was_loaded_while_off = true;
             order.push(r);
@@ -103,7 +109,7 @@ impl Model<'_> {
             self.give_up(r, t);
         }
         if spec.has_times_of(&old) {
-            self.rules[r].spec = spec;
+            self.rules[r].spec = Rc::new(Spec { window: old.window, ..Spec::clone(&spec) });
             return r;
         }
         self.touch(r, when);

@@ -131,6 +131,10 @@ impl Model<'_> {
         for rule in self.rules.iter().filter(|it| it.spec.fault.is_some()) {
             if rule.spec.is_triggered() || rule.spec.has("after") {
                 all.extend(rule.unpredictable.iter().map(|it| perhaps(everyone, *it)));
+                // The packet that triggers a fault need not be one of its node.
+                let starts =
+                    rule.activations.iter().map(|it| Span::at(it.due).or_later(self.margin));
+                all.extend(starts.map(|it| perhaps(everyone, it)));
             }
             let times = self
                 .history

@@ -16,7 +16,7 @@ pub(super) type Set = u16;
 
 const ALL: Set = 0b111;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Spec {
     pub(super) written: Value,
     pub(super) name: String,
@@ -155,7 +155,14 @@ impl Spec {
 
     pub(super) fn has_times_of(&self, other: &Self) -> bool {
         let times = |it: &Self| (it.window, it.length, it.after(), it.times());
+        let keys = ["at", "in", "for", "every", "times", "after", "on"];
         times(self) == times(other)
+            || keys.iter().all(|key| self.written[key] == other.written[key])
+    }
+
+    /// Whether its times depend on its name.
+    pub(super) fn has_ranges(&self) -> bool {
+        show(&self.written).contains("..")
     }
 
     /// The start and the end of each scheduled activation that is not over at `t`.

@@ -156,6 +156,7 @@ impl Model<'_> {
         if self.is_changing(r, near)
             || (is_vague && (spec.needs_leader() || spec.follows_leader))
             || (spec.follows_leader && spec.fault.is_some())
+            || spec.links(roles).contains(&0)
             || start.hi >= phase.hi
             || rule.armed.is_some()
             || (is_active && (spec.has("after") || spec.is_triggered()))
