@@ -10,6 +10,7 @@ pub mod scenario;
 
 pub mod cli;
 pub mod control;
+pub mod controller;
 pub mod datapath;
 pub mod describe;
 pub mod discover;

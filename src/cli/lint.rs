@@ -2,10 +2,10 @@
 //! mean.
 
 use crate::control::status;
+use crate::controller::Reach;
 use crate::discover::offline::Offline;
 use crate::experiment::{repeat, verdict};
 use crate::fleet;
-use crate::nemesis::allowed_faults::Reach;
 use crate::results::outcome::BAD_INPUT;
 use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
 use crate::scenario::{self, Replacements, Scenario};

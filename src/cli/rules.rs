@@ -114,6 +114,9 @@ fn ask(args: &RulesArgs) -> Result<String, Failed> {
     if args.json {
         return Ok(format!("{answer:#}\n"));
     }
+    for passed in answer["passed"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        status::put(&format!("{COMMAND}: warning: {passed}\n"));
+    }
     Ok(match &args.what {
         RuleCommand::List => table(&answer),
         RuleCommand::Load { file } => format!(

@@ -1,11 +1,11 @@
 //! An attached raftq whose rules are over: it detaches, or first goes on reading messages.
 
 use super::evidence::{await_evidence, may_bring_evidence};
-use super::healing::Healing;
 use super::remote::Controller;
 use crate::attach::attached::address_changes::Moved;
 use crate::attach::attached::{Attached, Detached};
 use crate::attach::outcome::{Circumstances, stuck};
+use crate::controller::Healing;
 use crate::datapath::mailbox::Report;
 use crate::nemesis::host::Host;
 use crate::results::gap::{Gap, Missing};
@@ -60,8 +60,12 @@ impl RulesEnded {
         let Self { mut attached, mut circumstances, healing } = self;
         let lifted = if attached.is_broken() { None } else { attached.lift_rules().ok() };
         circumstances.broken |= lifted.is_none();
+        let healed = match healing {
+            Healing::NotNeeded => None,
+            Healing::Since(t) => Some(attached.start + t),
+            Healing::WhenLifted => Some(lifted.unwrap_or_else(clock::now_ns)),
+        };
         let attached = if circumstances.broken { Err(attached.detach()) } else { Ok(attached) };
-        let healed = healing.released(lifted.unwrap_or_else(clock::now_ns));
         Observing { healed, interrupted: circumstances.interrupted, circumstances, attached }
     }
 }

@@ -22,8 +22,6 @@ const GAPS_MAX: usize = 200;
 pub(super) struct Context<'a> {
     pub(super) run: &'a Run<'a>,
     pub(super) environment: &'a dyn Environment,
-    /// How long the run lasts, if its rules do not decide that.
-    pub(super) lasts: Option<Nanos>,
     pub(super) attached: Attached,
     pub(super) status: Status,
     pub(super) events: EventLog,
@@ -38,12 +36,11 @@ impl<'a> Context<'a> {
     pub(super) fn new(
         run: &'a Run<'a>,
         environment: &'a dyn Environment,
-        lasts: Option<Nanos>,
         attached: Attached,
         status: Status,
     ) -> Self {
         let (events, unprinted, gaps) = Default::default();
-        Self { run, environment, lasts, attached, status, events, printed: 0, unprinted, gaps }
+        Self { run, environment, attached, status, events, printed: 0, unprinted, gaps }
     }
 
     /// The time on the rules' clock.
@@ -51,9 +48,9 @@ impl<'a> Context<'a> {
         clock::now_ns().saturating_sub(self.attached.start)
     }
 
-    /// That time, once the clock runs.
-    pub(super) fn t_if_started(&self) -> Option<Nanos> {
-        Some(self.t()).filter(|t| *t > Nanos::ZERO && self.attached.start > Nanos::ZERO)
+    /// Whether that clock runs.
+    pub(super) fn has_started(&self) -> bool {
+        self.t() > Nanos::ZERO && self.attached.start > Nanos::ZERO
     }
 
     pub(super) fn name(&self, node: NodeId) -> &str {
@@ -139,15 +136,11 @@ impl<'a> Context<'a> {
         self.warn(cause);
     }
 
-    /// Records a gap at this moment, without a warning.
-    pub(super) fn add_gap(&mut self, t: Nanos, missing: Missing, cause: &str) {
-        self.gaps.push(Gap::new(missing, cause, (t.as_secs_f64(), t.as_secs_f64())));
-    }
-
     /// Records gaps, each with a warning that appears only in the result.
     pub(super) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
         for gap in gaps {
-            self.unprinted.push(gap.cause.clone());
+            // The end of the steps was printed as an event.
+            self.unprinted.extend((gap.missing != Missing::Steps).then(|| gap.cause.clone()));
             self.gaps.push(gap);
         }
     }

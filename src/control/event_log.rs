@@ -23,8 +23,6 @@ pub(super) struct EventLog {
     pub(super) violations: Vec<String>,
     /// The number of violations of each invariant, in the order of `Invariant::ALL`.
     pub(super) violation_counts: [u64; Invariant::ALL.len()],
-    /// Faults that have failed, until the clients that wait for them have their response.
-    pub(super) failed: Vec<Happened>,
 }
 
 impl EventLog {
@@ -37,7 +35,6 @@ impl EventLog {
             Some(Fact::Active { .. }) => "rule_started",
             Some(Fact::Ended { .. }) => "rule_ended",
             Some(Fact::Done { failed: false, .. }) => "fault_done",
-            Some(Fact::Done { failed: true, .. }) => return self.failed.push(happened.clone()),
             Some(Fact::Violated { .. }) => "violation",
             _ => return,
         };

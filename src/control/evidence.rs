@@ -3,15 +3,13 @@
 use crate::attach::attached::Attached;
 use crate::attach::outcome::Circumstances;
 use crate::attach::peer_traffic::PeerTraffic;
+use crate::controller::EVIDENCE_MAX;
 use crate::kernel::poll;
 use crate::time::Nanos;
 use raftq_common::clock;
 
-/// The longest wait. Usual systems send a heartbeat at least once a second.
-pub(super) const EVIDENCE_MAX: Nanos = Nanos::from_millis(2_500);
-
 /// How often the counters are read meanwhile.
-pub(super) const EVIDENCE_POLL: Nanos = Nanos::from_millis(5);
+const EVIDENCE_POLL: Nanos = Nanos::from_millis(5);
 
 /// Whether packets of a node are missing, or messages that had no time to come.
 pub(super) fn may_bring_evidence(attached: &Attached, run: &Circumstances) -> bool {

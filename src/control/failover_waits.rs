@@ -4,8 +4,8 @@
 use super::active_rules::ActiveRules;
 use super::context::Context;
 use super::failover::{Cut, FailoverWatch, WAIT_MAX};
+use crate::controller::Input;
 use crate::time::Nanos;
-use raftq_common::Error;
 
 /// How long raftq waits without saying so.
 const BRIEFLY: Nanos = Nanos::from_secs(1);
@@ -17,25 +17,20 @@ pub(super) struct CutExtension(bool);
 impl CutExtension {
     /// Extends a cut of the leader that has had no successor for half of its time, and takes that
     /// back when there is one.
-    pub(super) fn follow(
-        &mut self,
-        cx: &mut Context<'_>,
-        rules: &mut ActiveRules<'_>,
-    ) -> Result<(), Error> {
-        let Some(watch) = cx.run.failovers else { return Ok(()) };
-        let Some(Cut::AtLeast(least)) = watch.cut else { return Ok(()) };
-        let Some((rule, start)) = watch.first_fault() else { return Ok(()) };
+    pub(super) fn follow(&mut self, cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {
+        let Some(watch) = cx.run.failovers else { return };
+        let Some(Cut::AtLeast(least)) = watch.cut else { return };
+        let Some((rule, start)) = watch.first_fault() else { return };
         let t = cx.t();
         let extends = watch.unreplaced_leader().is_some() && t > start + Nanos(least.0 / 2);
-        if rules.is_being_replaced() || extends == std::mem::replace(&mut self.0, extends) {
-            return Ok(());
+        if extends == std::mem::replace(&mut self.0, extends) {
+            return;
         }
         let until = if extends { start + WAIT_MAX } else { t.max(start + least) };
         if extends {
             cx.say(t, &format!("waiting up to {} s for a new leader", WAIT_MAX.as_secs_f64()));
         }
-        rules.nemesis.extend_rule(t, &rule, until);
-        rules.apply(cx).map(drop)
+        rules.handle(cx, Input::Extend(&rule, until));
     }
 }
 

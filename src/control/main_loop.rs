@@ -1,22 +1,21 @@
 //! The loop of the main thread: waits for signals, reports and requests, and passes each to the
 //! part that owns its state.
 
-use super::active_rules::{ActiveRules, RuleSource};
+use super::active_rules::ActiveRules;
 use super::after_rules::RulesEnded;
 use super::asked_roles::AskedRoles;
 use super::context::Context;
-use super::deadline::Deadline;
-use super::failover_waits::CutExtension;
+use super::failover_waits::{CutExtension, Recovery};
 use super::node_restarts::{self, Absences};
 use super::periodic_checks::PeriodicChecks;
 use super::remote::{self, Command};
 use super::requests::Requests;
 use super::signal_requests::SignalRequests;
-use super::steps::Sequence;
 use super::views::View;
-use super::{Progress, SETTLING, phases, status, suspend};
+use super::{Progress, suspend};
 use crate::attach::attached::address_changes::{LOOK_EVERY, RESTART};
 use crate::attach::outcome::Circumstances;
+use crate::controller::{Ending, Input, Mode, phases};
 use crate::datapath::mailbox::{Order, Report};
 use crate::engine::{Edge, Prepared, SeenTransition, Silenced};
 use crate::kernel::poll::{self, Poller};
@@ -35,28 +34,25 @@ use std::os::fd::AsFd;
 /// How often everything is checked that sends no event.
 const TICK: Nanos = Nanos::from_millis(100);
 
+/// The shortest wait, and how often results of jobs are looked for.
+const STEP: Nanos = Nanos::from_millis(1);
+
+/// The longest that the end of a run waits for a table that is not in force yet.
+const SETTLING: Nanos = Nanos::from_secs(1);
+
 /// The parts of the main thread.
 pub(super) struct Control<'a> {
     pub(super) cx: Context<'a>,
     pub(super) rules: ActiveRules<'a>,
     pub(super) signals: SignalRequests<'a>,
     pub(super) requests: Requests,
-    pub(super) sequence: Sequence,
-    pub(super) deadline: Deadline,
+    pub(super) recovery: Recovery,
     pub(super) checks: PeriodicChecks,
     pub(super) absences: Absences,
     pub(super) asked_roles: AskedRoles,
     pub(super) cut: CutExtension,
     /// The time up to which phases were reported.
     pub(super) phases_until: Option<Nanos>,
-}
-
-/// Why the loop has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ending {
-    Over,
-    Interrupted,
-    Broken,
 }
 
 impl<'a> Control<'a> {
@@ -80,15 +76,9 @@ impl<'a> Control<'a> {
         let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = self.poller().map_err(unable)?;
         let mut wants_reload = false;
+        let mut wait = STEP;
         loop {
-            let now = clock::now_ns();
-            if self.deadline.has_come(&mut self.cx, &self.rules, &self.sequence, now) {
-                return Ok(Ending::Over);
-            }
-            let left = self.deadline.poll_at().map_or(TICK, |until| until.saturating_sub(now));
-            let due = self.next_due().map_or(TICK, |at| at.saturating_sub(now));
-            let tick = if self.cx.attached.is_expecting() { LOOK_EVERY } else { TICK };
-            poller.wait(left.min(tick).min(due).max(Nanos::from_millis(1))).map_err(unable)?;
+            poller.wait(wait).map_err(unable)?;
             while let Some(request) = self.signals.next() {
                 match request {
                     SignalRequest::End => return Ok(Ending::Interrupted),
@@ -97,30 +87,47 @@ impl<'a> Control<'a> {
                         return Ok(Ending::Interrupted);
                     }
                     SignalRequest::Reload => wants_reload = true,
-                    SignalRequest::Stop => self.suspend()?,
+                    SignalRequest::Stop => suspend::begin(&mut self.cx, &mut self.rules),
                 }
             }
             self.read_events()?;
-            if !self.rules.is_being_replaced() && std::mem::take(&mut wants_reload) {
-                self.reload();
-            }
-            self.requests.execute(&mut self.cx, &mut self.rules, self.deadline.at())?;
-            remote::execute_commands(&mut self.cx, &mut self.rules, std::mem::take(&mut early))?;
             self.report_phases();
             let (cx, rules) = (&mut self.cx, &mut self.rules);
+            remote::execute_commands(cx, rules, std::mem::take(&mut early))?;
             rules.select_links(cx);
             self.absences.follow(cx, rules, false)?;
-            rules.follow_schedule(cx)?;
-            if rules.nemesis.is_halted() {
-                return Ok(Ending::Over);
+            self.cut.follow(cx, rules);
+            rules.advance(cx);
+            self.requests.execute(cx, rules, &mut wants_reload);
+            rules.failure.take().map_or(Ok(()), Err)?;
+            if rules.controller.is_suspended() {
+                suspend::stop(cx, rules, &self.signals)?;
             }
-            self.sequence.take_steps(cx, rules)?;
-            self.cut.follow(cx, rules)?;
-            self.requests.end_waits(cx, rules);
+            self.forward_client_events()?;
             if let Some(ending) = self.check(clock::now_ns())? {
                 return Ok(ending);
             }
+            let tick = if self.cx.attached.is_expecting() { LOOK_EVERY } else { TICK };
+            let due = self.next_due().map_or(tick, |at| at.saturating_sub(clock::now_ns()));
+            wait = due.min(tick).max(STEP);
         }
+    }
+
+    /// Whether the rules are over, and the cluster and the application need not be waited for.
+    fn is_over(&mut self, now: Nanos) -> bool {
+        let (controller, run) = (&self.rules.controller, self.cx.run);
+        if controller.has_to_stop() {
+            return true;
+        }
+        if !self.cx.has_started() || !controller.is_over() {
+            self.recovery.over_since = None;
+            return false;
+        }
+        // An experiment has its own phases for this, and `--for` is the time until raftq detaches.
+        let waits = run.mode() != Mode::Experiment && run.lasts.is_none();
+        run.failovers
+            .filter(|_| waits)
+            .is_none_or(|it| self.recovery.is_over(&mut self.cx, it, now))
     }
 
     fn poller(&self) -> io::Result<Poller> {
@@ -141,55 +148,25 @@ impl<'a> Control<'a> {
 
     /// When a fault or a step needs the main thread next, on the host's clock.
     fn next_due(&self) -> Option<Nanos> {
-        let all = [self.rules.nemesis.poll_at(), self.sequence.poll_at(self.cx.t())];
-        all.into_iter().flatten().min().map(|at| self.cx.attached.start + at)
+        let controller = &self.rules.controller;
+        let is_soon = controller.has_jobs() || !self.cx.has_started();
+        let due = if is_soon { Some(Nanos::ZERO) } else { controller.poll_at() };
+        due.map(|at| self.cx.attached.start + at)
     }
 
-    /// SIGHUP: reads the rule file again.
-    fn reload(&mut self) {
-        let cx = &mut self.cx;
-        let why = match (cx.run.reload)() {
-            Ok(compiled) => {
-                if !compiled.warnings.is_empty() {
-                    cx.status.show(&compiled.warnings.render(status::color()));
-                }
-                if compiled.table.probe != cx.attached.table.probe {
-                    cx.warn("`probe` has changed; raftq keeps the one it began with".into());
-                }
-                match self.rules.replace(cx, &compiled.table, RuleSource::File) {
-                    Ok(_) => return,
-                    Err(error) => error.to_string(),
-                }
-            }
-            Err(report) => {
-                cx.status.show(&report.render(status::color()));
-                "the file has errors".into()
-            }
-        };
-        cx.warn(format!("the rules were not read again, and the old ones stay active: {why}"));
-    }
-
-    /// Ctrl-Z.
-    fn suspend(&mut self) -> Result<(), Error> {
-        if let Some(pause) = suspend::stop(&mut self.cx, &mut self.rules, &self.signals)? {
-            // The clock kept running, so a pending table has come into force.
-            self.read_reports();
-            suspend::record_pause(&mut self.cx, &self.rules, pause);
-        }
-        Ok(())
+    /// Passes the events of clients that rules wait for to the verdict loop.
+    fn forward_client_events(&self) -> Result<(), Error> {
+        let events = self.calls().map(|it| it.take(self.rules.controller.awaited_events()));
+        let mut orders = events.into_iter().flatten().map(|(event, at)| Order::Called(event, at));
+        orders.try_for_each(|order| self.cx.attached.order(order))
     }
 
     /// Takes in what the clients, the verdict loop, the nodes and the observer have seen.
     fn read_events(&mut self) -> Result<(), Error> {
-        if let Some(calls) = self.calls() {
-            let awaited = self.rules.awaited.events(&self.cx.attached.table, self.cx.t());
-            for (event, node) in calls.take(awaited) {
-                self.cx.attached.order(Order::Called(event, node))?;
-            }
-        }
+        self.forward_client_events()?;
         self.read_reports();
         if let Some(node) = self.asked_roles.follow(&mut self.cx)? {
-            self.sequence.event_at(node);
+            self.rules.handle(&mut self.cx, Input::EventAt(node));
         }
         // The result has the evidence of a violation.
         while let Some((invariant, said)) = self.cx.attached.alarm() {
@@ -198,7 +175,7 @@ impl<'a> Control<'a> {
             cx.status.violated(&said);
             let fact = Fact::Violated { invariant: invariant.word().into() };
             cx.record(&Happened::rule(cx.t(), "invariants", &said).with(Some(fact)));
-            self.sequence.stop(cx, "an invariant is violated");
+            self.rules.handle(cx, Input::Violated);
         }
         self.cx.attached.follow_wipes()
     }
@@ -221,19 +198,18 @@ impl<'a> Control<'a> {
         match report {
             // The controller applies the faults.
             Report::Silenced(_) | Report::SilenceOver(..) if cx.run.controller.is_some() => {}
-            Report::Reached(reached) => self.sequence.reached(&cx.attached.table, reached),
+            Report::Reached(reached) => rules.handle(cx, Input::Reached(reached)),
             Report::Edge(edge) => self.edge(edge),
-            Report::Adopted(at, active, former) => self.adopted(at, active, &former),
+            Report::Adopted(at, active, former) => self.adopted(at, &active, &former),
             // The node has ended by itself, not by a fault.
             Report::Silenced(Silenced { fault: RESTART, .. })
             | Report::SilenceOver(RESTART, ..)
             | Report::Started(_)
             | Report::Drained(_) => {}
-            Report::Silenced(silenced) => {
-                rules.nemesis.isolated(&silenced);
-                self.requests.isolated(cx, &silenced);
+            Report::Silenced(silenced) => rules.handle(cx, Input::Silenced(silenced)),
+            Report::SilenceOver(fault, node, at) => {
+                rules.handle(cx, Input::SilenceOver(fault, node, at))
             }
-            Report::SilenceOver(fault, node, at) => rules.nemesis.isolation_over(fault, node, at),
             Report::Transition(seen) => self.on_transition(seen),
             Report::Moved(node, addresses) => {
                 if let Err(error) = node_restarts::moved_elsewhere(cx, rules, node, &addresses) {
@@ -253,27 +229,24 @@ impl<'a> Control<'a> {
     fn edge(&mut self, edge: Edge) {
         let attached = &self.cx.attached;
         let Some(rule) = attached.table.rules.get(usize::from(edge.rule)) else { return };
-        if rule.is_breakpoint() {
-            return self.sequence.activated(edge);
+        if !rule.is_breakpoint() {
+            self.absences.active(rule, attached.table.nodes.len(), attached.start + edge.at);
         }
-        self.absences.active(rule, attached.table.nodes.len(), attached.start + edge.at);
         self.rules.edge(&mut self.cx, edge);
     }
 
-    fn adopted(&mut self, at: Nanos, active: Vec<u16>, former: &Prepared) {
+    fn adopted(&mut self, at: Nanos, active: &[u16], former: &Prepared) {
         for rule in self.rules.active(former.table()) {
             self.absences.active(rule, former.table().nodes.len(), at);
         }
-        let adopted = self.rules.adopted(&mut self.cx, at, active, former);
-        self.deadline.adopted(&self.cx, &self.rules, &adopted);
-        self.requests.adopted(&mut self.cx, &adopted);
+        self.rules.adopted(&mut self.cx, at, active, former);
     }
 
     /// A message showed that something changed, such as the leader.
     fn on_transition(&mut self, seen: SeenTransition) {
         let cx = &mut self.cx;
         cx.run.failovers.inspect(|watch| watch.on_transition(&seen));
-        self.sequence.event_at(seen.transition.as_message(seen.group).0);
+        self.rules.handle(cx, Input::EventAt(seen.transition.as_message(seen.group).0));
         let event = match seen.transition {
             Transition::LeaderElected { node, term } => {
                 self.rules.nemesis.leader_seen(node, term);
@@ -320,7 +293,7 @@ impl<'a> Control<'a> {
             }
             return Ok(Some(Ending::Broken));
         }
-        if !self.update_status(now) {
+        if self.is_over(now) || !self.update_status(now) {
             return Ok(Some(Ending::Over));
         }
         // While a fault is being done, something is always due. The check still gets some time.
@@ -331,19 +304,19 @@ impl<'a> Control<'a> {
     /// Returns whether the run continues.
     fn update_status(&mut self, now: Nanos) -> bool {
         let (t, cx) = (now.saturating_sub(self.cx.attached.start), &mut self.cx);
-        let table = &cx.attached.table;
+        let controller = &self.rules.controller;
         let Some(beside) = cx.run.beside else {
-            cx.status.renew(now, t, &cx.attached, self.rules.names(table));
+            cx.status.renew(now, t, &cx.attached, controller.active());
             return true;
         };
-        let left = self.deadline.at().map(|until| until.saturating_sub(now));
-        let share = self.deadline.at().map(|until| {
-            let all = until.saturating_sub(cx.attached.start).as_secs_f64();
-            if all > 0.0 { t.as_secs_f64() / all } else { 1.0 }
-        });
-        let (left, share) = self.sequence.share(table).map_or((left, share), |it| (None, Some(it)));
+        let end = controller.planned_end();
+        let left = end.map(|end| end.saturating_sub(t));
+        let share = end.map(|end| if t < end { t.as_secs_f64() / end.as_secs_f64() } else { 1.0 });
+        let (left, share) =
+            controller.share_of_steps().map_or((left, share), |it| (None, Some(it)));
+        let active = controller.active().map(str::to_owned).collect();
         let leader = View::new(cx, &self.rules).leader().map(|(name, term)| (name.into(), term));
-        let progress = Progress { left, share, active: self.rules.all_names(table), leader };
+        let progress = Progress { left, share, active, leader };
         let Some(line) = beside(&progress) else { return false };
         if cx.status.is_due(now) {
             cx.status.put_line(&line);
@@ -351,13 +324,21 @@ impl<'a> Control<'a> {
         true
     }
 
-    /// Reads reports until no table is pending: the counts to be read belong to the last table.
-    fn settle(&mut self) {
+    /// Lets the controller undo the faults. The counts to be read belong to the last table, so that
+    /// is waited for, too.
+    fn wind_down(&mut self, ending: Ending) {
         let limit = clock::now_ns() + SETTLING;
-        self.read_reports();
-        while !self.rules.is_adopted() && !self.cx.attached.is_broken() && clock::now_ns() < limit {
-            poll::pause(Nanos::from_millis(1));
+        self.rules.handle(&mut self.cx, Input::End(ending));
+        self.rules.nemesis.wind_down(ending == Ending::Interrupted);
+        loop {
             self.read_reports();
+            self.rules.advance(&mut self.cx);
+            self.requests.send_replies(&mut self.cx, &mut self.rules);
+            let is_adopted = self.rules.is_adopted() || self.cx.attached.is_broken();
+            if self.rules.controller.has_ended() && (is_adopted || clock::now_ns() >= limit) {
+                return;
+            }
+            poll::pause(STEP);
         }
     }
 
@@ -366,16 +347,16 @@ impl<'a> Control<'a> {
         // High priority until `detach`, which asks for it itself.
         let hurry = RaisedPriority::begin();
         let is_interrupted = ending == Ending::Interrupted;
-        self.sequence.abandon(&mut self.cx, is_interrupted);
-        self.settle();
-        let Self { mut cx, mut rules, requests, sequence, mut checks, mut absences, .. } = self;
+        self.wind_down(ending);
+        let Self { mut cx, mut rules, requests, mut checks, mut absences, .. } = self;
         if let Err(error) = absences.follow(&mut cx, &mut rules, true) {
             cx.passed_unseen(format!("at the end raftq could not find its nodes: {error}"));
         }
-        // This closes the control socket, so no rule is switched from here on.
         requests.finish(&mut cx, &rules);
-        sequence.judge(&mut cx);
         checks.run_last(&mut cx, &rules, is_interrupted);
+        rules.advance(&mut cx);
+        rules.handle(&mut cx, Input::Close);
+        cx.add_gaps(rules.controller.gaps());
         cx.status.clear();
         let t = cx.t();
         let mut circumstances = Circumstances::of(&cx.attached, t.as_secs_f64());
@@ -383,10 +364,7 @@ impl<'a> Control<'a> {
         cx.add_to(&mut circumstances);
         circumstances.interrupted = is_interrupted;
         circumstances.broken = ending == Ending::Broken;
-        if let Some(hosted) = cx.run.host.as_ref().filter(|_| is_interrupted) {
-            hosted.host.give_up();
-        }
-        let healing = rules.finish(&mut cx, t, &mut circumstances);
+        let healing = rules.controller.healing();
         drop(hurry);
         then(RulesEnded { attached: cx.attached, circumstances, healing })
     }

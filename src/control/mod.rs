@@ -3,49 +3,40 @@
 //! `main_loop.rs` drives these parts, each of which owns its state:
 //!
 //! ```text
-//! ActiveRules     the nemesis, the tables on their way to the verdict loop, the queued links
-//! Sequence        the steps
+//! ActiveRules     the controller, which decides about all rules, and what carries out its effects
 //! Requests        the clients of the API; `views/` has the documents that they read
-//! Deadline        when the run ends
 //! PeriodicChecks  whether packets bypass the rules
 //! Absences        whether nodes have left their addresses
 //! Context         the attached cluster, and the events, warnings and gaps that all parts report
 //! ```
 
-pub(crate) mod activations;
 mod active_rules;
 pub mod after_rules;
 pub mod api;
 mod asked_roles;
 mod context;
-mod deadline;
-mod edited_rules;
 pub mod environment;
 mod event_log;
-pub(crate) mod event_rules;
 mod evidence;
 pub mod failover;
 mod failover_waits;
-pub mod healing;
 mod main_loop;
 mod node_restarts;
 mod periodic_checks;
-pub(crate) mod phases;
 pub mod remote;
 mod requests;
 mod selecting;
 pub mod session;
 pub mod signal_requests;
 pub mod status;
-mod steps;
 mod suspend;
 mod views;
 
 use crate::attach::attached::Attached;
 use crate::attach::{self, Options};
+use crate::controller::{self, Mode, Reach, Setup, end_of};
 use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::terminal::color::Line;
-use crate::nemesis::activation::binding::parked;
 use crate::nemesis::{Happened, Hosted, Nemesis};
 use crate::results::outcome::Outcome;
 use crate::results::recorder::Recorder;
@@ -54,8 +45,6 @@ use crate::time::Nanos;
 use active_rules::ActiveRules;
 use after_rules::RulesEnded;
 use context::Context;
-use deadline::Deadline;
-pub(crate) use deadline::end_of;
 use environment::{Environment, Process};
 use failover::FailoverWatch;
 use main_loop::Control;
@@ -67,14 +56,8 @@ use signal_requests::Embedding;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
-/// How long a run continues past its time for rules that wait for a leader.
-const WAITING_MAX: Nanos = Nanos::from_secs(30);
-
 /// How often the main thread checks that the firewall still has raftq's rules.
 const CHECK_EVERY: Nanos = Nanos::from_secs(1);
-
-/// The longest that the end of a run waits for a table that is not in force yet.
-const SETTLING: Nanos = Nanos::from_secs(1);
 
 /// The options of a run.
 pub struct Run<'a> {
@@ -108,6 +91,26 @@ pub struct Run<'a> {
     pub attach: Option<Attach<'a>>,
     /// The raftq on another host that decides about the rules.
     pub controller: Option<&'a dyn Controller>,
+}
+
+impl Run<'_> {
+    fn mode(&self) -> Mode {
+        match (self.beside, &self.behind) {
+            (Some(_), _) => Mode::Experiment,
+            (None, Some(_)) => Mode::Embedded,
+            (None, None) => Mode::Attached,
+        }
+    }
+
+    fn setup(&self, nemesis: &Nemesis<'_>) -> Setup {
+        Setup {
+            mode: self.mode(),
+            reach: self.host.as_ref().map_or(Reach::Nothing, |hosted| hosted.reach),
+            lasts: self.lasts,
+            can_ask: nemesis.can_ask(),
+            spares_majority: nemesis.spares_majority(),
+        }
+    }
 }
 
 /// Attaches to the cluster of a table.
@@ -159,12 +162,11 @@ pub fn apply_in<T>(
     let idle = run.controller.map(|_| Table { rules, faults, steps, ..table.clone() });
     let scheduled = idle.as_ref().unwrap_or(&table);
     let nemesis = Nemesis::new(scheduled, run.host.as_ref())?;
-    let sequence = steps::Sequence::new(scheduled, run.host.as_ref())?;
+    let rules = controller::Controller::new(scheduled, run.setup(&nemesis));
     // Opened before any rule starts, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
-    let lasts = run.length(scheduled);
-    let (written, whole) = (run.end_of(scheduled, lasts), end_of(scheduled, None));
-    let table = Arc::new(parked(table));
+    let whole = end_of(scheduled, None);
+    let table = if idle.is_some() { Arc::new(table) } else { Arc::clone(rules.table_in_force()) };
     let mut attached = match run.attach {
         Some(attach) => attach(table, &run.options)?,
         None => attach::attach(table, &run.options)?,
@@ -205,18 +207,17 @@ pub fn apply_in<T>(
     if let Some(behind) = &run.behind {
         (behind.ready)(attached.run_id());
     }
-    let mut cx = Context::new(run, environment, lasts, attached, status);
+    let mut cx = Context::new(run, environment, attached, status);
     cx.print_warnings();
-    if let Some((lasts, whole)) = lasts.zip(whole).filter(|(lasts, whole)| lasts < whole) {
+    if let Some((lasts, whole)) = run.lasts.zip(whole).filter(|(lasts, whole)| lasts < whole) {
         let [lasts, whole] = [lasts, whole].map(Nanos::as_secs_f64);
         cx.warn(format!("--for ends the rules after {lasts:.1} s of their {whole:.1} s"));
     }
     let control = Control {
-        rules: ActiveRules::new(nemesis),
+        rules: ActiveRules::new(&cx, rules, nemesis),
         signals: signal_requests,
         requests,
-        sequence,
-        deadline: Deadline::new(&cx, written),
+        recovery: failover_waits::Recovery::default(),
         checks: periodic_checks::PeriodicChecks::new(&cx),
         absences: node_restarts::Absences::default(),
         asked_roles: asked_roles::AskedRoles::default(),

@@ -107,7 +107,7 @@ impl PeriodicChecks {
     fn warn_of_no_messages(&mut self, cx: &mut Context<'_>, rules: &ActiveRules<'_>) {
         let (table, nemesis) = (&cx.attached.table, &rules.nemesis);
         let Some(protocol) = table.protocol else { return };
-        let waits = !nemesis.rules().waiting().is_empty() && !nemesis.can_ask();
+        let waits = rules.controller.waits_for_leader() && !nemesis.can_ask();
         let is_missed = (table.needs_messages() || waits) && cx.has_no_messages();
         if !is_missed || std::mem::replace(&mut self.has_warned_of_no_messages, true) {
             return;

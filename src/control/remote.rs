@@ -119,7 +119,7 @@ pub(super) fn execute_commands(
         match command {
             Command::Start(at) => cx.attached.correct_clock(at + cx.attached.lead)?,
             Command::StartAfter(_) => {}
-            Command::Adopt(table) => drop(rules.order(cx, table)?),
+            Command::Adopt(table) => rules.follow(cx, table)?,
             Command::Moved(node, addresses) => moved_elsewhere(cx, rules, node, &addresses)?,
             Command::Order(Order::QueueAll(until)) => rules.selecting.select_all(until),
             Command::Order(Order::Observe) => {

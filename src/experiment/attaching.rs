@@ -6,9 +6,9 @@ use crate::attach::attached::Attached;
 use crate::attach::node_starts::NodeStarts;
 use crate::attach::tls::PeerSecrets;
 use crate::attach::{self, Options, QueueKind};
+use crate::controller::first_table;
 use crate::datapath::monitor;
 use crate::fleet::controller::Fleet;
-use crate::nemesis::activation::binding::parked;
 use crate::packet::LinkId;
 use crate::results::directory::{PCAP, TRACE, WIRE};
 use crate::rules::{Report, Table};
@@ -136,7 +136,7 @@ impl RunState<'_> {
                 }
             });
         }
-        let first = Arc::new(parked(table.clone()));
+        let first = first_table(&table);
         let mut attached = match fleet {
             Some(fleet) => fleet.attach(first, &options),
             None => attach::attach(first, &options),

@@ -1,7 +1,8 @@
 //! Several runs at a time, each a `raftq run` of its own.
 
 use super::yaml;
-use crate::control::{end_of, status};
+use crate::control::status;
+use crate::controller::end_of;
 use crate::discover::pinned;
 use crate::experiment::running::keys;
 use crate::experiment::signal_watch::Listening;

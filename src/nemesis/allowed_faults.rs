@@ -2,27 +2,53 @@
 
 use super::discovered::{Found, restarts};
 use super::foreign::Foreign;
-use super::job::ends_node;
+use super::host::Host;
 use super::permission::FaultFlags;
+use crate::controller::Reach;
+use crate::controller::job::may_end_node;
 use crate::packet::NodeId;
 use crate::rules::Table;
-use crate::rules::host_faults::{HostFault, Needs};
+use crate::rules::host_faults::Needs;
+use crate::rules::table::steps::{Step, Wait};
 use crate::rules::table::{Fault, Node, ProcessAction};
 use crate::time::Nanos;
 use raftq_common::Error;
 use std::collections::BTreeSet;
 
-/// What raftq may do to the processes of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
-    /// Nothing: raftq did not start them.
-    Nothing,
-    /// Signals only: raftq did not start them, and cannot start them again.
-    Signals,
-    /// Signals, and since all nodes are containers, pods or units, ended ones can come back.
-    Containers,
-    /// Everything: raftq started them.
-    Everything,
+/// Returns an error if a table needs more of the cluster than raftq may do, or can find out.
+pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(), Error> {
+    let (host, reach) = hosted.unzip();
+    reach.unwrap_or(Reach::Nothing).check(&table.faults)?;
+    if let Some(host) = host
+        && let Some(foreign) = &host.foreign
+    {
+        check_reversible(table, table.members(), (foreign, host.found.as_deref()), host.allows)?;
+    }
+    let hint = "write a scenario, and let `raftq run` drive the clients";
+    let rule = table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));
+    if let Some(rule) = rule.filter(|_| host.and_then(Host::calls).is_none()) {
+        let why =
+            format!("the rule `{}` waits for a client, and raftq sees only its own", rule.name);
+        return Err(Error::with_hint(why, hint));
+    }
+    let has_roles = table.rules.iter().any(|rule| rule.words.is_some())
+        || table.faults.iter().any(|fault| fault.words.is_some())
+        || table.steps.all.iter().any(Step::needs_leader);
+    if has_roles && table.protocol.is_none() && !host.is_some_and(Host::knows_leader) {
+        return Err(Error::with_hint(
+            "raftq cannot find out which node is the leader",
+            "set the protocol of its nodes: `protocol: etcd` in `cluster`; or let raftq ask them: \
+             --adapter NAME --attach http://HOST:PORT; or use a group, and set its node: --set \
+             victim=NODE",
+        ));
+    }
+    let needs_clients =
+        |step: &&Step| step.pauses_load() || step.wait.as_ref().is_some_and(Wait::needs_clients);
+    let step = table.steps.all.iter().find(needs_clients);
+    step.filter(|_| host.and_then(Host::judge).is_none()).map_or(Ok(()), |step| {
+        let why = format!("`{}` needs clients, and raftq knows only its own", step.name);
+        Err(Error::with_hint(why, hint))
+    })
 }
 
 impl Reach {
@@ -84,12 +110,6 @@ pub fn check_reversible(
         }
     }
     Ok(())
-}
-
-/// Whether a fault ends a node, or may make it exit. What a command does is up to its author.
-pub(super) fn may_end_node(fault: &Fault) -> bool {
-    let of_host = fault.host.as_ref().filter(|it| !matches!(it, HostFault::Command(_)));
-    ends_node(fault.action) || of_host.is_some_and(|it| it.get().properties().may_be_fatal)
 }
 
 /// Returns an error for a fault that needs more than signals, and a runtime if raftq `can_start`.

@@ -51,10 +51,11 @@ impl Calls {
 
     /// Takes the first event of each kind, and sets which are reported from now on.
     pub(crate) fn take(&self, wanted: impl Iterator<Item = Event>) -> Vec<(Event, NodeId)> {
-        self.wanted
-            .store(wanted.fold(0, |bits, event| bits | 1 << event as u32), Ordering::Relaxed);
+        let wanted = wanted.fold(0, |bits, event| bits | 1 << event as u32);
+        self.wanted.store(wanted, Ordering::Relaxed);
         self.inbox.open();
         let mut all: Vec<_> = std::iter::from_fn(|| self.inbox.take()).collect();
+        all.retain(|(event, _)| wanted & 1 << *event as u32 != 0);
         all.sort_by_key(|(event, _)| *event as u32);
         all.dedup_by_key(|(event, _)| *event);
         all

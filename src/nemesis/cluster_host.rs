@@ -1,8 +1,8 @@
 //! The cluster that an experiment started, as rules see it: runs their actions on its nodes, checks
 //! what its system offers for them, and records deaths that no rule ordered.
 
-use super::job::{Failure, Job, JobResult};
 use crate::attach::attached::Attached;
+use crate::controller::job::{Failure, Job, JobResult};
 use crate::datapath::monitor::Restarted;
 use crate::kernel::terminal;
 use crate::packet::NodeId;
@@ -188,7 +188,7 @@ pub(crate) fn leave_out_if(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::activation::Activator;
+    use crate::controller::{Controller, Setup};
     use crate::packet::NodeId;
     use crate::rules::table::OpenSet;
     use crate::scenario::{Replacements, Scenario};
@@ -213,14 +213,14 @@ mod tests {
         assert_eq!(refused, Err(why.to_owned()));
         let mut optional = table(ProcessAction::Compact, None, true);
         assert_eq!(check_offered(&optional, &etcd), Ok(()));
-        assert!(Activator::new(&optional, false).schedule().is_busy());
+        let start = |table: &Table| Controller::new(table, Setup::RECORDING).next_due();
+        assert_eq!(start(&optional), Some(Nanos::from_secs(5)));
         assert_eq!(leave_out(&mut optional, &etcd).len(), 1);
-        let schedule = Activator::new(&optional, false).schedule().clone();
-        assert!(!schedule.is_busy() && !schedule.needs_roles() && schedule.poll_at().is_none());
+        assert_eq!((start(&optional), &optional.faults[0].words), (None, &None));
         assert_eq!(optional.faults[0].window.end_of_fault(ProcessAction::Compact), Nanos::ZERO);
         let mut offered = table(ProcessAction::Transfer, None, true);
         assert_eq!(leave_out(&mut offered, &etcd), Vec::<String>::new());
-        assert!(Activator::new(&offered, false).schedule().is_busy());
+        assert_eq!(start(&offered), Some(Nanos::from_secs(5)));
     }
 
     #[test]

@@ -12,6 +12,15 @@ pub trait Healer {
     fn result(&mut self, is_stopped: bool) -> Option<Result<(), String>>;
 }
 
+/// A cluster whose clients raftq does not drive is not waited for.
+pub(super) struct WithoutClients;
+
+impl Healer for WithoutClients {
+    fn result(&mut self, _: bool) -> Option<Result<(), String>> {
+        Some(Ok(()))
+    }
+}
+
 /// The thread that waits.
 pub(super) struct HealerThread {
     thread: Option<io::Result<JoinHandle<Result<(), String>>>>,

@@ -1,8 +1,10 @@
 //! Who leads, from the messages on the wire or else from what the nodes report.
 
-use super::activation::Leader;
 use super::host::Host;
+use crate::controller::Leader;
+use crate::controller::job::Job;
 use crate::packet::NodeId;
+use crate::rules::table::ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
 use crate::time::Nanos;
 use raftq_common::clock;
 
@@ -24,9 +26,13 @@ impl Leadership {
         self.trusted_until = clock::now_ns() + REPORTED_WITHIN;
     }
 
-    /// The process of a node is gone, so it does not lead any more.
-    pub(super) fn forget(&mut self, node: NodeId) {
-        self.seen.take_if(|leader| leader.node == node);
+    /// A node whose process this job has ended does not lead any more.
+    pub(super) fn job_done(&mut self, job: &Job) {
+        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer | Defragment)
+            || job.undo
+            || job.via.is_some()
+            || job.action.impairs_host();
+        self.seen.take_if(|leader| leader.node == NodeId::at(job.node) && !goes_on);
     }
 
     /// The leader as read on the wire. The nodes are asked if there is none, or if it has since

@@ -5,22 +5,32 @@
 //! wait for the cluster share another lane: they may wait for a node that has to be resumed.
 
 use super::host::Host;
-use super::job::{Failure, Job, JobResult, Jobs};
+use crate::controller::job::{Failure, Job, JobResult};
 use crate::kernel::process::capabilities::limit_thread;
 use crate::kernel::recovery::record;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+
+/// Does jobs in the background. Dropping it gives up those that are under way.
+pub trait Jobs {
+    /// Hands over the jobs of one fault. They wait until all containers are back whose start was
+    /// ordered before.
+    fn order(&mut self, jobs: &[Job]);
+
+    /// The next job that is done, if one is.
+    fn done(&mut self) -> Option<(Job, JobResult)>;
+}
 
 /// The lanes. Dropping this gives up what is under way, and returns when no job acts any more.
 pub(super) struct Worker {
     lanes: Vec<(Sender<Task>, JoinHandle<()>)>,
     shared: Arc<Shared>,
+    results: Sender<(Job, JobResult)>,
     done: Receiver<(Job, JobResult)>,
-    /// The jobs whose results were not read yet.
-    open: Vec<Job>,
     /// Each is disconnected when a container is back, or has failed to come back.
     returning: Vec<Receiver<()>>,
 }
@@ -60,7 +70,7 @@ impl Worker {
         let of_nodes = std::iter::repeat_n("raftq-faults", 2 * nodes);
         let names = ["raftq-requests", "raftq-slow"].into_iter().chain(of_nodes);
         let lanes = names.map(lane).collect::<io::Result<_>>()?;
-        Ok(Self { lanes, shared, done, open: Vec::new(), returning: Vec::new() })
+        Ok(Self { lanes, shared, results, done, returning: Vec::new() })
     }
 }
 
@@ -73,18 +83,16 @@ impl Jobs for Worker {
             self.returning.extend((job.by_runtime && job.restores()).then_some(done));
             let after = if job.heals() { Vec::new() } else { earlier.clone() };
             let task = Task { job: job.clone(), after, _until_done: until_done };
-            self.open.extend(self.lanes[job.lane()].0.send(task).ok().map(|()| job.clone()));
+            if self.lanes[job.lane()].0.send(task).is_err() {
+                let _ = self
+                    .results
+                    .send((job.clone(), Err(Failure::Failed("its thread has ended".into()))));
+            }
         }
     }
 
     fn done(&mut self) -> Option<(Job, JobResult)> {
-        let (job, result) = self.done.try_recv().ok()?;
-        let at = self.open.iter().position(|open| *open == job)?;
-        Some((self.open.swap_remove(at), result))
-    }
-
-    fn open(&self) -> &[Job] {
-        &self.open
+        self.done.try_recv().ok()
     }
 }
 
@@ -101,7 +109,9 @@ impl Shared {
             let result = if self.is_halted.load(Ordering::SeqCst) && !task.job.heals() {
                 Err(Failure::Failed("an earlier fault could not be undone".into()))
             } else {
-                (self.perform)(&task.job)
+                // The run waits for the result of each job.
+                catch_unwind(AssertUnwindSafe(|| (self.perform)(&task.job)))
+                    .unwrap_or_else(|_| Err(Failure::Left("its thread panicked".into())))
             };
             self.is_halted.fetch_or(matches!(result, Err(Failure::Left(_))), Ordering::SeqCst);
             let _ = results.send((task.job, result));
@@ -142,7 +152,7 @@ mod tests {
 
     fn job(action: ProcessAction) -> Job {
         let (via, host, undo, by_runtime, keeps_down) = Default::default();
-        Job { fault: 0, action, node: 0, via, host, undo, by_runtime, keeps_down }
+        Job { fault: 0, activation: 0, action, node: 0, via, host, undo, by_runtime, keeps_down }
     }
 
     #[test]

@@ -7,21 +7,21 @@
 //! applied to processes. The output reports when they would be, and which packets of an isolated
 //! node are dropped meanwhile.
 //!
-//! `roles.rs` binds rules that depend on roles and follows faults. `outcome_text.rs` describes what
+//! `effects.rs` runs the controller, for roles and faults. `outcome_text.rs` describes what
 //! happened to a packet. `output.rs` writes the output.
 
 pub mod capture;
+mod effects;
 pub mod outcome_text;
 pub mod output;
-mod roles;
 
+use crate::controller::{Controller, Input, Leader, Setup};
 use crate::datapath::stored_packets::StoredPackets;
 use crate::engine::held::COPIES;
 use crate::engine::{
     Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SeenTransition,
     SocketOwner, Token, Verdict, mangle,
 };
-use crate::nemesis::activation::Activator;
 use crate::observe::Transition;
 use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
 use crate::rules::Table;
@@ -54,16 +54,17 @@ pub struct Simulation {
     file: Box<Table>,
     names: Vec<String>,
     listener: Option<Listener>,
-    rules: Activator,
-    /// Nodes that are isolated until a fault is healed, with the fault's index.
-    crashed: Vec<(usize, NodeId)>,
+    controller: Controller,
+    /// The leader that the controller knows, and when it has something to do, on the rules' clock.
+    leader: Option<Leader>,
+    due: Option<Nanos>,
     parcels: StoredPackets,
     /// The number of each copy's original packet, by the place of the copy's bytes.
     copies: HashMap<u16, u64>,
     /// The MTU by which GSO packets are split into segments. 0 if each counts as one segment.
     mtu: u32,
     now: Nanos,
-    /// When the schedule was last processed. What was due then and still is waits for a leader.
+    /// When the schedule was last processed.
     looked: Nanos,
     /// Packets whose time was before that of the previous one.
     backwards: u64,
@@ -91,14 +92,14 @@ impl Simulation {
     /// Prepares the simulation of a table. Fails if a rule depends on the leader, but the cluster
     /// names no protocol by which messages could show it.
     pub fn new(table: &Table, mtu: u32) -> Result<Self, Error> {
-        let rules = Activator::new(table, false);
-        roles::check_leader(&rules)?;
+        effects::check_leader(table)?;
+        let controller = Controller::new(table, Setup::RECORDING);
         let names = table.nodes.iter().map(|node| node.name.clone()).collect();
         let peers: Vec<Endpoint> =
             table.nodes.iter().flat_map(|node| node.endpoints.clone()).collect();
         let listener = table.protocol.map(|protocol| Listener::new(protocol, &peers));
         let file = Box::new(table.clone());
-        let table = rules.table();
+        let table = Arc::clone(controller.table_in_force());
         let plan = Prepared::new(Arc::clone(&table), None, |node| shares(&table.nodes, node));
         let mut engine = Engine::new(plan, Limits::for_queues(1));
         engine.start(ZERO);
@@ -108,8 +109,9 @@ impl Simulation {
             file,
             names,
             listener,
-            rules,
-            crashed: Vec::new(),
+            controller,
+            leader: None,
+            due: Some(Nanos::ZERO),
             parcels: StoredPackets::new(),
             copies: HashMap::new(),
             mtu,
@@ -158,7 +160,7 @@ impl Simulation {
     fn pass_time(&mut self, until: Nanos, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         loop {
             let phases = self.table.phases.iter().flat_map(|phase| [phase.start, phase.end]);
-            let scheduled = self.rules.schedule().poll_at().into_iter().chain(phases);
+            let scheduled = self.due.into_iter().chain(phases);
             let scheduled = scheduled.map(|t| ZERO + t).filter(|at| *at > self.looked);
             let next = scheduled.chain(self.engine.poll_at()).min();
             let Some(at) = next.filter(|at| *at < until) else { break };
@@ -170,8 +172,13 @@ impl Simulation {
     /// Processes one moment: starts and ends rules, and releases packets that are due.
     fn step(&mut self, now: Nanos, say: &mut dyn SimulationOutput) -> Result<(), Error> {
         self.now = now;
-        self.follow_schedule(say)?;
-        self.let_out(say)
+        loop {
+            self.follow_schedule(say)?;
+            self.let_out(say)?;
+            if self.due.is_none_or(|due| ZERO + due > now) {
+                return Ok(());
+            }
+        }
     }
 
     fn let_out(&mut self, say: &mut dyn SimulationOutput) -> Result<(), Error> {
@@ -192,9 +199,10 @@ impl Simulation {
             let rule = self.table.rules[usize::from(edge.rule)].name.clone();
             let what = if edge.active { "active" } else { "ended" };
             announce(ZERO + edge.at, &rule, what, say)?;
+            self.handle(Input::Edge(edge), say)?;
         }
         for one in silenced {
-            self.isolated(&one, say)?;
+            self.handle(Input::Silenced(one), say)?;
         }
         for release in out {
             self.left(release, say)?;
@@ -357,15 +365,6 @@ impl Simulation {
     fn ends(&self, link: LinkId) -> [&str; 2] {
         let (from, to) = link.ends(self.names.len());
         [from, to].map(|node| self.names[usize::from(node.0)].as_str())
-    }
-
-    /// Puts the table into force after a rule has started.
-    fn adopt(&mut self) {
-        let table = self.rules.take_table();
-        let nodes = &table.nodes;
-        let plan = Prepared::new(Arc::clone(&table), Some(&self.table), |n| shares(nodes, n));
-        self.engine.adopt(plan, self.now);
-        self.table = Arc::clone(&table);
     }
 }
 

@@ -208,6 +208,7 @@ fn rules(nodes: u16) -> impl Strategy<Value = Vec<Rule>> {
                 sides,
                 keeps_held: false,
                 heals_by_reset: false,
+                continuity: raftq::rules::table::Continuity::default(),
                 name: name.to_owned(),
                 links,
                 filter,
@@ -233,6 +234,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
     Table {
         faults: Vec::new(),
         distributions: Vec::new(),
+        stated_starts: [].into(),
         phases: Vec::new(),
         probe: None,
         steps: raftq::rules::table::steps::Steps::default(),

@@ -241,10 +241,9 @@ impl Attached {
         Ok(())
     }
 
-    /// Orders the verdict loop to adopt another table after `former`, the last one ordered. Call
-    /// [`Attached::take_over`] when the loop reports [`Report::Adopted`]. Refuses a table for
-    /// another cluster, or one that needs what this queue cannot do.
-    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Error> {
+    /// Refuses a table for another cluster.
+    pub(crate) fn check_cluster(&self, table: &Table) -> Result<(), Error> {
+        let former = &self.table;
         if table.nodes != former.nodes {
             return Err(Error::with_hint(
                 "the nodes are not those that raftq is attached to",
@@ -257,8 +256,13 @@ impl Attached {
                 "attach again: connections have to be read from their start",
             ));
         }
-        let cut = |table: &Table| (table.needs_segments(), table.needs().bytes);
-        let recut = cut(&table) != cut(former);
+        Ok(())
+    }
+
+    /// Refuses rules that need what the queues cannot do, which were set up for `first`.
+    pub(crate) fn check_needs(&self, table: &Table, first: &Table) -> Result<(), Error> {
+        let recut = (table.needs_segments() && !first.needs_segments())
+            || (table.needs().bytes && !first.needs().bytes);
         if self.queue == QueueKind::Nfq && recut {
             return Err(Error::with_hint(
                 "`chance`, `what: data` and rules about messages need packets split into segments, \
@@ -266,9 +270,12 @@ impl Attached {
                 "attach again, or without --queue nfq",
             ));
         }
-        if let Some(error) = self.no_injection.as_ref().filter(|_| table.needs().injects) {
-            return Err(error.clone());
-        }
+        self.no_injection.clone().filter(|_| table.needs().injects).map_or(Ok(()), Err)
+    }
+
+    /// Orders the verdict loop to adopt another table of this cluster after `former`, the last one
+    /// ordered. Call [`Attached::take_over`] when the loop reports [`Report::Adopted`].
+    pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Error> {
         let shared = socket_lookup::shared_nodes(&self.plan);
         let prepared = Prepared::new(Arc::clone(&table), Some(former), |n| shared.contains(&n));
         let counters = Arc::clone(prepared.counters());

@@ -1,4 +1,4 @@
-//! Clients that wait for a leader, an event, or a fault of a process.
+//! Clients that wait for a leader or an event.
 
 use crate::control::active_rules::ActiveRules;
 use crate::control::api::Awaited;
@@ -9,23 +9,10 @@ use crate::time::Nanos;
 use raftq_common::clock;
 use serde_json::{Value, json};
 
-/// The id of a call that needs no response.
-pub(super) const NO_CALL: u64 = 0;
-
 #[derive(Default)]
 pub(super) struct Waits {
     /// Each call, and when it gets a response at the latest.
     waiting: Vec<(u64, Awaited, Nanos)>,
-    faults: Vec<FaultCall>,
-}
-
-/// A call that has added or removed a fault of a process. Its response waits until that is done.
-struct FaultCall {
-    id: u64,
-    rule: String,
-    /// Why it could not be done.
-    failure: Option<String>,
-    response: Option<Response>,
 }
 
 impl Waits {
@@ -62,50 +49,13 @@ impl Waits {
         None
     }
 
-    /// Lets the response to a call wait until the fault with this name is done.
-    pub(super) fn wait_for_fault(&mut self, id: u64, rule: &str) {
-        if id != NO_CALL {
-            self.faults.push(FaultCall {
-                id,
-                rule: rule.to_owned(),
-                failure: None,
-                response: None,
-            });
-        }
-    }
-
-    /// That call was refused.
-    pub(super) fn forget(&mut self, id: u64) {
-        self.faults.retain(|call| call.id != id);
-    }
-
-    /// Keeps the response to a call that waits for its fault. Returns any other.
-    pub(super) fn hold(&mut self, id: u64, response: Response) -> Option<Response> {
-        let Some(call) = self.faults.iter_mut().find(|call| call.id == id) else {
-            return Some(response);
-        };
-        call.response = Some(response);
-        None
-    }
-
     /// The calls whose wait is over, with their responses.
     pub(super) fn over(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &Context<'_>,
         rules: &ActiveRules<'_>,
     ) -> Vec<(u64, Response)> {
-        for failed in cx.events.failed.drain(..) {
-            for call in self.faults.iter_mut().filter(|call| call.rule == failed.rule) {
-                call.failure = Some(format!("`{}` has failed on {}", call.rule, failed.what));
-            }
-        }
         let (now, mut over) = (clock::now_ns(), Vec::new());
-        let is_done = |call: &mut FaultCall| call.response.is_some() && rules.nemesis.is_idle();
-        for FaultCall { id, failure, response, .. } in self.faults.extract_if(.., is_done) {
-            let hint = "the result is undecided; see docs/attach.md for process faults";
-            let failure = failure.map(|why| Response::error(409, &why, hint));
-            over.extend(failure.or(response).map(|response| (id, response)));
-        }
         self.waiting.retain(|(id, awaited, until)| {
             let (has_come, document) = state_of(cx, rules, awaited);
             let is_over = has_come || now >= *until;

@@ -7,20 +7,17 @@ use crate::datapath::monitor::counts::Tally;
 use crate::kernel::control_socket::http::Response;
 use crate::observe::Role;
 use crate::packet::{LinkId, NodeId};
-use crate::time::Nanos;
 use raftq_api::snapshot::{
     FaultSeen, KindSeen, LeaderSeen, LinkSeen, MessagesSeen, NodeSeen, RULES_MAX, RoleSeen,
     RoundTripSeen, RulesSeen, Snapshot, TotalsSeen, WARNINGS_MAX,
 };
 use serde_json::Value;
-use std::collections::HashSet;
 
-/// The document with rules from the `from`-th on, of a run that ends at `end`.
+/// The document with rules from the `from`-th on.
 pub(in crate::control) fn snapshot(
     view: View<'_>,
     trips: &mut RoundTrips,
     from: usize,
-    end: Option<Nanos>,
 ) -> Response {
     let table = &view.cx.attached.table;
     let now = raftq_common::clock::now_ns();
@@ -41,7 +38,7 @@ pub(in crate::control) fn snapshot(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
         t_s: view.cx.t().as_secs_f64(),
-        ends_in_s: end.map(|until| until.saturating_sub(now).as_secs_f64()),
+        ends_in_s: view.ends_in_s(),
         protocol: table.protocol.map(|protocol| protocol.name.to_owned()),
         leader: view.leader().map(|(node, term)| LeaderSeen { node: node.into(), term }),
         term: tally.and_then(Tally::term),
@@ -80,13 +77,9 @@ fn nodes(view: View<'_>, tally: Option<&Tally>, leader: Option<NodeId>) -> Vec<N
         let faults = Vec::new();
         nodes.push(NodeSeen { name: node.name.clone(), role, term, messages, faults });
     }
-    for (fault, victims) in view.rules.nemesis.victims() {
-        for &node in victims {
-            nodes[node].faults.push(FaultSeen {
-                rule: fault.name.clone(),
-                action: fault.action.name().to_owned(),
-            });
-        }
+    for (record, node) in view.rules.controller.victims() {
+        let (rule, action) = (record.name().into(), record.fault().action.name().into());
+        nodes[node].faults.push(FaultSeen { rule, action });
     }
     nodes
 }
@@ -135,20 +128,10 @@ fn totals(view: View<'_>) -> TotalsSeen {
 
 /// Faults come after the rules, as in the whole list.
 fn some_rules(view: View<'_>, from: usize) -> RulesSeen<Value> {
-    let t = view.cx.t();
-    let table = &view.cx.attached.table;
-    let active: HashSet<&str> = view.rules.names(table).collect();
-    let (rules, faults) = (table.rules.len(), view.rules.nemesis.faults().count());
-    let from = from.min((rules + faults).saturating_sub(1));
-    let listed = (from.min(rules)..rules).map(|i| view.rule(i, &active, t));
-    let behind = view.rules.nemesis.faults().skip(from.saturating_sub(rules));
-    let listed = listed.chain(behind.map(|(i, fault)| view.fault(i, fault)));
-    RulesSeen {
-        total: rules + faults,
-        active: active.len() + view.rules.nemesis.active().count(),
-        from,
-        list: listed.take(RULES_MAX).collect(),
-    }
+    let total = view.records().count();
+    let from = from.min(total.saturating_sub(1));
+    let list = view.records().skip(from).take(RULES_MAX).map(|(i, it)| view.listed(i, it));
+    RulesSeen { total, active: view.rules.controller.active().count(), from, list: list.collect() }
 }
 
 fn messages(tally: Option<&Tally>) -> MessagesSeen {

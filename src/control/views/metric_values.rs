@@ -5,9 +5,9 @@
 
 use super::View;
 use crate::control::api::metrics::{Labels, Metrics};
+use crate::controller::Leader;
 use crate::datapath::arrived::Traffic;
 use crate::engine::counters::{Count, Counters, LinkCounts, RuleCounts, Totals};
-use crate::nemesis::activation::Leader;
 use crate::observe::Invariant;
 use crate::packet::{LinkId, NodeId};
 use crate::rules::Table;
@@ -26,10 +26,9 @@ pub(in crate::control) fn measure(view: View<'_>) -> Metrics {
     let (table, counters) = (&view.cx.attached.table, &view.cx.attached.counters);
     let traffic = |link: LinkId| view.cx.attached.traffic(link);
     links(&mut metrics, table, counters, &traffic);
-    let active: HashSet<String> = view.rules.nemesis.active().collect();
-    let faults = view.rules.nemesis.faults().map(|(_, fault)| fault.name.as_str());
-    let faults: Vec<_> = faults.map(|name| (name, active.contains(name))).collect();
-    let active = view.rules.names(table).collect();
+    let controller = &view.rules.controller;
+    let faults: Vec<_> = controller.node_rules().map(|it| (it.name(), it.is_active())).collect();
+    let active = controller.active().collect();
     rules(&mut metrics, table, counters, &active, &faults);
     metrics.counter("raftq_packets", "Packets between nodes.").is(view.cx.attached.packets());
     totals(&mut metrics, &counters.totals);

@@ -5,13 +5,11 @@ pub(super) mod metric_values;
 
 use super::active_rules::ActiveRules;
 use super::context::Context;
+use crate::controller::{Record, RuleState};
 use crate::datapath::monitor::counts::Tally;
-use crate::nemesis::activation::{State, Switched, Target};
 use crate::rules::deeds;
-use crate::rules::table::{Fault, Rule};
 use crate::time::Nanos;
 use serde_json::{Value, json};
-use std::collections::HashSet;
 
 /// The most links of a rule that are listed.
 const LINKS_MAX: usize = 64;
@@ -33,50 +31,46 @@ impl<'v> View<'v> {
         self.rules.leader(self.cx).map(|leader| (self.cx.name(leader.node), leader.term))
     }
 
-    /// Every rule and fault that is not hidden, in the order of the file.
-    pub(super) fn list(self, is_hidden: impl Fn(&str) -> bool) -> Value {
-        let t = self.cx.t();
-        let table = &self.cx.attached.table;
-        let active: HashSet<&str> = self.rules.names(table).collect();
-        let rules = (0..table.rules.len()).map(|i| self.rule(i, &active, t));
-        let faults = self.rules.nemesis.faults().map(|(i, fault)| self.fault(i, fault));
-        let is_there = |it: &Value| !is_hidden(it["name"].as_str().unwrap_or_default());
-        let all: Vec<Value> = rules.chain(faults).filter(is_there).collect();
-        json!({ "t_s": t.as_secs_f64(), "rules": all })
+    /// Every rule that no client has removed, with its index in the table; then the faults.
+    fn records(self) -> impl Iterator<Item = (Option<usize>, &'v Record)> {
+        let controller = &self.rules.controller;
+        let rules = controller.packet_rules().enumerate().filter(|(_, it)| !it.is_hidden());
+        rules.map(|(i, it)| (Some(i), it)).chain(controller.node_rules().map(|it| (None, it)))
+    }
+
+    pub(super) fn list(self) -> Value {
+        let all: Vec<Value> = self.records().map(|(i, it)| self.listed(i, it)).collect();
+        json!({ "t_s": self.cx.t().as_secs_f64(), "rules": all })
     }
 
     /// The rule or fault with this name.
     pub(super) fn list_one(self, name: &str) -> Option<Value> {
-        let table = &self.cx.attached.table;
-        if let Some(i) = table.rules.iter().position(|rule| rule.name == name) {
-            return Some(self.rule(i, &self.rules.names(table).collect(), self.cx.t()));
-        }
-        let (i, fault) = self.rules.nemesis.faults().find(|(_, fault)| fault.name == name)?;
-        Some(self.fault(i, fault))
+        self.records().find(|(_, it)| it.name() == name).map(|(i, it)| self.listed(i, it))
     }
 
-    fn rule(self, i: usize, active: &HashSet<&str>, t: Nanos) -> Value {
+    fn listed(self, index: Option<usize>, record: &Record) -> Value {
+        index.map_or_else(|| self.fault(record), |i| self.rule(i, record))
+    }
+
+    /// The seconds until the rules end, if that is known.
+    fn ends_in_s(self) -> Option<f64> {
+        self.rules.controller.planned_end().map(|end| end.saturating_sub(self.cx.t()).as_secs_f64())
+    }
+
+    fn rule(self, i: usize, record: &Record) -> Value {
         let table = &self.cx.attached.table;
         let rule = &table.rules[i];
-        let is_active = active.contains(rule.name.as_str());
-        let switched = self.rules.nemesis.rules().switched(&rule.name);
-        let (word, until) = match switched {
-            None => ("auto", None),
-            Some(Switched::Off) => ("off", None),
-            Some(Switched::On(until, _)) => ("on", *until),
-        };
-        let state = if is_active { State::Active } else { self.state(i, rule, switched, t) };
         // The links of a rule that is not bound yet are only examples.
-        let known = is_active || !(rule.words.is_some() || rule.sides.is_some());
+        let known = record.is_active() || !(rule.words.is_some() || rule.sides.is_some());
         let listed = rule.links.iter().filter(|_| known && rule.sides.is_none());
         let links: Vec<String> = listed.take(LINKS_MAX).map(|l| table.link_name(*l)).collect();
         let counters = &self.cx.attached.counters.rules[i];
         json!({
             "name": rule.name,
             "kind": "packets",
-            "state": word_of(state),
-            "switched": word,
-            "until_s": until.map(Nanos::as_secs_f64),
+            "state": word_of(self.rules.controller.state_of(record)),
+            "switched": record.switched().word(),
+            "until_s": record.until().map(Nanos::as_secs_f64),
             "activations": counters.activations.get(),
             "matched": counters.matched.get(),
             "acted": counters.acted.get(),
@@ -91,41 +85,23 @@ impl<'v> View<'v> {
         })
     }
 
-    /// The state of a rule that is not active.
-    fn state(self, i: usize, rule: &Rule, switched: Option<&Switched>, t: Nanos) -> State {
-        match switched {
-            Some(Switched::On(Some(until), _)) if *until <= t => return State::Ended,
-            // It may be switched on again, or will be in force in a moment.
-            Some(Switched::Off | Switched::On(..)) => return State::Waiting,
-            None => {}
-        }
-        if rule.words.is_some() {
-            return self.rules.nemesis.rules().state_while_inactive(Target::Rule(i));
-        }
-        let waits = match rule.on {
-            Some(_) => !self.rules.awaited.is_used_up(rule),
-            None => rule.window.by_switch() || rule.window.activation(t).is_some(),
-        };
-        if waits { State::Waiting } else { State::Ended }
-    }
-
-    fn fault(self, i: usize, fault: &Fault) -> Value {
-        let nemesis = &self.rules.nemesis;
+    fn fault(self, record: &Record) -> Value {
+        let fault = record.fault();
         let names = fault.nodes.iter().map(|node| self.cx.name(*node));
         json!({
-            "name": fault.name,
+            "name": record.name(),
             "kind": "process",
-            "state": word_of(nemesis.state(i)),
-            "switched": nemesis.switched(i).word(),
-            "until_s": nemesis.rules().schedule().ends(Target::Fault(i)).map(Nanos::as_secs_f64),
+            "state": word_of(self.rules.controller.state_of(record)),
+            "switched": record.switched().word(),
+            "until_s": record.until().map(Nanos::as_secs_f64),
             "nodes": if fault.words.is_some() { Vec::new() } else { names.collect::<Vec<_>>() },
             "do": [fault.does()],
         })
     }
 
-    /// The state of a run that ends at `end`, on the host's clock.
-    pub(super) fn status(self, end: Option<Nanos>) -> Value {
-        let (now, table) = (raftq_common::clock::now_ns(), &self.cx.attached.table);
+    /// The state of the run.
+    pub(super) fn status(self) -> Value {
+        let table = &self.cx.attached.table;
         let totals = &self.cx.attached.counters.totals;
         let losses = self.cx.attached.losses();
         json!({
@@ -133,10 +109,10 @@ impl<'v> View<'v> {
             "version": env!("CARGO_PKG_VERSION"),
             "pid": std::process::id(),
             "t_s": self.cx.t().as_secs_f64(),
-            "ends_in_s": end.map(|until| until.saturating_sub(now).as_secs_f64()),
+            "ends_in_s": self.ends_in_s(),
             "nodes": table.nodes.iter().map(|n| n.name.as_str()).collect::<Vec<_>>(),
             "leader": self.leader().map(|(node, term)| json!({ "node": node, "term": term })),
-            "active": self.rules.all_names(table),
+            "active": self.rules.controller.active().collect::<Vec<_>>(),
             "packets": self.cx.attached.packets(),
             "held": totals.held.get(),
             "unattributed": totals.unattributed.get(),
@@ -163,7 +139,7 @@ impl<'v> View<'v> {
         ];
         let counted = counted.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}"));
         let known =
-            self.cx.gaps().iter().chain(self.rules.nemesis.failures()).map(|gap| gap.cause.clone());
+            self.cx.gaps().iter().cloned().chain(self.rules.controller.gaps()).map(|gap| gap.cause);
         let unread = self.cx.has_no_messages().then(|| "no Raft message was read".to_owned());
         let gaps: Vec<String> = known.chain(counted).chain(unread).collect();
         let verdict = match (self.cx.events.violations.is_empty(), gaps.is_empty()) {
@@ -175,10 +151,10 @@ impl<'v> View<'v> {
     }
 }
 
-fn word_of(state: State) -> &'static str {
+fn word_of(state: RuleState) -> &'static str {
     match state {
-        State::Active => "active",
-        State::Waiting => "waiting",
-        State::Ended => "ended",
+        RuleState::Active => "active",
+        RuleState::Waiting => "waiting",
+        RuleState::Ended => "ended",
     }
 }

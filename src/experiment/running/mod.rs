@@ -12,10 +12,11 @@ mod clients;
 pub mod keys;
 mod machine;
 
+use crate::controller::Reach;
 use crate::discover::names::Names;
 use crate::discover::{member_states, pinned};
 use crate::fleet::controller::Fleet;
-use crate::nemesis::allowed_faults::{Reach, check_reversible};
+use crate::nemesis::allowed_faults::check_reversible;
 use crate::nemesis::cluster_host::leave_out_if;
 use crate::nemesis::discovered::target::Target;
 use crate::nemesis::discovered::{Found, restarts};

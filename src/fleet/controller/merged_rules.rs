@@ -28,9 +28,6 @@ struct Merged {
     there: Vec<Option<HostRuleState>>,
     /// Whether it counts as active.
     active: bool,
-    /// Whether its beginning was reported. That of a rule which was active when its table came into
-    /// force is reported only if a host says that it has just begun.
-    is_reported: bool,
     /// The host that was the last to report its beginning, and the time there.
     began_last: Option<(usize, Nanos)>,
 }
@@ -62,12 +59,7 @@ impl Rules {
                 let there = HostRuleState { active, ..HostRuleState::default() };
                 (concerns(local) || !is_local).then_some(there)
             });
-            let mut merged = Merged {
-                there: there.collect(),
-                active: false,
-                is_reported: false,
-                began_last: None,
-            };
+            let mut merged = Merged { there: there.collect(), active: false, began_last: None };
             merged.active = merged.all(|there| there.active);
             merged
         };
@@ -82,14 +74,17 @@ impl Rules {
 
     /// A host has reported that a rule began or ended. Returns what that means for all.
     pub(super) fn edge(&mut self, host: usize, edge: Edge) -> Vec<FleetEdge> {
+        // The report of the adoption has the active rules.
+        if edge.by_adoption {
+            return Vec::new();
+        }
         let Some(rule) = self.0.get_mut(usize::from(edge.rule)) else { return Vec::new() };
         let Some(Some(there)) = rule.there.get_mut(host) else { return Vec::new() };
         there.active = edge.active;
         there.has_ended |= !edge.active;
         there.at = Some(edge.at);
         if edge.active {
-            // Otherwise it came into force with its table, and another host has reported that.
-            there.has_begun = !rule.is_reported || there.has_ended;
+            there.has_begun = true;
             there.began = there.at;
         }
         let all = rule.news(edge);
@@ -114,11 +109,9 @@ impl Rules {
         let mut all = Vec::new();
         for (i, rule) in self.0.iter_mut().enumerate() {
             rule.there[host] = None;
-            // Nothing that was active there is reported again.
-            rule.is_reported |= rule.active;
             let at = rule.there.iter().flatten().filter_map(|there| there.at).max();
             let at = at.unwrap_or_default();
-            all.extend(rule.news(Edge { rule: to_u16(i), at, active: false, leaderless: false }));
+            all.extend(rule.news(Edge::end(to_u16(i), at)));
         }
         all
     }
@@ -132,12 +125,12 @@ impl Merged {
     fn news(&mut self, edge: Edge) -> Vec<FleetEdge> {
         let mut all = Vec::new();
         if self.active && self.all(|there| there.has_ended) {
-            (self.active, self.is_reported) = (false, false);
+            self.active = false;
             all.push(self.on_all(edge, false));
         }
         // A short rule may have ended on one host before the news of another one has come.
-        if !self.is_reported && self.all(|there| there.active || there.has_begun) {
-            (self.active, self.is_reported) = (true, true);
+        if !self.active && self.all(|there| there.active || there.has_begun) {
+            self.active = true;
             for there in self.there.iter_mut().flatten() {
                 (there.has_begun, there.has_ended) = (false, !there.active);
             }
@@ -169,7 +162,7 @@ mod tests {
     }
 
     fn edge(rule: u16, at: u64, active: bool) -> Edge {
-        Edge { rule, at: Nanos(at), active, leaderless: false }
+        Edge { rule, at: Nanos(at), active, ..Edge::default() }
     }
 
     fn said(all: &[FleetEdge]) -> Vec<(bool, u64, u64)> {
@@ -193,11 +186,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_begins_with_its_table_is_reported_once() {
+    fn a_rule_that_begins_with_its_table_is_reported_only_with_it() {
         let mut rules = rules(&[Some(vec![0, 1]), Some(vec![0, 1]), Some(vec![0, 1])]);
         assert_eq!(rules.active(), [0, 1]);
-        assert_eq!(said(&rules.edge(0, edge(0, 10, true))), [(true, 10, 0)]);
-        assert_eq!(said(&rules.edge(1, edge(0, 12, true))), []);
+        for (host, active) in [(0, false), (1, false), (0, true), (1, true)] {
+            let restart = Edge { by_adoption: true, ..edge(0, 10, active) };
+            assert_eq!(said(&rules.edge(host, restart)), []);
+        }
         // The other one was active before, and only ends.
         assert_eq!(said(&rules.edge(2, edge(1, 30, false))), [(false, 30, 0)]);
     }

@@ -5,8 +5,8 @@
 //! the node's helper as soon as they listen.
 
 use super::{ENDED_EARLY, lock};
+use crate::controller::job::Done;
 use crate::kernel::recovery::undo::ProcessId;
-use crate::nemesis::job::Done;
 use crate::rules::host_faults::{Activation, HostFault, Request};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_harness::helper::Helper;

@@ -18,9 +18,9 @@ mod runtimes;
 mod site;
 mod units;
 
-use super::job::Done;
 use super::permission::Permission;
 use crate::attach::attached::Attached;
+use crate::controller::job::Done;
 use crate::kernel::net::netns::NetNs;
 use crate::kernel::net::topology;
 use crate::kernel::poll;

@@ -5,10 +5,10 @@
 //! stays silent until the fault ends.
 
 use super::{lock, units};
+use crate::controller::job::Done;
 use crate::discover::kubernetes;
 use crate::kernel::net::container::{self, Container, Runtime};
 use crate::kernel::recovery::undo::Recorded;
-use crate::nemesis::job::Done;
 use crate::rules::table::Node;
 use crate::time::Nanos;
 use raftq_common::clock::{Deadline, wait_for};

@@ -1,7 +1,7 @@
 //! Which packets are disturbed, and when: directions, random nodes, schedules, ports.
 
 use super::checks::{Check, Way, check, is_undisturbed, lateness, ms};
-use raftq::nemesis::activation::binding;
+use raftq::controller::binding;
 use raftq::time::Nanos;
 use raftq_testkit::engine::lab::{End, Fate, Lab, led_by, udp};
 

@@ -40,6 +40,7 @@ impl TableLines {
             table: Table {
                 faults: Vec::new(),
                 distributions: Vec::new(),
+                stated_starts: [].into(),
                 phases: Vec::new(),
                 probe: None,
                 steps: raftq::rules::table::steps::Steps::default(),
@@ -131,6 +132,7 @@ impl TableLines {
             sides: None,
             keeps_held: false,
             heals_by_reset: false,
+            continuity: raftq::rules::table::Continuity::default(),
             name: name.to_owned(),
             links: Vec::new(),
             filter: Filter::default(),

@@ -8,6 +8,7 @@ use super::lateness::Late;
 use super::port_use::PortUse;
 use crate::packet::LinkId;
 use crate::time::Nanos;
+use serde::{Deserialize, Serialize};
 
 /// What one rule did.
 #[derive(Debug, Default)]
@@ -26,6 +27,29 @@ pub struct RuleCounts {
     pub activations: Count,
     /// Segments of unknown senders that passed while this rule was cutting off their receiver.
     pub leaked: Count,
+}
+
+/// The values of [`RuleCounts`] at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleTally {
+    /// [`RuleCounts::matched`].
+    pub matched: u64,
+    /// [`RuleCounts::acted`].
+    pub acted: u64,
+    /// [`RuleCounts::leaked`].
+    pub leaked: u64,
+}
+
+impl RuleTally {
+    /// What was counted after an earlier moment.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            matched: self.matched.saturating_sub(earlier.matched),
+            acted: self.acted.saturating_sub(earlier.acted),
+            leaked: self.leaked.saturating_sub(earlier.leaked),
+        }
+    }
 }
 
 /// The traffic of one link.
@@ -183,6 +207,16 @@ impl RuleCounts {
     pub fn each(&self) -> [&Count; 6] {
         let Self { matched, acted, first, last, activations, leaked } = self;
         [matched, acted, first, last, activations, leaked]
+    }
+
+    /// Its values now.
+    #[must_use]
+    pub fn tally(&self) -> RuleTally {
+        RuleTally {
+            matched: self.matched.get(),
+            acted: self.acted.get(),
+            leaked: self.leaked.get(),
+        }
     }
 
     /// Counts a match at `since_start`.

@@ -11,6 +11,7 @@ mod fresh;
 mod index;
 
 use super::Facts;
+use super::counters::RuleTally;
 use super::memory::Cells;
 use super::random::rule_key;
 use super::rare_state::{Special, held_by};
@@ -49,7 +50,8 @@ pub(super) struct Step {
     needs: Needs,
     /// State that only few rules need.
     pub(super) special: Option<Box<Special>>,
-    window: Window,
+    pub(super) window: Window,
+    skips_until: Nanos,
     classes: Vec<u16>,
     pub(super) active: bool,
     /// Whether it matches nothing more in this activation: it has triggered its fault, or reached
@@ -146,7 +148,7 @@ pub(super) struct Walked {
 }
 
 /// A rule that started or ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edge {
     /// Index of the rule.
     pub rule: u16,
@@ -157,6 +159,20 @@ pub struct Edge {
     /// Whether it has become active but matches nothing yet: it follows the leader, and no leader
     /// is known.
     pub leaderless: bool,
+    /// Whether another table has caused it.
+    #[serde(default)]
+    pub by_adoption: bool,
+    /// The counts of the rule at that moment, over all its activations.
+    #[serde(default)]
+    pub counts: RuleTally,
+}
+
+impl Edge {
+    /// The end of a rule, without its counts.
+    #[must_use]
+    pub fn end(rule: u16, at: Nanos) -> Self {
+        Self { rule, at, ..Self::default() }
+    }
 }
 
 impl Layout {
@@ -240,6 +256,7 @@ impl Layout {
             needs: rule.needs(),
             special,
             window: rule.window,
+            skips_until: rule.continuity.skips_until,
             classes: Vec::new(),
             active: false,
             fired: false,
@@ -341,7 +358,7 @@ impl Layout {
                 }
                 if was && (!active || restarts) {
                     step.endings = step.endings.wrapping_add(1);
-                    report(Edge { rule: i as u16, at: t, active: false, leaderless: false });
+                    report(Edge::end(i as u16, t));
                 }
                 let rearmed = std::mem::take(&mut self.steps[i].fired);
                 if restarts {
@@ -389,7 +406,7 @@ impl Layout {
             return [None; 2];
         }
         step.endings = step.endings.wrapping_add(u32::from(step.active));
-        let ended = step.active.then_some(Edge { rule, at: t, active: false, leaderless: false });
+        let ended = step.active.then_some(Edge::end(rule, t));
         let was_open = !std::mem::take(&mut step.fired) && step.active;
         step.active = true;
         step.edge = special.edge(true);
@@ -417,14 +434,16 @@ impl Layout {
         Some((Trigger { nodes, ..trigger }, special.planned?.by))
     }
 
-    /// Continues a rule of the former table that has the same name and followed the same event.
+    /// Continues a rule of the former table that followed the same event.
     pub(super) fn inherit_event(&mut self, rule: usize, old: &Step, t: Nanos) {
         let step = &mut self.steps[rule];
         let (Some(special), Some(former)) = (&mut step.special, &old.special) else { return };
-        special.inherit(former);
-        step.active = old.active && t < old.edge;
+        special.inherit(former, t);
+        // The new table may give the activation another length.
+        let edge = if old.active { special.edge(true) } else { old.edge };
+        step.active = old.active && t < edge;
         // `advance` clears `fired` at each edge, so an earlier edge would let the rule fire twice.
-        (step.start, step.since, step.edge) = (old.start, old.since, old.edge);
+        (step.start, step.since, step.edge) = (old.start, old.since, edge);
         self.next_edge = t;
         self.refresh(rule);
     }
@@ -480,7 +499,7 @@ impl Step {
     fn activation(&mut self, t: Nanos) -> Option<(Nanos, Nanos)> {
         match &mut self.special {
             Some(special) if special.on.is_some() => special.activation(t),
-            _ => self.window.activation(t),
+            _ => self.window.activation(t.max(self.skips_until)),
         }
     }
 
@@ -490,7 +509,7 @@ impl Step {
         if let Some(special) = &mut self.special {
             special.begin();
         }
-        Edge { rule, at: t, active: true, leaderless: self.is_leaderless() }
+        Edge { rule, at: t, active: true, leaderless: self.is_leaderless(), ..Edge::default() }
     }
 
     fn gate(&self, rule: u16) -> Gate {

@@ -196,7 +196,7 @@ impl Engine {
     }
 
     /// Puts another table in force. Keeps the clock, the flows, the held packets, the draws, and
-    /// the counters of rules with the same name. Returns the former table, to be freed on another
+    /// the counters of the rules that it continues. Returns the former table, to be freed on another
     /// thread. The next [`Engine::advance`] reports the rules that start or end because of the
     /// change.
     pub fn adopt(&mut self, mut plan: Box<Prepared>, now: Nanos) -> Box<Prepared> {
@@ -224,6 +224,7 @@ impl Engine {
         self.follow_again();
         if let Some(start) = self.start {
             let t = now.saturating_sub(start);
+            self.plan.place_windows(&plan, t);
             self.plan.layout.advance(t, |_| {});
             self.plan.keep_events(&plan, t);
             self.plan.keep_activations(&plan, t);
@@ -258,7 +259,7 @@ impl Engine {
                     fresh.push(edge.rule);
                 }
             }
-            report(edge);
+            report(Edge { counts: counters.rules[usize::from(edge.rule)].tally(), ..edge });
         });
         for i in first..self.plan.fresh.len() {
             self.fire_on_start(self.plan.fresh[i], t);

@@ -30,7 +30,7 @@ pub struct Prepared {
     pub(super) identity: Identity,
     pub(super) layout: Layout,
     pub(super) counters: Arc<Counters>,
-    /// For each rule, its index in the former table, found by name.
+    /// For each rule, its index in the former table.
     pub(super) former: Vec<Option<usize>>,
     /// For each rule of the former table, its index in this one.
     heirs: Vec<Option<u16>>,
@@ -91,7 +91,7 @@ impl Prepared {
             fresh: Vec::with_capacity(table.rules.len() * 2 + EDGES_MAX),
             ended: Vec::with_capacity(table.rules.len() + EDGES_MAX),
             // Room for the edges of an adoption and of a few events.
-            unreported: Vec::with_capacity(table.rules.len() + EDGES_MAX),
+            unreported: Vec::with_capacity(table.rules.len() * 2 + EDGES_MAX),
             just_adopted: false,
             eventful: rules_that(&table, |rule| rule.on.is_some()),
             following: rules_that(&table, |rule| {
@@ -133,12 +133,22 @@ impl Prepared {
         self.heirs.get(usize::from(old)).copied().flatten()
     }
 
+    /// Sets the start of the windows that begin with their table, which is adopted at `t`.
+    pub(super) fn place_windows(&mut self, old: &Self, t: Nanos) {
+        for (i, rule) in self.table.rules.iter().enumerate() {
+            let number @ Some(_) = rule.continuity.starts_on_adoption else { continue };
+            let has_begun = |f: &usize| old.table.rules[*f].continuity.starts_on_adoption == number;
+            self.layout.steps[i].window.at =
+                self.former[i].filter(has_begun).map_or(t, |f| old.layout.steps[f].window.at);
+        }
+    }
+
     /// Takes over activations that events have started for rules of the former table.
     pub(super) fn keep_events(&mut self, old: &Self, t: Nanos) {
         for &rule in &self.eventful {
             let i = usize::from(rule);
             let Some(former) = self.former[i] else { continue };
-            let event = |rule: &Rule| rule.on.map(|on| on.event);
+            let event = |rule: &Rule| (rule.on.map(|on| on.event), rule.continuity.generation);
             if event(&self.table.rules[i]) == event(&old.table.rules[former]) {
                 self.layout.inherit_event(i, &old.layout.steps[former], t);
             }
@@ -178,7 +188,8 @@ impl Prepared {
             self.ended.push(edge.rule);
         }
         if self.unreported.len() < self.unreported.capacity() {
-            self.unreported.push(edge);
+            let counts = self.counters.rules[usize::from(edge.rule)].tally();
+            self.unreported.push(Edge { counts, ..edge });
         }
         self.just_adopted = true;
     }
@@ -194,7 +205,17 @@ impl Prepared {
                 // Holds that wait for this rule to end compare this count.
                 step.endings = old.layout.steps[f].endings;
             }
-            match (was, step.active) {
+            let counts = self.counters.rules[i].tally();
+            let edge = Edge { counts, by_adoption: true, ..Edge::end(rule, t) };
+            let generation = self.table.rules[i].continuity.generation;
+            let continued = was
+                .filter(|&f| step.active && old.table.rules[f].continuity.generation == generation);
+            if was.is_some() && continued.is_none() {
+                step.endings = step.endings.wrapping_add(1);
+                self.ended.push(rule);
+                self.unreported.push(edge);
+            }
+            match (continued, step.active) {
                 (Some(f), true) => {
                     step.since = old.layout.steps[f].since;
                     let triggers = self.table.rules[i].trigger().is_some();
@@ -218,14 +239,9 @@ impl Prepared {
                     self.counters.rules[i].activations.add(1);
                     self.fresh.push(rule);
                     let leaderless = self.layout.steps[i].is_leaderless();
-                    self.unreported.push(Edge { rule, at: t, active: true, leaderless });
+                    self.unreported.push(Edge { active: true, leaderless, ..edge });
                 }
-                (Some(_), false) => {
-                    step.endings = step.endings.wrapping_add(1);
-                    self.ended.push(rule);
-                    self.unreported.push(Edge { rule, at: t, active: false, leaderless: false });
-                }
-                (None, false) => {}
+                (_, false) => {}
             }
         }
         self.just_adopted = true;
@@ -400,13 +416,23 @@ impl Prepared {
     }
 }
 
-/// Matches the rules of two tables by name: for each rule of this one its index in the former, and
-/// the reverse.
+/// What a rule is recognized by in another table.
+#[derive(PartialEq, Eq, Hash)]
+enum Key<'a> {
+    Id(u32),
+    Name(&'a str),
+}
+
+fn key(rule: &Rule) -> Key<'_> {
+    rule.continuity.id.map_or(Key::Name(&rule.name), Key::Id)
+}
+
+/// Matches the rules of two tables: for each rule of this one its index in the former, and the
+/// reverse.
 fn kin(table: &Table, former: Option<&Table>) -> (Vec<Option<usize>>, Vec<Option<u16>>) {
     let old = former.map_or(&[][..], |former| &former.rules);
-    let named: HashMap<&str, usize> =
-        old.iter().enumerate().map(|(i, rule)| (rule.name.as_str(), i)).collect();
-    let index = |rule: &Rule| named.get(rule.name.as_str()).copied();
+    let known: HashMap<_, usize> = old.iter().map(key).zip(0..).collect();
+    let index = |rule| known.get(&key(rule)).copied();
     let former: Vec<Option<usize>> = table.rules.iter().map(index).collect();
     let mut heirs = vec![None; old.len()];
     for (i, old) in former.iter().enumerate() {

@@ -16,6 +16,7 @@ use crate::wire::Message;
 pub(super) struct Planned {
     pub(super) start: Nanos,
     pub(super) end: Nanos,
+    number: u32,
     pub(super) meant: ResolvedSides,
     /// The link of the packet that showed the event.
     pub(super) by: LinkId,
@@ -205,17 +206,21 @@ impl Special {
         if t < self.window.at || start >= self.window.until {
             return None;
         }
-        let longer = self.window.longer(u64::from(self.starts));
-        let end = on.lasts.map_or(Nanos::MAX, |lasts| start + lasts + longer);
-        let end = end.min(self.window.until);
+        let number = self.starts;
         self.starts += 1;
-        let planned = Planned { start, end, meant, by };
+        let planned = Planned { start, end: self.end_of(number, start), number, meant, by };
         if on.after == Nanos::ZERO {
             self.planned = Some(planned);
         } else {
             self.next = Some(planned);
         }
         Some(start)
+    }
+
+    fn end_of(&self, number: u32, start: Nanos) -> Nanos {
+        let lasts = self.on.and_then(|on| on.lasts);
+        let end = lasts.map_or(Nanos::MAX, |it| start + it + self.window.longer(number.into()));
+        end.min(self.window.until)
     }
 
     /// The activation that covers `t`, or else the next one, if an event has planned one.
@@ -255,9 +260,14 @@ impl Special {
         }
     }
 
-    /// Takes over what was planned for a rule of the same name that follows the same event.
-    pub(super) fn inherit(&mut self, old: &Self) {
-        (self.planned, self.next, self.starts) = (old.planned, old.next, old.starts);
+    /// Takes over what was planned for a rule that followed the same event. What is not over at `t`
+    /// gets the length of this rule.
+    pub(super) fn inherit(&mut self, old: &Self, t: Nanos) {
+        let retimed = |it: Planned| {
+            if it.end <= t { it } else { Planned { end: self.end_of(it.number, it.start), ..it } }
+        };
+        (self.planned, self.next) = (old.planned.map(retimed), old.next.map(retimed));
+        self.starts = old.starts;
         if let Some(planned) = self.planned {
             self.bind(planned.meant);
         }

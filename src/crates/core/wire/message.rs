@@ -111,7 +111,7 @@ impl fmt::Debug for Group {
 }
 
 /// A selection of groups: one by its name, or all whose names begin with a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Groups {
     name: Group,
     /// Whether the name is only the beginning.

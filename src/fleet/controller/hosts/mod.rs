@@ -19,7 +19,7 @@ use crate::datapath::arrived::Arrived;
 use crate::datapath::mailbox::{Inbox, Order, Post, Report};
 use crate::datapath::remote_reports::{Live, RemoteReports};
 use crate::datapath::verdict_loop::LoopResults;
-use crate::engine::{Engine, Limits, Prepared};
+use crate::engine::{Edge, Engine, Limits, Prepared};
 use crate::fleet::counters::{Counted, add_up};
 use crate::fleet::messages::{
     ControllerCommand, HostEvent, StatusReport, ToAll, ToController, encode,
@@ -302,7 +302,8 @@ impl Agents {
             if let Some(fault) = fault {
                 self.silences.triggered.remove(&fault);
             }
-            self.report(Report::Edge(edge));
+            let counts = self.current.counters().rules[usize::from(edge.rule)].tally();
+            self.report(Report::Edge(Edge { counts, ..edge }));
             if edge.active && follows && spread > Nanos::ZERO {
                 let late = spread.as_secs_f64() * 1e3;
                 let what = format!("active on all hosts {late:.1} ms after the first");

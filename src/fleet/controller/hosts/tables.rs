@@ -9,8 +9,9 @@ use crate::engine::{Edge, Prepared};
 use crate::fleet::controller::merged_rules::Rules;
 use crate::fleet::messages::{ControllerCommand, TABLE, Versioned, encode};
 use crate::rules::Table;
+use crate::rules::table::Rule;
 use crate::time::Nanos;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(super) struct Tables {
@@ -33,6 +34,12 @@ impl Agents {
     pub(super) fn adopt(&mut self, prepared: Box<Prepared>) {
         let version = self.tables.version + self.tables.later.len() as u64 + 1;
         let (ordered, table) = (self.t(), Table::clone(prepared.table()));
+        let former = self.table_of(version - 1).rules.iter().filter_map(trigger_of);
+        let armed: BTreeSet<_> = former.collect();
+        for (fault, _) in table.rules.iter().filter_map(trigger_of).filter(|it| !armed.contains(it))
+        {
+            self.silences.triggered.remove(&fault);
+        }
         let adopted = vec![None; self.hosts.len()];
         self.tables
             .later
@@ -98,4 +105,9 @@ impl Agents {
             }
         }
     }
+}
+
+/// The fault that a rule triggers, and its generation: each generation is armed again.
+fn trigger_of(rule: &Rule) -> Option<(u16, u32)> {
+    Some((rule.trigger()?.fault, rule.continuity.generation))
 }

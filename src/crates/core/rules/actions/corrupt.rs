@@ -53,7 +53,7 @@ enum Checksum {
 words!(Checksum: "wrong" => Wrong, "right" => Right);
 
 /// Packets whose payload is changed. Headers stay as they are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Corrupt {
     /// How often.
     pub lot: Probability,
@@ -64,7 +64,7 @@ pub struct Corrupt {
 }
 
 /// The part of a payload that is changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Part {
     /// One bit, anywhere.
     Bit,

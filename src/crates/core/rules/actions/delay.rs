@@ -57,7 +57,7 @@ pub(in crate::rules) struct DelayFields {
 }
 
 /// A delay, drawn for each packet.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Delay {
     /// The middle of the distribution.
     pub by: Nanos,
@@ -72,7 +72,7 @@ pub struct Delay {
 }
 
 /// Whether jitter may reorder a flow.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Order {
     /// Packets of one direction of a flow leave in the order they came.
     #[default]

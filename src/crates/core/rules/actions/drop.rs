@@ -45,7 +45,7 @@ pub(in crate::rules) struct DropFields {
 }
 
 /// Which packets a drop drops.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Dropped {
     /// Every packet.
     Packets,

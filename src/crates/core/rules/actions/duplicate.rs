@@ -51,7 +51,7 @@ struct DuplicateFields {
 }
 
 /// Packets that arrive more than once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Duplicate {
     /// How often.
     pub lot: Probability,

@@ -100,7 +100,7 @@ enum ReleaseOrder {
 words!(ReleaseOrder: "in_order" => InOrder, "reversed" => Reversed);
 
 /// Packets that wait for a common end instead of a time of their own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Hold {
     /// What they wait for.
     pub until: Until,
@@ -112,7 +112,7 @@ pub struct Hold {
 }
 
 /// What ends a hold, in addition to the end of its rule, which always does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Until {
     /// The end of its rule.
     End,

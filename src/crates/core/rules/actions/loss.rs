@@ -88,7 +88,7 @@ struct StateFields {
 }
 
 /// Which packets a `loss` drops.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LossModel {
     /// By chance, independent or correlated.
     Lot(Probability),

@@ -33,7 +33,7 @@ struct MarkFields {
 }
 
 /// The netfilter mark that a packet has on the rest of its way through the host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Mark {
     /// Its bits.
     pub value: u32,

@@ -59,7 +59,7 @@ pub(super) use hold::WrittenUntil;
 use chance::correlation;
 
 /// One step of `do`. The *walk* is a packet's way through the rules.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Action {
     /// Ends the walk; delays added so far remain.
     Accept,

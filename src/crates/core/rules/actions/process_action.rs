@@ -4,7 +4,7 @@ use super::host_faults::HostAction;
 use serde::{Deserialize, Serialize};
 
 /// Actions on a node: on its process, and on its membership of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ProcessAction {
     /// SIGKILL; undone by starting it again with its data.
     Kill,

@@ -60,7 +60,7 @@ struct RateFields {
 }
 
 /// A bottleneck: packets that come faster have to wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Rate {
     /// Bits per second, at least 1.
     pub bits: u64,
@@ -109,7 +109,7 @@ impl Rate {
 pub(super) const GSO_MAX: u64 = 65_536;
 
 /// Which packets share a bottleneck.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Per {
     /// All packets from one node to another.
     #[default]

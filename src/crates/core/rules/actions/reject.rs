@@ -34,7 +34,7 @@ struct RejectFields {
 }
 
 /// The response that the sender of a rejected packet gets.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reject {
     /// No process listens on that port.
     #[default]

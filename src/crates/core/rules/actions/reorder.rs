@@ -38,7 +38,7 @@ struct ReorderFields {
 }
 
 /// Packets that skip the delays of the steps before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reorder {
     /// How often a packet that may overtake does so.
     pub lot: Probability,

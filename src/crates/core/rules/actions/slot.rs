@@ -51,7 +51,7 @@ struct SlotFields {
 }
 
 /// Packets that are delivered in groups.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Slot {
     /// Time from one slot to the next: `by - jitter` to `by + jitter`, or by a distribution.
     pub every: Delay,

@@ -26,8 +26,8 @@ use super::file::{At, NodeSet, RuleEntry, RuleFile};
 use super::locator::Locator;
 use super::model::links::{Bits, Reach};
 use super::table::{
-    Action, Bounds, Fault, Filter, Hold, Masks, OpenSides, RANDOM_RULES_MAX, RULE_LINKS_MAX,
-    RULES_MAX, ResolvedSides, Rule, TRIGGERS_MAX, Table,
+    Action, Bounds, Continuity, Fault, Filter, Hold, Masks, OpenSides, RANDOM_RULES_MAX,
+    RULE_LINKS_MAX, RULES_MAX, ResolvedSides, Rule, TRIGGERS_MAX, Table,
 };
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
@@ -129,6 +129,7 @@ pub(super) fn table(
         table.push(Rule { links: reach.links(nodes.len()), ..rule });
     }
     table.extend(rules_of_steps);
+    let stated_start = |(i, entry)| Some((name_of(entry, i), times::stated_start(entry, clock)?));
     Some(Table {
         steps,
         nodes: nodes.clone(),
@@ -142,6 +143,7 @@ pub(super) fn table(
         rules: table,
         faults,
         distributions: collected.tables,
+        stated_starts: file.rules.iter().enumerate().filter_map(stated_start).collect(),
         phases: phases.into_vec(),
         probe: file.probe.clone(),
     })
@@ -161,7 +163,7 @@ fn rules<'f>(
     let mut compiled = Vec::new();
     let mut faults = Vec::new();
     for (index, entry) in file.rules.iter().enumerate() {
-        let name = entry.name.as_ref().map_or(format!("rule {}", index + 1), |n| n.value.clone());
+        let name = name_of(entry, index);
         unique(&mut names, &name, entry, sink);
         if !processes::is_meant(entry) {
             compiled.extend(rule(entry, name, sets.as_deref_mut(), spoken, clock, collected, sink));
@@ -178,6 +180,10 @@ fn rules<'f>(
         faults.extend(fault);
     }
     (compiled, faults)
+}
+
+fn name_of(entry: &RuleEntry, index: usize) -> String {
+    entry.name.as_ref().map_or_else(|| format!("rule {}", index + 1), |name| name.value.clone())
 }
 
 fn unique<'f>(
@@ -266,6 +272,7 @@ fn rule<'f>(
     }
     let rule = Rule {
         name,
+        continuity: Continuity::default(),
         links: Vec::new(),
         filter,
         actions,

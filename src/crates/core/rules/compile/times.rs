@@ -55,6 +55,13 @@ pub(crate) fn window(
     }
 }
 
+/// The earliest and the latest first start, if the rule has `at` or `in`.
+pub(crate) fn stated_start(entry: &RuleEntry, clock: Clock<'_>) -> Option<(Nanos, Nanos)> {
+    let (from, _) = clock.phases.of(entry, &mut |_| {});
+    let at = entry.at.map(|at| (from + at.value.low, from + at.value.high));
+    at.or(entry.r#in.as_ref().map(|_| (from, from)))
+}
+
 /// Reports times that are wrong by themselves.
 fn lengths(entry: &RuleEntry, push: &mut impl FnMut(Diagnostic)) {
     let mut wrong = |span, field: &str, message: String, help: &str| {

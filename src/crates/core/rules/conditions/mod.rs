@@ -162,7 +162,7 @@ pub(in crate::rules) fn fields(reader: &mut Reader<'_>, object: &Object<'_>) -> 
 }
 
 /// The conditions of `where`; each `None` matches everything.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Filter {
     /// The transport protocol.
     pub proto: Option<Proto>,
@@ -183,7 +183,7 @@ pub struct Filter {
 }
 
 /// Whether a flow was opened while a rule was active.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FlowAge {
     /// Its SYN was seen since the rule became active; for UDP, its first packet.
     New,

@@ -20,7 +20,7 @@ use std::fmt::Write as _;
 pub(in crate::rules) const CONTAINS_KEYS: &[&str] = &["bytes", "at"];
 
 /// The conditions; each `None` matches everything.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PacketConditions {
     /// Which end opened the connection.
     pub dialled: Option<Dialled>,
@@ -50,7 +50,7 @@ impl PacketConditions {
 }
 
 /// Which end opened a connection, as seen from a packet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Dialled {
     /// The packet's sender.
     BySender,
@@ -59,7 +59,7 @@ pub enum Dialled {
 }
 
 /// Which TCP flags a packet must have, and which it must not.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Flags {
     /// Flags that must be set.
     pub set: u8,

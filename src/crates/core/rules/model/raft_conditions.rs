@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub type NodeBits = u128;
 
 /// The conditions of `where` on a message; each `None` matches everything.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MessageFilter {
     /// The kinds: bit `i` is set for the kind with the number `i`.
     pub kinds: u16,
@@ -54,7 +54,7 @@ impl MessageFilter {
 }
 
 /// A range of numbers, both ends included.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Bounds {
     /// The smallest.
     pub least: u64,
@@ -71,7 +71,7 @@ impl Bounds {
 }
 
 /// The role of a node in its group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
     /// It leads the highest term that is known.
     Leader,
@@ -82,7 +82,7 @@ pub enum Role {
 }
 
 /// An event that a message shows, or that a client causes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
     /// A node leads a term that began while raftq was watching: its first message as leader.
     LeaderElected,
@@ -130,7 +130,7 @@ impl Event {
 }
 
 /// The event that makes a rule active, instead of a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct On {
     /// The event.
     pub event: Event,

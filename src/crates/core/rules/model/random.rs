@@ -16,7 +16,7 @@ pub const ALWAYS: u64 = 1 << 32;
 pub const TABLE_SCALE: i16 = 8192;
 
 /// A model of loss with a memory, in netem's parameters, each a share of 2^32.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Loss {
     /// netem's `loss gemodel p [ r [ 1-h [ 1-k ] ] ]`, after Gilbert and Elliott: a good state,
     /// which comes first, and a bad one. [`Loss::gilbert_elliott`] has the defaults.
@@ -104,7 +104,7 @@ impl Loss {
 }
 
 /// Shape of a delay's jitter. A delay that would be below zero is zero.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Distribution {
     /// Evenly in `by - jitter ..= by + jitter`.
     #[default]

@@ -6,7 +6,7 @@
 
 pub mod affected;
 pub mod binding;
-mod fingerprint;
+mod continuity;
 pub mod steps;
 pub(crate) mod window;
 
@@ -29,9 +29,11 @@ pub use super::model::raft_conditions::{
 };
 pub use super::model::random::{ALWAYS, Distribution, Loss};
 use crate::packet::{Endpoint, LinkId, NodeId};
+use crate::time::Nanos;
 use crate::wire::Protocol;
+pub use continuity::Continuity;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 pub use window::{Activation, Draws, Phase, Window};
 
@@ -86,6 +88,9 @@ pub struct Table {
     /// What is done one after the other.
     #[serde(default)]
     pub steps: steps::Steps,
+    /// For the name of each rule with `at` or `in`, the range from which its start was drawn.
+    #[serde(default)]
+    pub stated_starts: BTreeMap<String, (Nanos, Nanos)>,
     /// The user's probe. It is never sent to another host.
     #[serde(skip)]
     pub probe: Option<Probe>,
@@ -170,8 +175,11 @@ pub enum Unattributed {
 /// One rule: where it applies, when, and what it does.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rule {
-    /// Its name, unique in the table; after a reload, counters continue under the same name.
+    /// Its name, unique in the table.
     pub name: String,
+    /// How it continues a rule of the former table.
+    #[serde(default)]
+    pub continuity: Continuity,
     /// The ordered pairs it applies to: sorted, unique, never from a node to itself.
     pub links: Vec<LinkId>,
     /// The conditions on packets of those links.

@@ -55,7 +55,7 @@ macro_rules! host_faults {
         }
 
         /// A fault of a host, without its settings.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum HostAction {
             $(#[doc = concat!("`", $name, "`.")] $variant,)+
         }

@@ -1,7 +1,7 @@
 //! One action of a rule on one node, and its result.
 
-use crate::rules::host_faults::{Activation, HostAction};
-use crate::rules::table::ProcessAction;
+use crate::rules::host_faults::{Activation, HostAction, HostFault};
+use crate::rules::table::{Fault, ProcessAction};
 
 /// Why a job has not done what its rule says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,13 +18,15 @@ pub enum Failure {
 pub type JobResult = Result<Option<String>, Failure>;
 
 /// The result of an action: done, maybe with a remark, or why it was not done.
-pub(super) type Done = Result<Option<String>, String>;
+pub(crate) type Done = Result<Option<String>, String>;
 
 /// An action on a node, or its undoing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
     /// The fault it belongs to, by its index in the table.
     pub fault: usize,
+    /// The serial number of its activation.
+    pub activation: u32,
     /// The action.
     pub action: ProcessAction,
     /// Its settings, if it is a fault of the host.
@@ -39,19 +41,6 @@ pub struct Job {
     pub by_runtime: bool,
     /// Whether that container has to stay down until the action is undone.
     pub keeps_down: bool,
-}
-
-/// Does jobs in the background. Dropping it gives up those that are under way.
-pub trait Jobs {
-    /// Hands over the jobs of one fault. They wait until all containers are back whose start was
-    /// ordered before.
-    fn order(&mut self, jobs: &[Job]);
-
-    /// The next job that is done, if one is.
-    fn done(&mut self) -> Option<(Job, JobResult)>;
-
-    /// The jobs whose results were not read yet.
-    fn open(&self) -> &[Job];
 }
 
 impl Job {
@@ -69,13 +58,13 @@ impl Job {
 
     /// Whether it brings back a node that was down, other than by undoing.
     #[must_use]
-    pub(super) fn revives(&self) -> bool {
+    pub(crate) fn revives(&self) -> bool {
         use ProcessAction::{Add, AddLearner, Replace, Start};
         !self.undo && matches!(self.action, Start | Add | AddLearner | Replace)
     }
 
     /// Whether it waits for the cluster, or for a node that may be slow.
-    pub(super) fn is_slow(&self) -> bool {
+    pub(crate) fn is_slow(&self) -> bool {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
         if self.host.is_some() {
             return self.action == ProcessAction::Host(HostAction::Command);
@@ -98,7 +87,13 @@ impl Job {
 }
 
 /// Whether this ends the processes of a node that raftq did not start.
-pub(super) fn ends_node(action: ProcessAction) -> bool {
+pub(crate) fn ends_node(action: ProcessAction) -> bool {
     use ProcessAction::{Crash, Kill, Restart, Stop};
     matches!(action, Kill | Crash | Stop | Restart)
+}
+
+/// Whether a fault ends a node, or may make it exit. What a command does is up to its author.
+pub(crate) fn may_end_node(fault: &Fault) -> bool {
+    let of_host = fault.host.as_ref().filter(|it| !matches!(it, HostFault::Command(_)));
+    ends_node(fault.action) || of_host.is_some_and(|it| it.get().properties().may_be_fatal)
 }

@@ -1,6 +1,6 @@
 //! Reports when the phases of a table begin and end. Pure, and without effect on packets.
 
-use crate::nemesis::Happened;
+use crate::results::event::Happened;
 use crate::results::facts::Fact;
 use crate::rules::Table;
 use crate::time::Nanos;

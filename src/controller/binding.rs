@@ -1,0 +1,126 @@
+//! Finds the nodes that words such as `leader` and `random` mean when an activation starts.
+
+use super::record::RuleId;
+use super::{Controller, Leader, Mode, Refusal};
+use crate::packet::{LinkId, NodeId};
+use crate::results::facts::Fact;
+use crate::rules::table::binding::{Bound, links};
+use crate::rules::table::{Event, NodeBits, ResolvedSides};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// What the roles of one activation mean.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Binding {
+    /// The leader when it started.
+    pub(super) leader: Option<Leader>,
+    /// The number that has selected its random nodes.
+    pub(super) choice: u64,
+    /// Its links and actions, unless they are those of the file.
+    pub(super) bound: Option<Bound>,
+    /// The nodes of a fault.
+    pub(super) nodes: NodeBits,
+    /// The event that a breakpoint waits for.
+    pub(super) event: Option<Event>,
+}
+
+/// The number that selects among nodes when a rule becomes active for the `n`-th time.
+#[must_use]
+pub fn choice(rule: &str, seed: u64, n: u64) -> u64 {
+    xxh3_64_with_seed(rule.as_bytes(), seed ^ n)
+}
+
+/// The indices of these nodes.
+pub(super) fn each(nodes: NodeBits) -> impl Iterator<Item = usize> {
+    (0..(NodeBits::BITS - nodes.leading_zeros()) as usize).filter(move |i| nodes & 1 << i != 0)
+}
+
+impl Controller {
+    /// Binds the next activation of a rule to the current leader.
+    pub(super) fn bind(&mut self, id: RuleId, number: u32) -> Result<Binding, Refusal> {
+        let choice = choice(self.records[id].name(), self.file.seed, number.into());
+        self.bind_to(id, self.observed.leader, choice)
+    }
+
+    pub(super) fn bind_to(
+        &mut self,
+        id: RuleId,
+        leader: Option<Leader>,
+        choice: u64,
+    ) -> Result<Binding, Refusal> {
+        let (spec, all) = (&self.records[id].spec, self.file.nodes.len());
+        let node = leader.map(|leader| leader.node);
+        let unknown = || {
+            let why = match leader {
+                None => format!("`{}` depends on the leader, and none is known", spec.name),
+                Some(_) => format!("the nodes of `{}` are only known after its event", spec.name),
+            };
+            Refusal::new(why, "switch it on when there is a leader, or use names of nodes")
+        };
+        // If a leader can become known, not even a random node is picked without one.
+        let expects_leader = self.setup.can_ask || self.file.protocol.is_some();
+        if leader.is_none() && (spec.needs_leader() || (expects_leader && spec.has_roles())) {
+            return Err(unknown());
+        }
+        let mut binding = Binding { leader, choice, ..Binding::default() };
+        let leads = node.unwrap_or(NodeId(0));
+        let Some(rule) = &spec.rule else {
+            let nodes = self.records[id].fault().bind(leads, choice, all, &mut self.draws);
+            binding.nodes = nodes.iter().fold(0, |bits, node| bits | 1 << node.0);
+            return Ok(binding);
+        };
+        if rule.words.is_some() {
+            binding.bound = Some(rule.bind(leads, choice, all, &mut self.draws));
+        } else if let Some(sides) = rule.sides.as_ref().filter(|sides| !sides.follows()) {
+            // It is switched on without its event.
+            let meant = ResolvedSides { leader: node, current: node, candidate: None, choice };
+            let links = Some(links(sides, &meant, all)).filter(|links| !links.is_empty());
+            let links = links.ok_or_else(unknown)?;
+            binding.bound = Some(Bound { links, actions: rule.actions.clone() });
+        }
+        Ok(binding)
+    }
+
+    /// Reports the links of a rule with roles.
+    pub(super) fn note_bound(&mut self, id: RuleId, binding: &Binding) {
+        let has_roles = self.records[id].spec.has_roles();
+        let Some(bound) = binding.bound.as_ref().filter(|_| has_roles) else { return };
+        let links: Vec<String> = bound.links.iter().map(|link| self.link_text(*link)).collect();
+        let by = self.leader_text(id, binding);
+        let what = if links.is_empty() {
+            format!("has no links: both sides are the same node{}", bracketed(&by))
+        } else {
+            format!("bound: {}{}", links.join(", "), bracketed(&by))
+        };
+        self.note(self.t, id, &what, links, Some(Fact::Bound { by }));
+    }
+
+    /// The leader and how it is known, if it has determined the nodes. Otherwise empty.
+    pub(super) fn leader_text(&self, id: RuleId, binding: &Binding) -> String {
+        let leader = binding.leader.filter(|_| self.records[id].spec.needs_leader());
+        let Some(Leader { node, term }) = leader else { return String::new() };
+        let name = self.node_name(node.0.into());
+        match (term, self.setup.mode) {
+            (Some(term), Mode::Recording) => format!("{name} leads in term {term}"),
+            (Some(term), _) => format!("{name} leads in term {term}, as heard on the wire"),
+            (None, _) => format!("{name} leads, as the nodes report"),
+        }
+    }
+
+    pub(super) fn link_text(&self, link: LinkId) -> String {
+        let (from, to) = link.ends(self.file.nodes.len());
+        format!("{}>{}", self.node_name(from.0.into()), self.node_name(to.0.into()))
+    }
+
+    pub(super) fn node_name(&self, node: usize) -> &str {
+        &self.file.nodes[node].name
+    }
+
+    pub(super) fn node_names(&self, nodes: NodeBits) -> Vec<String> {
+        each(nodes).map(|node| self.node_name(node).to_owned()).collect()
+    }
+}
+
+/// A remark for the end of a sentence, if it is not empty.
+pub(super) fn bracketed(remark: &str) -> String {
+    if remark.is_empty() { String::new() } else { format!(" ({remark})") }
+}

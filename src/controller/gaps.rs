@@ -1,0 +1,190 @@
+//! What was planned and not done, as a function of the records.
+
+use super::activation::{Activation, End, Shortfall, Target};
+use super::record::{Origin, Presence, Record, Switch};
+use super::{Controller, Ending};
+use crate::results::gap::{Gap, Missing};
+use crate::time::Nanos;
+
+/// The next step that fits every shortfall.
+const OPTIONAL: &str = "`optional: true` allows that";
+
+impl Controller {
+    /// The gaps so far. Those about what never came appear only once the run has ended.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        let mut gaps = [self.run_gaps.clone(), self.gaps_of_steps()].concat();
+        for record in self.records.all() {
+            gaps.extend(record.failures.iter().cloned());
+            if !record.spec.is_optional {
+                gaps.extend(self.gap_of(record));
+            }
+        }
+        gaps
+    }
+
+    /// The first way in which a rule has fallen short of its file.
+    fn gap_of(&self, record: &Record) -> Option<Gap> {
+        let by_activation = || record.closed.iter().find_map(|it| self.gap_in(record, it));
+        let is_judged = !record.spec.is_of_step && record.presence != Presence::Replaced;
+        if self.phase.ending().is_none() || !is_judged {
+            let is_flawed = |it: &&Activation| it.flaw.is_some();
+            return self.gap_in(record, record.closed.iter().find(is_flawed)?);
+        }
+        if !record.totals.has_acted && has_to_have_acted(record) {
+            return self.never_acted(record);
+        }
+        if record.totals.idle_additions > 0 {
+            let (name, times) = (record.name(), record.totals.idle_additions);
+            let cause = format!("`{name}` did not act {times} of the times that it was added");
+            return Some(self.gap_of_run(Missing::Match, &cause));
+        }
+        by_activation().or_else(|| self.missed(record)).or_else(|| self.left_out(record))
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.phase.ending() == Some(Ending::Interrupted)
+    }
+
+    fn never_acted(&self, record: &Record) -> Option<Gap> {
+        let name = record.name();
+        if !record.failures.is_empty() {
+            return None;
+        }
+        if let Some(flawed) = record.closed.iter().find(|it| it.flaw.is_some()) {
+            return self.gap_in(record, flawed);
+        }
+        if record.spec.rule.is_none() {
+            let cause = format!("`{name}` was never done: {}", self.why_not_started(record));
+            return Some(self.gap_of_run(Missing::Fault, &cause));
+        }
+        // The result has this gap already, from the last counters of all hosts.
+        let is_in_table = matches!(record.presence, Presence::Listed | Presence::Hidden);
+        if is_in_table && record.totals.counts.acted == 0 {
+            return None;
+        }
+        let cause = match record.origin {
+            Origin::Edit => format!(
+                "the rule `{name}` acted on no packet after a reload had changed it; check its \
+                 conditions, and its times, which count from the start of raftq"
+            ),
+            Origin::Client => format!("rule `{name}` never matched after it was last added"),
+            Origin::File if is_in_table => format!("rule `{name}` never started its fault"),
+            Origin::File => format!("rule `{name}` never matched before a load removed it"),
+        };
+        Some(self.gap_of_run(Missing::Match, &cause))
+    }
+
+    fn why_not_started(&self, record: &Record) -> &'static str {
+        if matches!(record.presence, Presence::Removed(_)) {
+            "a load removed it"
+        } else if matches!(record.switch, Switch::Off { .. }) {
+            "it was switched off"
+        } else if record.agenda.waits_for_leader {
+            "no leader was known"
+        } else if record.window().by_switch() {
+            "it was not switched on"
+        } else if record.spec.on().is_some() {
+            "its event did not come"
+        } else if record.awaits_trigger(self.t) {
+            "its packet did not come"
+        } else if let Some((.., why)) = record.totals.missed {
+            why
+        } else if record.agenda.next.is_none() && record.was_switched {
+            "its time passed while it was switched off"
+        } else if record.agenda.next.is_some_and(|next| next.end <= self.t) {
+            "raftq was too late"
+        } else {
+            "its time did not come"
+        }
+    }
+
+    /// The gap of a closed activation, unless the user has caused it.
+    fn gap_in(&self, record: &Record, it: &Activation) -> Option<Gap> {
+        let seconds = |time: Nanos| format!("{:.1} s", time.as_secs_f64());
+        let span = (it.since.unwrap_or(it.began).min(it.end?.0), it.end?.0);
+        let (missing, what) = match it.shortfall()? {
+            Shortfall::Flawed(flaw) => (Missing::Fault, flaw),
+            _ if record.was_switched => return None,
+            Shortfall::Idle => {
+                let (from, to) = (seconds(span.0), seconds(span.1));
+                (Missing::Match, format!("acted on no packet from {from} to {to}"))
+            }
+            Shortfall::Late(late) => {
+                (Missing::Fault, format!("missed its window: it began {} late", seconds(late)))
+            }
+            Shortfall::CutShort { had, length, by } => {
+                let when = match by {
+                    End::Superseded => "its event came again",
+                    _ if self.is_interrupted() => return None,
+                    End::Removed => "a load removed it",
+                    _ => "the run ended",
+                };
+                let what = length.map_or_else(
+                    || "was not yet in force".into(),
+                    |length| {
+                        format!("was in force for {} of its {}", seconds(had), seconds(length))
+                    },
+                );
+                (Missing::Fault, format!("{what} when {when}"))
+            }
+        };
+        Some(self.counted_gap(record, missing, &what, span))
+    }
+
+    fn missed(&self, record: &Record) -> Option<Gap> {
+        let (_, at, why) = record.totals.missed.filter(|_| !record.was_switched)?;
+        let what = format!("did not start at {:.1} s: {why}", at.as_secs_f64());
+        Some(self.counted_gap(record, Missing::Fault, &what, (at, at)))
+    }
+
+    fn left_out(&self, record: &Record) -> Option<Gap> {
+        let is_excused = record.was_switched || self.is_interrupted();
+        (self.starts_left(record) > 0 && !is_excused).then(|| {
+            let what =
+                if record.agenda.started == 0 { "was never done" } else { "came too seldom" };
+            let what = format!("{what}: {}", self.why_not_started(record));
+            self.counted_gap(record, Missing::Fault, &what, (record.totals.counted_end, self.t))
+        })
+    }
+
+    fn starts_left(&self, record: &Record) -> u64 {
+        match record.presence {
+            Presence::Removed(left) => left,
+            _ => record.starts_left(self.t),
+        }
+    }
+
+    /// A gap that also says how many of the rule's activations were as planned.
+    fn counted_gap(
+        &self,
+        record: &Record,
+        missing: Missing,
+        what: &str,
+        span: (Nanos, Nanos),
+    ) -> Gap {
+        let [mut done, mut short] = record.totals.forgotten;
+        for it in &record.closed {
+            short += u64::from(it.shortfall().is_some());
+            done += u64::from(it.shortfall().is_none() && it.target != Target::Trigger);
+        }
+        let missed = record.totals.missed.map_or(0, |(count, ..)| count);
+        let planned = done + short + missed + self.starts_left(record);
+        let counts = match planned {
+            0 | 1 => String::new(),
+            _ => format!(" ({done} of {planned} activations were as planned)"),
+        };
+        let cause = format!("`{}` {what}{counts}; {OPTIONAL}", record.name());
+        Gap::new(missing, cause, (span.0.as_secs_f64(), span.1.as_secs_f64()))
+    }
+
+    fn gap_of_run(&self, missing: Missing, cause: &str) -> Gap {
+        Gap::new(missing, format!("{cause}; {OPTIONAL}"), (0.0, self.t.as_secs_f64()))
+    }
+}
+
+/// False for a rule that a load has removed before it could act: only its starts are missing.
+fn has_to_have_acted(record: &Record) -> bool {
+    let was_active = record.spec.rule.is_some() && record.totals.serials > 0;
+    was_active || !matches!(record.presence, Presence::Removed(_))
+}

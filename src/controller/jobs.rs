@@ -1,0 +1,208 @@
+//! Orders the jobs of faults, and records their results.
+
+use super::activation::{Activation, Cause, State};
+use super::binding::{choice, each};
+use super::faults::stops_process;
+use super::job::{Failure, Job, JobResult, ends_node};
+use super::record::RuleId;
+use super::{Controller, Effect, Reach};
+use crate::results::facts::Fact;
+use crate::results::gap::{Gap, Missing};
+use crate::rules::host_faults::{self, HostAction};
+use crate::rules::table::{Fault, NodeBits, ProcessAction};
+use crate::time::Nanos;
+
+/// Two faults that end within this time end together.
+const TOGETHER: Nanos = Nanos::from_millis(100);
+
+/// The most failed jobs of a rule that are kept, beside one for each kind of gap.
+const FAILURES_MAX: usize = 100;
+
+impl Controller {
+    /// Whether jobs are under way. Their results should be looked for often.
+    #[must_use]
+    pub fn has_jobs(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    pub(super) fn jobs_of(&self, id: RuleId) -> impl Iterator<Item = &Job> {
+        self.jobs.iter().filter(move |job| self.records.slots[job.fault] == id)
+    }
+
+    /// Has the fault of an activation done to its nodes, or undone.
+    pub(super) fn order_jobs(&mut self, id: RuleId, serial: u32, undo: bool) {
+        let record = &mut self.records[id];
+        let name = record.spec.name.clone();
+        let activation = record.activation(serial);
+        let has_end = activation.cause == Cause::Step || activation.is_finite();
+        let rule = activation.injected_as.get_or_insert(name).clone();
+        let Activation { nodes, via, .. } = *activation;
+        let Fault { action, ref host, optional, .. } = *record.fault();
+        let seed = choice(&rule, self.file.seed, record.totals.faults);
+        let by_runtime = self.setup.reach == Reach::Containers
+            && (ends_node(action) || action == ProcessAction::Start);
+        let keeps_down = by_runtime && has_end && action.undone_by().is_some();
+        let job = |node: usize| {
+            let (rule, seed) = (rule.clone(), choice(&self.file.nodes[node].name, seed, 0));
+            let host =
+                host.clone().map(|fault| host_faults::Activation { rule, fault, seed, optional });
+            let fault = record.slot.into();
+            Job { fault, activation: serial, action, host, node, undo, via, by_runtime, keeps_down }
+        };
+        let jobs: Vec<Job> = each(nodes).map(job).collect();
+        // A node that is back by another action than the end of its crash is not isolated any more.
+        if jobs.iter().any(Job::revives) {
+            for other in self.records.slots.clone() {
+                for serial in self.records[other].serials(|it| it.isolated & nodes != 0) {
+                    self.end_isolation(other, serial, nodes);
+                }
+            }
+        }
+        self.jobs.extend(jobs.iter().cloned());
+        self.effects.push(Effect::Jobs(jobs));
+    }
+
+    pub(super) fn job_done(&mut self, job: &Job, result: JobResult, loss: Option<String>) {
+        let Some(at) = self.jobs.iter().position(|open| open == job) else { return };
+        self.jobs.remove(at);
+        let (id, serial, t) = (self.records.slots[job.fault], job.activation, self.t);
+        let node = self.node_name(job.node).to_owned();
+        let failed = matches!(result, Err(Failure::Failed(_) | Failure::Left(_)));
+        let (is_done, what) = (result.is_ok(), described(job, &node, &result));
+        let is_last = self.jobs_of(id).all(|other| other.activation != serial || other.undo);
+        let record = &mut self.records[id];
+        record.totals.has_acted |= is_done && !job.undo;
+        if !failed && (job.undo || job.action.undone_by().is_none()) {
+            record.totals.healed = Some(t);
+        }
+        let activation = record.activation(serial);
+        activation.has_acted |= is_done;
+        if is_last && !job.undo {
+            came_into_force(activation, job, t);
+        }
+        match result {
+            // Of several requests one is enough: a correct leader accepts one change at a time.
+            Err(Failure::Missed(_)) if job.via.is_some() && (activation.has_acted || !is_last) => {}
+            Err(Failure::Missed(why)) => {
+                activation.flaw.get_or_insert(format!("missed {node}: {why}"));
+            }
+            Err(Failure::Failed(why)) => self.note_failure(id, job, &why, false),
+            Err(Failure::Left(why)) => self.note_failure(id, job, &why, true),
+            Ok(_) if job.undo => {}
+            Ok(_) => self.note_ended_early(id, 1 << job.node, false),
+        }
+        if let Some(loss) = loss.filter(|_| !failed && !job.undo && ends_node(job.action)) {
+            self.note_loss(id, &node, &loss);
+        }
+        let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed };
+        self.note(t, id, &what, vec![node], Some(fact));
+        // A node that crashed is isolated until it is started again. So is one that the kubelet may
+        // start earlier.
+        let stays_down = (job.action.takes_host_down() || job.keeps_down) && !job.undo && is_done;
+        if !stays_down {
+            self.end_isolation(id, serial, 1 << job.node);
+        }
+        self.settle_fault(id, serial);
+    }
+
+    /// Records the faults of other rules that end because this one is done to these nodes, or
+    /// undone.
+    pub(super) fn note_ended_early(&mut self, id: RuleId, nodes: NodeBits, undo: bool) {
+        use ProcessAction::{Pause, Restart, Resume, Roll, Start, Wipe};
+        let (action, by) = (self.records[id].fault().action, self.records[id].name().to_owned());
+        for other in self.records.slots.clone().into_iter().filter(|other| *other != id) {
+            let record = &mut self.records[other];
+            let is_ended = match (record.fault().action, undo) {
+                (Pause, true) => action == Pause,
+                (Pause, false) => ends_node(action) || matches!(action, Resume | Roll | Wipe),
+                (down, true) => stops_process(down) && stops_process(action),
+                (down, false) => stops_process(down) && matches!(action, Start | Restart | Wipe),
+            };
+            let is_hit = |it: &&mut Activation| {
+                // A rule such as `resume` is the usual end of a fault without `for`.
+                let is_owed = if undo {
+                    it.state != State::Isolating
+                } else {
+                    it.state == State::Active && it.is_finite()
+                };
+                is_ended && is_owed && it.end.is_none() && it.ends() > self.t + TOGETHER
+            };
+            for it in record.open.iter_mut().filter(is_hit) {
+                if let Some(node) = each(it.nodes & nodes).next() {
+                    let node = &self.file.nodes[node].name;
+                    let flaw = format!("ended early on {node}, with `{by}`, which overlaps it");
+                    it.flaw.get_or_insert(flaw);
+                }
+            }
+        }
+    }
+
+    /// Records a failed job. With `halts`, its fault may still be in force.
+    fn note_failure(&mut self, id: RuleId, job: &Job, why: &str, halts: bool) {
+        self.is_halted |= halts;
+        let how = match (&job.host, job.undo) {
+            (Some(_), _) => "failed on",
+            (None, true) => "was not undone on",
+            (None, false) => "was not done to",
+        };
+        // A clock fault also fails if it has left a wait of the program uncorrected, and a disk
+        // fault fails at its end if it has met no operation.
+        let is_left = match job.action {
+            ProcessAction::Host(HostAction::Clock) => true,
+            ProcessAction::Host(HostAction::Disk | HostAction::Damage) => false,
+            _ => job.undo || halts,
+        };
+        let missing = if is_left { Missing::Healing } else { Missing::Fault };
+        let then = if halts { "; it is not undone, so no further fault begins" } else { "" };
+        let (rule, node) = (self.records[id].name(), self.node_name(job.node));
+        let gap = self.gap_now(missing, format!("`{rule}` {how} {node}: {why}{then}"));
+        self.fail_requests(id, &format!("`{rule}` has failed on {node}: {why}"));
+        let failures = &mut self.records[id].failures;
+        if failures.len() < FAILURES_MAX || failures.iter().all(|it| it.missing != missing) {
+            failures.push(gap);
+        }
+    }
+
+    /// Records the first loss of data that the end of a node has caused.
+    fn note_loss(&mut self, id: RuleId, node: &str, loss: &str) {
+        if self.run_gaps.iter().all(|gap| gap.missing != Missing::Data) {
+            let rule = self.records[id].name();
+            let cause = format!("`{rule}` has destroyed the data of {node}: {loss}");
+            self.run_gaps.push(self.gap_now(Missing::Data, cause));
+        }
+    }
+
+    pub(super) fn gap_now(&self, missing: Missing, cause: impl Into<String>) -> Gap {
+        Gap::new(missing, cause, (self.t.as_secs_f64(), self.t.as_secs_f64()))
+    }
+}
+
+/// The last job that injects a fault has finished at `t`.
+fn came_into_force(activation: &mut Activation, job: &Job, t: Nanos) {
+    activation.since = Some(t);
+    if activation.state == State::Injecting {
+        activation.state = State::Active;
+    }
+    // An isolated node is out already, and a slow action takes its time by design.
+    if !job.action.silences() && !job.is_slow() {
+        activation.began = t;
+    }
+}
+
+/// The result of a job, for people.
+fn described(job: &Job, node: &str, result: &JobResult) -> String {
+    let undone = job.action.undone_by().unwrap_or("undone");
+    match (result, job.undo) {
+        (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
+        (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {
+            format!("{node}: {why}")
+        }
+        (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
+        (Ok(Some(remark)), true) if job.host.is_some() || job.by_runtime => {
+            format!("{node} {undone}: {remark}")
+        }
+        (Ok(_), true) => format!("{node} {undone}"),
+        (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
+        (Ok(None), false) => format!("{node} {} done", job.action.name()),
+    }
+}

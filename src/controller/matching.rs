@@ -1,0 +1,138 @@
+//! Finds the record of each rule of a loaded file.
+
+use super::record::{Origin, Presence, Record, Records, RuleId};
+use super::spec::{Behaviour, Spec, Times};
+use std::collections::{HashMap, HashSet};
+
+/// How a loaded rule relates to the records.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Match {
+    /// The record of a rule that does the same. An earlier load may have removed it.
+    pub(super) same: Option<RuleId>,
+    /// The rule in force that has its name, and does something else.
+    pub(super) replaced: Option<RuleId>,
+}
+
+/// What two rules have to share in one pass.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// A name that the user has given.
+    Name,
+    /// The name of an unnamed rule.
+    Position,
+    Behaviour,
+    Times,
+}
+
+type Key<'a> = (Option<&'a str>, Option<Behaviour<'a>>, Option<Times>);
+
+/// The passes over the rules that do the same, closest first.
+const SAME: [&[Part]; 5] = [
+    &[Part::Behaviour, Part::Name],
+    &[Part::Behaviour, Part::Times, Part::Position],
+    &[Part::Behaviour, Part::Times],
+    &[Part::Behaviour, Part::Position],
+    &[Part::Behaviour],
+];
+
+struct Matcher<'a> {
+    records: &'a Records,
+    specs: &'a [Spec],
+    matches: Vec<Match>,
+    taken: HashSet<RuleId>,
+}
+
+/// One match for each rule of the file.
+pub(super) fn matches(records: &Records, specs: &[Spec]) -> Vec<Match> {
+    let matches = vec![Match::default(); specs.len()];
+    let mut matcher = Matcher { records, specs, matches, taken: HashSet::new() };
+    let is_listed = |it: &Record| it.presence == Presence::Listed;
+    let is_free = |_: &Spec, it: Match| it.same.is_none() && it.replaced.is_none();
+    matcher.pair(SAME[0], is_listed, is_free);
+    matcher.pair(&[Part::Name], is_listed, is_free);
+    // An edit may lead back to a fault that an earlier file had.
+    let may_return = |spec: &Spec, it: Match| {
+        it.same.is_none() && (it.replaced.is_none() || spec.fault.is_some())
+    };
+    for parts in SAME {
+        // A client knows its rule only by its name.
+        matcher.pair(parts, |it| is_listed(it) && it.origin != Origin::Client, is_free);
+        matcher.pair(parts, |it| !is_listed(it) && it.origin != Origin::Client, may_return);
+    }
+    matcher.pair(&[Part::Position], is_listed, is_free);
+    matcher.matches
+}
+
+impl<'a> Matcher<'a> {
+    /// Pairs the wanted rules with the unpaired candidates that have these parts in common.
+    fn pair(
+        &mut self,
+        parts: &[Part],
+        is_candidate: impl Fn(&Record) -> bool,
+        is_wanted: impl Fn(&Spec, Match) -> bool,
+    ) {
+        let mut candidates: HashMap<Key<'a>, Vec<RuleId>> = HashMap::new();
+        for id in self.records.ids().rev().filter(|id| !self.taken.contains(id)) {
+            let record = &self.records[id];
+            if is_candidate(record)
+                && !record.spec.is_of_step
+                && let Some(key) = key(&record.spec, parts)
+            {
+                candidates.entry(key).or_default().push(id);
+            }
+        }
+        let wanted = self.specs.iter().zip(&mut self.matches).filter(|it| is_wanted(it.0, *it.1));
+        for (spec, found) in wanted {
+            let Some(id) = key(spec, parts).and_then(|key| candidates.get_mut(&key)?.pop()) else {
+                continue;
+            };
+            let action = |spec: &Spec| spec.fault.as_ref().map(|fault| fault.action);
+            if parts.contains(&Part::Behaviour) {
+                found.same = Some(id);
+            } else if !spec.is_unnamed() || action(spec) == action(&self.records[id].spec) {
+                found.replaced = Some(id);
+            } else {
+                // Only its position is the same.
+                continue;
+            }
+            self.taken.insert(id);
+        }
+    }
+}
+
+fn key<'a>(spec: &'a Spec, parts: &[Part]) -> Option<Key<'a>> {
+    let (own, other) =
+        if spec.is_unnamed() { (Part::Position, Part::Name) } else { (Part::Name, Part::Position) };
+    (!parts.contains(&other)).then(|| {
+        (
+            parts.contains(&own).then_some(spec.name.as_str()),
+            parts.contains(&Part::Behaviour).then(|| spec.behaviour()),
+            parts.contains(&Part::Times).then(|| spec.times()),
+        )
+    })
+}
+
+/// Lets each unnamed rule keep its number when it moves, and gives a new one in its place an unused
+/// number. Returns whether any has another name than in its file.
+pub(super) fn keep_numbers(records: &Records, specs: &mut [Spec], matches: &[Match]) -> bool {
+    let former: HashSet<&str> = records.visible().map(Record::name).collect();
+    let written: HashSet<String> = specs.iter().map(|spec| spec.name.clone()).collect();
+    let numbered = (1..).map(|number: usize| format!("rule {number}"));
+    let mut unused = numbered.filter(|name| !former.contains(&**name) && !written.contains(name));
+    let former_name = |it: &Match| {
+        let old = &records[it.replaced.or(it.same)?];
+        (old.presence == Presence::Listed && old.spec.is_unnamed()).then(|| old.name())
+    };
+    let kept: HashSet<&str> = matches.iter().filter_map(former_name).collect();
+    let mut has_moved = false;
+    for (spec, found) in specs.iter_mut().zip(matches).filter(|(spec, _)| spec.is_unnamed()) {
+        let name = match former_name(found) {
+            Some(name) => name.to_owned(),
+            None if kept.contains(&*spec.name) => unused.next().expect("there are enough numbers"),
+            None => continue,
+        };
+        has_moved |= name != spec.name;
+        spec.name = name;
+    }
+    has_moved
+}

@@ -1,0 +1,59 @@
+//! Whether the steps have acted: each in at least one round, unless it is optional.
+
+use crate::controller::Controller;
+use crate::results::gap::{Gap, Missing};
+use crate::results::obligations::{Declared, Obligations};
+use crate::rules::table::steps::{Act, Step, Wait};
+use std::collections::HashSet;
+
+impl Controller {
+    /// A gap for each step that had to act, and did not.
+    pub(in crate::controller) fn gaps_of_steps(&self) -> Vec<Gap> {
+        // Steps that were ended early have their gap.
+        if self.steps.is_stopped || self.phase.ending().is_none() {
+            return Vec::new();
+        }
+        let (steps, span) = (&self.steps.file.steps.all, (0.0, self.t.as_secs_f64()));
+        let declared = |step: &Step| step.required_as.clone().map(Declared::Rule);
+        let mut all: Obligations = steps.iter().filter_map(declared).collect();
+        let acting =
+            steps.iter().enumerate().filter(|(_, step)| step.act.is_some() && !step.pauses_load());
+        let seen: Vec<_> = acting.map(|(i, step)| (step, self.has_acted(i, step))).collect();
+        let acted: HashSet<_> =
+            seen.iter().filter(|(_, seen)| seen.is_ok()).map(|(step, _)| declared(step)).collect();
+        if self.steps.done_at.is_some() && acted.is_empty() && !seen.is_empty() {
+            return vec![Gap::new(Missing::Fault, "no step has acted on a packet or a node", span)];
+        }
+        for (step, seen) in seen {
+            let declared = declared(step);
+            let seen = if acted.contains(&declared) { Ok(()) } else { seen };
+            if let Some(declared) = declared {
+                all.observe(&declared, seen);
+            }
+        }
+        all.into_gaps(span)
+    }
+
+    fn has_acted(&self, index: usize, step: &Step) -> Result<(), String> {
+        let is_left_out = self.steps.left_out.contains(&index);
+        let why = match step.act {
+            _ if index >= self.steps.next => "was not reached",
+            // That has a gap of its own, which no key waives.
+            _ if is_left_out && step.wait == Some(Wait::Commit { is_expected: true }) => {
+                return Ok(());
+            }
+            _ if is_left_out => "was left out, as it had no nodes",
+            Some(Act::Rule(rule, _)) if !self.records[self.steps.rules[rule]].totals.has_acted => {
+                "acted on no packet"
+            }
+            Some(Act::Fault { fault, .. })
+                if self.records[self.steps.faults[fault]].totals.faults == 0 =>
+            {
+                "was ended before its fault began"
+            }
+            // A fault that has failed has a gap of its own.
+            _ => return Ok(()),
+        };
+        Err(format!("the step `{}` {why}", step.name))
+    }
+}

@@ -1,0 +1,304 @@
+//! Takes the steps of a table, one after the other. The rule or fault of a step has a record like
+//! any other, with one activation.
+//!
+//! All steps up to the next one that waits change one table, so they come into force with the same
+//! packet. `waits.rs` has what they wait for, and `acted.rs` whether they had an effect.
+
+mod acted;
+mod waits;
+
+use super::activation::{Activation, Cause, End, Plan, State, Target};
+use super::binding::{Binding, choice};
+use super::job::Job;
+use super::record::{Records, RuleId};
+use super::{Controller, Effect, Ending, WAITING_MAX};
+use crate::packet::{LinkId, NodeId};
+use crate::results::event::Happened;
+use crate::results::gap::Missing;
+use crate::rules::Table;
+use crate::rules::table::binding::Bound;
+use crate::rules::table::steps::{Act, Bindings, Step, Wait};
+use crate::rules::table::{Event, NodeBits, ProcessAction, ResolvedSides};
+use crate::time::Nanos;
+use std::sync::Arc;
+use waits::Waiting;
+
+/// The state of the steps.
+pub(super) struct Sequence {
+    /// The file that has them, and the record of each of its rules and faults.
+    file: Arc<Table>,
+    rules: Vec<RuleId>,
+    faults: Vec<RuleId>,
+    /// The index of the next step.
+    next: usize,
+    waiting: Option<Waiting>,
+    /// The nodes of each name.
+    named: Vec<NodeBits>,
+    /// The last leader that was known, and the node of the last event.
+    leader: Option<NodeId>,
+    event_node: Option<NodeId>,
+    /// The steps whose rules and faults are in force.
+    open: Vec<usize>,
+    /// The last step that has waited.
+    last_wait: Option<usize>,
+    /// Whether a removal was requested since the last `heal`.
+    has_removed: bool,
+    /// The steps that had no nodes.
+    left_out: Vec<usize>,
+    /// Whether the remaining steps are left out.
+    is_stopped: bool,
+    done_at: Option<Nanos>,
+}
+
+impl Sequence {
+    pub(super) fn new(file: &Arc<Table>, records: &Records) -> Self {
+        Self {
+            file: Arc::clone(file),
+            // The rules of a table come first, and the faults of steps last.
+            rules: records.listed.clone(),
+            faults: records.slots.clone(),
+            next: 0,
+            waiting: None,
+            named: vec![0; file.steps.names.len()],
+            leader: None,
+            event_node: None,
+            open: Vec::new(),
+            last_wait: None,
+            has_removed: false,
+            left_out: Vec::new(),
+            is_stopped: false,
+            done_at: file.steps.is_empty().then_some(Nanos::ZERO),
+        }
+    }
+
+    /// When the last step was over.
+    pub(super) fn done_at(&self) -> Option<Nanos> {
+        self.done_at
+    }
+
+    /// Whether the run should end at once, since it has something to judge.
+    pub(super) fn has_stopped(&self) -> bool {
+        self.done_at.is_some() && self.is_stopped
+    }
+
+    /// When to look again.
+    pub(super) fn poll_at(&self, t: Nanos) -> Option<Nanos> {
+        let next = self.waiting.as_ref().map_or(t + waits::POLL, |it| it.poll_at(t));
+        self.done_at.is_none().then_some(next)
+    }
+
+    /// An event has happened at this node.
+    pub(super) fn event_at(&mut self, node: NodeId) {
+        self.event_node = Some(node);
+    }
+
+    /// What words and names mean now. Each `part` of a step draws other nodes.
+    fn bindings(&self, step: &Step, part: u64) -> Bindings<'_> {
+        let (leader, choice) = (self.leader, choice(&step.name, self.file.seed, part));
+        let roles = ResolvedSides { leader, current: leader, candidate: None, choice };
+        Bindings { roles, named: &self.named, nodes: self.file.nodes.len() }
+    }
+}
+
+impl Controller {
+    /// The share of the steps that was taken, if there are any.
+    #[must_use]
+    pub fn share_of_steps(&self) -> Option<f64> {
+        let all = self.file.steps.all.len();
+        (all > 0).then(|| self.steps.next as f64 / all as f64)
+    }
+
+    /// Takes all steps that are due.
+    pub(super) fn take_steps(&mut self) {
+        if self.steps.done_at.is_some() {
+            return;
+        }
+        let file = Arc::clone(&self.steps.file);
+        self.steps.leader = self.observed.leader.map(|leader| leader.node).or(self.steps.leader);
+        while self.has_waited(&file) {
+            let next = file.steps.all.get(self.steps.next).filter(|_| !self.steps.is_stopped);
+            let Some(step) = next else { return self.finish_steps(&file) };
+            if step.needs_leader() && self.steps.leader.is_none() {
+                if self.t > WAITING_MAX {
+                    self.stop_steps("no leader is known");
+                }
+                return;
+            }
+            // A request would otherwise overtake the cut that it is meant to meet.
+            if matches!(step.act, Some(Act::Fault { via: Some(_), .. })) && !self.is_in_force() {
+                return;
+            }
+            self.begin_step(&file);
+        }
+    }
+
+    /// Whether all activations that have started apply to packets and hosts.
+    fn is_in_force(&self) -> bool {
+        self.tables.are_adopted() && !self.is_isolating() && !self.jobs.iter().any(changes_host)
+    }
+
+    /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.
+    pub(super) fn stop_steps(&mut self, why: &str) {
+        if self.steps.done_at.is_some() || std::mem::replace(&mut self.steps.is_stopped, true) {
+            return;
+        }
+        let file = Arc::clone(&self.steps.file);
+        let step = &file.steps.all[self.steps.next.saturating_sub(1)];
+        let cause = format!("the steps were ended at `{}`: {why}", step.name);
+        self.run_gaps.push(self.gap_now(Missing::Steps, cause));
+        self.note_step(step, &format!("the steps end here: {why}"));
+        self.effects.push(Effect::StopHealing);
+    }
+
+    /// The run ends, whether or not all steps were taken.
+    pub(super) fn abandon_steps(&mut self, ending: Ending) {
+        if ending != Ending::Interrupted {
+            self.stop_steps("the time of the run is over");
+        }
+        self.steps.waiting = None;
+        self.effects.push(Effect::PauseLoad(false));
+    }
+
+    fn finish_steps(&mut self, file: &Table) {
+        for step in self.steps.open.clone() {
+            self.end_step(step, file);
+        }
+        if std::mem::take(&mut self.steps.has_removed) {
+            self.steps.waiting = Some(Waiting::for_healing(self.t));
+        } else if self.is_in_force() {
+            // On a fleet, the counters are complete only once the last table is in force.
+            self.steps.done_at = Some(self.t);
+        }
+    }
+
+    fn begin_step(&mut self, file: &Table) {
+        let (index, step) = (self.steps.next, &file.steps.all[self.steps.next]);
+        self.steps.next += 1;
+        step.ends.iter().for_each(|ended| self.end_step(*ended, file));
+        let mut taken = 0;
+        for (number, (name, who)) in (1..).zip(&step.names) {
+            let nodes = who.bits(&self.steps.bindings(step, number), taken);
+            (self.steps.named[*name], taken) = (nodes, taken | nodes);
+            let nodes = if nodes == 0 { "no node".into() } else { file.names(nodes).join(", ") };
+            self.note_step(step, &format!("`{}` is {nodes}", file.steps.names[*name]));
+        }
+        if !self.act(step) {
+            self.steps.left_out.push(index);
+            if step.wait == Some(Wait::Commit { is_expected: true }) {
+                let cause = format!("`{}` had no nodes, so its `expect` was not judged", step.name);
+                self.run_gaps.push(self.gap_now(Missing::Fault, cause));
+            }
+            return self.note_step(step, "left out: it has no nodes now");
+        }
+        self.steps.open.extend(step.act.as_ref().map(|_| index));
+        self.steps.has_removed &= step.wait != Some(Wait::Healed);
+        self.begin_waiting(index, step);
+    }
+
+    /// Returns false if there is nothing to act on.
+    fn act(&mut self, step: &Step) -> bool {
+        let bindings = self.steps.bindings(step, 0);
+        match &step.act {
+            None => true,
+            Some(Act::Rule(rule, sides)) => {
+                let links = sides.links(&bindings);
+                (!links.is_empty()).then(|| self.begin_rule(*rule, links, None)).is_some()
+            }
+            Some(Act::Fault { fault, nodes, via }) => {
+                let via = via.as_ref().map(|it| it.bits(&bindings, 0));
+                let nodes = if via == Some(0) { 0 } else { nodes.bits(&bindings, 0) };
+                let via = via.map(|bits| bits.trailing_zeros() as usize);
+                self.begin_fault(self.steps.faults[*fault], nodes, via)
+            }
+            Some(Act::PauseLoad) => {
+                self.effects.push(Effect::PauseLoad(true));
+                self.note_step(step, "the clients wait");
+                true
+            }
+        }
+    }
+
+    /// Activates the rule of a step, or its breakpoint.
+    fn begin_rule(&mut self, rule: usize, links: Vec<LinkId>, event: Option<Event>) {
+        let id = self.steps.rules[rule];
+        let actions = self.records[id].spec.rule.as_ref().map(|it| it.actions.clone());
+        let bound = actions.map(|actions| Bound { links, actions });
+        let binding = Binding { bound, event, ..Binding::default() };
+        self.start(id, Cause::Step, Plan::new(self.t, None), binding);
+    }
+
+    /// Does a fault to those of these nodes that can suffer it now, and returns whether there are
+    /// any. With `via`, that node is only asked for it.
+    fn begin_fault(&mut self, id: RuleId, nodes: NodeBits, via: Option<usize>) -> bool {
+        use ProcessAction::{Add, AddLearner, Promote, Remove, Resume, Start};
+        let fault = self.records[id].fault();
+        let revives = matches!(fault.action, Start | Resume | Add | AddLearner | Promote);
+        self.steps.has_removed |= fault.action == Remove && via.is_some();
+        let nodes = if revives || via.is_some() { nodes } else { nodes & !self.nodes_out() };
+        // The window is another one if the adapter does not offer the action.
+        if nodes == 0 || !fault.window.by_switch() {
+            return false;
+        }
+        let activation =
+            Activation::new(self.t, Target::Nodes, Cause::Step, Plan::new(self.t, None));
+        self.start_fault(id, Activation { nodes, via, ..activation });
+        true
+    }
+
+    /// The nodes that are down or paused by a fault, or in the middle of a slow one.
+    fn nodes_out(&self) -> NodeBits {
+        let takes_out =
+            |action: ProcessAction| action.undone_by().is_some() && !action.impairs_host();
+        let down = self.records.open().filter(|(record, it)| {
+            let lasts = it.is_on_nodes() && it.state != State::Ending && it.via.is_none();
+            lasts && takes_out(record.fault().action)
+        });
+        let slow = self.jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
+        down.map(|(_, it)| it.nodes)
+            .chain(slow.map(|job| 1 << job.node))
+            .fold(0, |all, it| all | it)
+    }
+
+    /// Ends the rule or the fault of a step, if it is in force.
+    fn end_step(&mut self, index: usize, file: &Table) {
+        let Some(at) = self.steps.open.iter().position(|open| *open == index) else { return };
+        self.steps.open.remove(at);
+        let step = &file.steps.all[index];
+        match step.act {
+            Some(Act::Rule(rule, _)) => {
+                self.end_where(self.steps.rules[rule], End::Completed, |_| true)
+            }
+            Some(Act::Fault { fault, .. }) => self.end_fault(self.steps.faults[fault], index),
+            Some(Act::PauseLoad) => {
+                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) {
+                    self.effects.push(Effect::PauseLoad(false));
+                    self.note_step(step, "the clients go on");
+                }
+            }
+            None => {}
+        }
+    }
+
+    fn end_fault(&mut self, id: RuleId, step: usize) {
+        // Unlike a kill, these leave no trace when they are undone.
+        let action = self.records[id].fault().action;
+        let needs_time = action == ProcessAction::Pause
+            || (action.impairs_host() && action.undone_by().is_some());
+        let had_no_time = needs_time && self.steps.last_wait < Some(step);
+        if had_no_time || self.jobs_of(id).any(changes_host) {
+            for it in &mut self.records[id].open {
+                it.flaw = Some("was ended before it was in force: give the step a `for`".into());
+            }
+        }
+        self.end_where(id, End::Completed, |_| true);
+    }
+
+    fn note_step(&mut self, step: &Step, what: &str) {
+        self.effects.push(Effect::Event(Happened::rule(self.t, &step.name, what)));
+    }
+}
+
+/// Whether a job begins a fault of a disk, a clock or a limit.
+fn changes_host(job: &Job) -> bool {
+    job.action.impairs_host() && job.action.undone_by().is_some() && !job.undo && !job.is_slow()
+}
