@@ -46,6 +46,7 @@ fn run_directories_are_judged_and_reported() {
         ("run-power.tar.gz", vec![""]),
         ("run-workloads.tar.gz", vec![""]),
         ("ae41ff31/run-steps.tar.xz", vec![""]),
+        ("f521d40a/run-steps.tar.xz", vec![""]),
     ] {
         let (_scratch, directory) = unpacked(name);
         for run in runs {
@@ -77,7 +78,7 @@ fn a_report_destroys_nothing_of_its_run() {
 
 #[test]
 fn the_violation_of_a_hunt_is_judged_and_reported() {
-    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz"] {
+    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
         let (_scratch, hunt) = unpacked(archive);
         let run = hunt + "/1-linearizable";
         assert_eq!(raftq(&["check", &run]).status.code(), Some(1));
@@ -89,7 +90,7 @@ fn the_violation_of_a_hunt_is_judged_and_reported() {
 #[test]
 fn the_scenario_of_a_hunt_gives_a_slow_system_its_time() {
     let slow = Adapter::load("rabbitmq").expect("an adapter");
-    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz"] {
+    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
         let (_scratch, hunt) = unpacked(archive);
         let path = Path::new(&hunt).join("1-linearizable.yaml");
         let (scenario, _) = Scenario::load(&path, &Replacements::default()).expect("a scenario");
@@ -130,7 +131,9 @@ fn adapter_files_are_accepted() {
 #[test]
 fn every_command_and_flag_is_there() {
     let read = |name| fs::read_to_string(released(name)).expect("a file");
-    let text = ["help.txt", "help-with-hunt.txt", "ae41ff31/help.txt"].map(read).join("\n");
+    let text = ["help.txt", "help-with-hunt.txt", "ae41ff31/help.txt", "f521d40a/help.txt"]
+        .map(read)
+        .join("\n");
     let mut seen = 0;
     for part in text.split("\n=== ") {
         let (command, help) = if part.starts_with("Puts") {

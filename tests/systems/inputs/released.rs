@@ -33,8 +33,12 @@ fn unpacked(archive: &str) -> TempDir {
 
 #[test]
 fn a_released_hunt_goes_on() {
-    // The next run of the second one has many episodes, so it is only opened.
-    for (archive, time) in [("hunt.tar.gz", "--for=1s"), ("ae41ff31/hunt.tar.xz", "--for=0s")] {
+    // The next run of the later ones has many episodes, so they are only opened.
+    for (archive, time) in [
+        ("hunt.tar.gz", "--for=1s"),
+        ("ae41ff31/hunt.tar.xz", "--for=0s"),
+        ("f521d40a/hunt.tar.xz", "--for=0s"),
+    ] {
         let scratch = unpacked(archive);
         let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
             .args(["hunt", "embedded", "--node-arg=--bug=stale-reads", time, "-j1"])
@@ -49,8 +53,10 @@ fn a_released_hunt_goes_on() {
 
 #[test]
 fn the_scenario_of_a_released_hunt_keeps_its_exit_code() {
-    let scratch = unpacked("ae41ff31/hunt.tar.xz");
-    let scenario = std::fs::read_to_string(scratch.path().join("hunt/1-linearizable.yaml"));
-    let ran = run_text(&scenario.expect("a scenario"), &[]);
-    assert_eq!(ran.code, Some(1), "{}", ran.said());
+    for archive in ["ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
+        let scratch = unpacked(archive);
+        let scenario = std::fs::read_to_string(scratch.path().join("hunt/1-linearizable.yaml"));
+        let ran = run_text(&scenario.expect("a scenario"), &[]);
+        assert_eq!(ran.code, Some(1), "{archive}: {}", ran.said());
+    }
 }
