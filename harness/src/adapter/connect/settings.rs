@@ -78,9 +78,11 @@ impl Settings {
                 "server_name" if ServerName::try_from(value.as_str()).is_err() => {
                     return Err(wrong("is not a host name"));
                 }
-                "tls" if value != "true" && value != "false" => {
-                    return Err(wrong("is neither true nor false"));
-                }
+                "tls" => match value.to_ascii_lowercase().as_str() {
+                    "true" | "yes" | "on" => "true".to_owned(),
+                    "false" | "no" | "off" => "false".to_owned(),
+                    _ => return Err(wrong("is neither true nor false")),
+                },
                 // `vault secrets list` prints a mount with a slash at its end.
                 "mount" => value.trim_matches('/').to_owned(),
                 _ => value,
@@ -117,6 +119,10 @@ impl Settings {
         };
         let Value::Map(entries) = root.value else { return Err(wrong(root.span.start)) };
         let pair = |(key, node): (document::Key, document::Node)| match node.value {
+            _ if node.is_null() => Err(Error::input_with_hint(
+                format!("{name}: the setting `{}` is empty", shown(&key.text)),
+                "give it a value or leave it out; `null` and `~` are text only in quotes",
+            )),
             Value::Scalar { text, .. } => Ok((key.text, text)),
             _ => Err(wrong(key.span.start)),
         };
@@ -219,13 +225,44 @@ mod tests {
         }
     }
 
+    fn read(text: &str) -> Result<Settings> {
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("c.yaml"), text).expect("a file");
+        Settings::read(&directory.path().join("c.yaml"))
+    }
+
+    #[test]
+    fn null_is_refused_as_empty_in_each_key() {
+        for key in COMMON.into_iter().chain(["mount", "client_port", "creds_file"]) {
+            for null in ["", "~", "null", "Null", "NULL", "''", "# none"] {
+                let error = read(&format!("{key}: {null}\n")).expect_err(null).to_string();
+                assert!(error.contains(&format!("`{key}` is empty")), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn tls_takes_each_spelling_of_a_boolean() {
+        for (meant, words) in [("true", "true True TRUE yes On"), ("false", "False FALSE No off")] {
+            for word in words.split(' ') {
+                assert_eq!(read(&format!("tls: {word}")).expect(word).get("tls"), Some(meant));
+            }
+        }
+    }
+
+    #[test]
+    fn secrets_that_look_like_other_types_reach_child_processes_as_written() {
+        for key in ["user", "password", "token", "mount"] {
+            for word in ["007", "1e3", "0x1F", "1.10", ".inf", "False", "no", "'null'", "'~'"] {
+                let settings = read(&format!("{key}: {word}")).expect(word);
+                assert_eq!(settings.get(key), Some(word.trim_matches('\'')));
+                assert_eq!(read(&serde_json::json!(settings).to_string()), Ok(settings));
+            }
+        }
+    }
+
     #[test]
     fn values_of_a_file_stay_text_and_are_in_no_error() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let read = |text: &str| {
-            std::fs::write(directory.path().join("c.yaml"), text).expect("a file");
-            Settings::read(&directory.path().join("c.yaml"))
-        };
         assert_eq!(read("password: 0010\n").expect("it is valid").get("password"), Some("0010"));
         for text in ["hidden", "password: *hidden", "password: [hidden]", "client_port: hidden"] {
             let error = read(text).expect_err(text).to_string();
