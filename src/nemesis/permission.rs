@@ -26,6 +26,12 @@
 //! ```compile_fail,E0616
 //! raftq::nemesis::permission::FaultFlags::default().allow_process_faults = true;
 //! ```
+//!
+//! Or parse one:
+//!
+//! ```compile_fail,E0277
+//! let _ = serde_json::from_str::<raftq::nemesis::permission::Permission>("{}");
+//! ```
 
 use serde::{Deserialize, Serialize};
 
@@ -47,10 +53,16 @@ pub struct FaultFlags {
     only_minority: bool,
 }
 
-/// Proves that the user has passed `--allow-process-faults`. An agent gets it with each signed
-/// request of its controller.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+/// Proves that the user has passed `--allow-process-faults`.
+#[derive(Clone, Copy, Debug)]
 pub struct Permission {
+    is_disposable: bool,
+}
+
+/// What a controller's request says about its permission. It proves nothing, and cannot become a
+/// [`Permission`]: an agent relies on the request's signature and on its own limits.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Claim {
     is_disposable: bool,
 }
 
@@ -83,7 +95,24 @@ impl FaultFlags {
 }
 
 impl Permission {
+    pub(super) fn claim(self) -> Claim {
+        Claim { is_disposable: self.is_disposable }
+    }
+}
+
+impl Claim {
     pub(super) fn is_disposable(self) -> bool {
         self.is_disposable
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_claim_has_the_format_of_released_versions() {
+        let claim = Permission { is_disposable: true }.claim();
+        assert_eq!(serde_json::json!(claim).to_string(), r#"{"is_disposable":true}"#);
     }
 }

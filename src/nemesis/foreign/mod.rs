@@ -19,7 +19,7 @@ mod site;
 mod units;
 
 use super::job::Done;
-use super::permission::Permission;
+use super::permission::{Claim, Permission};
 use crate::attach::attached::Attached;
 use crate::kernel::net::netns::NetNs;
 use crate::kernel::net::topology;
@@ -62,7 +62,7 @@ const STEP: Nanos = Nanos::from_millis(1);
 #[derive(Debug, Serialize, Deserialize)]
 pub enum NodeRequest {
     /// An action.
-    Act(Permission, NodeAction),
+    Act(Claim, NodeAction),
     /// What would be lost if the node ended.
     Loss,
 }
@@ -107,17 +107,17 @@ impl Foreign {
         keeps_down: bool,
     ) -> Done {
         let attempt = || match &self.agents {
-            Some(ask) => ask(node, NodeRequest::Act(permission, action.clone())),
-            None => self.act_here(permission, node, action, keeps_down),
+            Some(ask) => ask(node, NodeRequest::Act(permission.claim(), action.clone())),
+            None => self.act_here(permission.claim(), node, action, keeps_down),
         };
         let gives_up = || self.is_local() && self.given_up.load(Ordering::Relaxed);
         until_back(self.site()?.0.nodes.get(node), attempt, gives_up)
     }
 
     /// Carries out the request of a controller. A container may start only after this returns.
-    pub fn serve(&self, node: usize, request: &NodeRequest) -> Done {
+    pub(crate) fn serve(&self, node: usize, request: &NodeRequest) -> Done {
         match request {
-            NodeRequest::Act(permission, action) => self.act_here(*permission, node, action, false),
+            NodeRequest::Act(claim, action) => self.act_here(*claim, node, action, false),
             NodeRequest::Loss => Ok(loss::here(&self.site()?.0, node)),
         }
     }
@@ -184,20 +184,14 @@ impl Foreign {
         lock(&self.site).clone().ok_or_else(|| "raftq is not attached".into())
     }
 
-    fn act_here(
-        &self,
-        permission: Permission,
-        node: usize,
-        action: &NodeAction,
-        keeps_down: bool,
-    ) -> Done {
+    fn act_here(&self, claim: Claim, node: usize, action: &NodeAction, keeps_down: bool) -> Done {
         let (site, paused) = self.site()?;
         let can_start = site.nodes[node].has_runtime();
         match action {
             NodeAction::Kill | NodeAction::Stop => {
                 // The container may be another one than before the first fault.
                 if can_start
-                    && !permission.is_disposable()
+                    && !claim.is_disposable()
                     && let Some(loss) = loss::here(&site, node)
                 {
                     return Err(format!("{loss}, and --disposable is not given"));
