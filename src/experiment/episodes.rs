@@ -107,7 +107,7 @@ impl Episodes {
     ) -> Result<(), Error> {
         let (cluster, began) = (&self.cluster, now());
         loop {
-            cluster.mend()?;
+            cluster.mend(drop)?;
             let has_exited = |i: &usize| matches!(cluster.state(*i), NodeState::Died(_));
             if let Some(node) = self.members().into_iter().find(has_exited) {
                 return Err(Error::new(format!("{} has exited", cluster.name(node))));
@@ -237,7 +237,7 @@ impl Judge for Episodes {
     fn heal(&self, stop: &AtomicBool) -> Result<(), String> {
         let cluster = &self.cluster;
         let heal = || {
-            cluster.mend()?;
+            cluster.mend(drop)?;
             if cluster.has_leaving() {
                 // A cluster that has gone wrong may not get its members back.
                 self.judge_histories(stop)?;

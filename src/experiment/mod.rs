@@ -330,6 +330,7 @@ impl RunState<'_> {
         let lost = || fleet.as_ref().and_then(Fleet::lost);
         self.enter("healing");
         let mended = self.mend(&cluster);
+        findings.unhealed.extend(mended.as_ref().err().map(Error::to_string));
         if findings.interrupted {
             self.say(
                 "interrupted: judging the operations made until now (press again to skip this)",

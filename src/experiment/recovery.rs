@@ -20,12 +20,13 @@ impl RunState<'_> {
     /// Resumes paused nodes, and starts those that are down or have exited because of a fault.
     /// Returns the present time if there was such a node.
     pub(super) fn mend(&self, cluster: &Cluster) -> Result<Option<u64>, Error> {
-        let mended = cluster.mend()?;
+        let mut mended = Vec::new();
+        let result = cluster.mend(|done| mended.push(done));
         self.follow();
         for done in &mended {
             self.say(done);
         }
-        Ok((!mended.is_empty()).then(|| since(self.epoch)))
+        result.map(|()| (!mended.is_empty()).then(|| since(self.epoch)))
     }
 
     /// How starved the host was from a time of the run's clock until now.

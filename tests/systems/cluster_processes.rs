@@ -232,3 +232,28 @@ fn a_killed_shell_does_not_take_the_experiment_along() {
         .expect("nothing runs on");
     assert!(directory.path().join("run/summary.json").is_file(), "it was judged all the same");
 }
+
+#[test]
+fn healing_tries_all_nodes_and_reports_each_failure_also_after_ctrl_c() {
+    let scenario = "cluster: { adapter: embedded }
+load: { workload: register, clients: 1, rate: 20 }
+warm_up: 200ms
+lasts: 5m
+rules: [{ node: any, do: kill }]";
+    let mut run = start_text(scenario, &[]);
+    let log = |node: &str| fs::read_to_string(run.out.join(format!("nodes/{node}.log")));
+    let is_killed = |node| log(node).is_ok_and(|it| it.contains("raftq: killed"));
+    let are_killed = || ["n1", "n2", "n3"].into_iter().all(is_killed).then_some(());
+    wait_for("the kills", LIMIT, STEP, are_killed).expect("all are killed");
+    // A node cannot be started without its log.
+    for node in ["n1", "n2"] {
+        let path = run.out.join(format!("nodes/{node}.log"));
+        fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).expect("a directory");
+    }
+    run.process.signal(Signal::SIGINT).expect("it runs");
+    run.await_word("interrupted");
+    let said = run.ends().said();
+    for words in ["n1 was not restarted", "n2 was not restarted", "restarted n3"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+}

@@ -31,6 +31,7 @@ mod start_errors;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
+use crate::error::Context as _;
 use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
@@ -437,26 +438,31 @@ impl Cluster {
     }
 
     /// Resumes paused nodes and restarts those that are down. Nodes that were removed from the
-    /// cluster stay removed. Returns a description of each change.
-    pub fn mend(&self) -> Result<Vec<String>> {
-        let mut done = Vec::new();
+    /// cluster stay removed. Passes a description of each change to `report`. Tries all nodes,
+    /// and the error names each one that has failed.
+    pub fn mend(&self, mut report: impl FnMut(String)) -> Result<()> {
+        let mut errors = Vec::new();
         for i in 0..self.size() {
-            match self.state(i) {
-                NodeState::Paused => {
-                    self.resume(i)?;
-                    done.push(format!("resumed {}", self.name(i)));
-                }
-                NodeState::Died(_) if !self.is_excused(i) => {}
+            let (verb, result) = match self.state(i) {
+                NodeState::Paused => ("resumed", self.resume(i).map(drop)),
+                NodeState::Died(_) if !self.is_excused(i) => continue,
                 NodeState::Down | NodeState::Died(_)
                     if self.is_member(i) && !self.node(i).leaving =>
                 {
-                    self.restart(i)?;
-                    done.push(format!("restarted {}", self.name(i)));
+                    ("restarted", self.restart(i))
                 }
-                NodeState::Down | NodeState::Running | NodeState::Died(_) => {}
+                NodeState::Down | NodeState::Running | NodeState::Died(_) => continue,
+            };
+            match result.context(|| format!("{} was not {verb}", self.name(i))) {
+                Ok(()) => report(format!("{verb} {}", self.name(i))),
+                Err(error) => errors.push(error),
             }
         }
-        Ok(done)
+        let join = |all: Error, one: Error| Error {
+            code: all.code.max(one.code),
+            ..Error::new(format!("{all}; {one}"))
+        };
+        errors.into_iter().reduce(join).map_or(Ok(()), Err)
     }
 
     /// Whether the last death of a node may be the right reaction to a fault.
