@@ -232,10 +232,9 @@ impl Engine {
     /// Triggers the fault of a rule that waits for no packet.
     pub(super) fn fire_on_start(&mut self, rule: u16, t: Nanos) {
         let Some((trigger, by)) = self.plan.layout.fires(rule) else { return };
-        let nodes = self.plan.table.nodes.len();
         let counts = &self.plan.counters.rules[usize::from(rule)];
         counts.note_match(t, 1);
-        if self.silence.trigger(t, &trigger, by, nodes) {
+        if self.silence.trigger(t, &trigger, by, &self.plan.table) {
             counts.acted.add(1);
             self.plan.layout.trigger(rule);
         }
