@@ -317,7 +317,7 @@ fn answer_sender(
     }
 }
 
-/// Sends a RST to one end of a connection whose packets a cut has dropped.
+/// Sends a RST to one end of a connection that has lost packets.
 pub(crate) fn send_rst(
     injectors: &mut Injectors,
     tracer: &mut Option<Tracer>,
@@ -325,8 +325,9 @@ pub(crate) fn send_rst(
     rst: &Rst,
 ) {
     let mut out = [0; COMPOSED_MAX];
+    let send = if rst.is_optional { Injectors::send_optional } else { Injectors::send };
     if let Some(len) = mangle::rst(rst, &mut out)
-        && injectors.send(&out[..len]).is_ok()
+        && send(injectors, &out[..len]).is_ok()
         && let Some(tracer) = tracer
     {
         tracer.healed(now, rst, &out[..len]);

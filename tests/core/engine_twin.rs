@@ -118,7 +118,7 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         if all.is_empty() { vec![Action::Drop(Dropped::Packets)] } else { all }
     });
     // The set of nodes is later limited to the existing ones.
-    let trigger = (0_u16..9, any::<u8>(), any::<bool>()).prop_map(|(fault, nodes, drops_held)| {
+    let trigger = (0_u16..4, any::<u8>(), any::<bool>()).prop_map(|(fault, nodes, drops_held)| {
         vec![Action::Trigger(Trigger { fault, nodes: u128::from(nodes), drops_held })]
     });
     prop_oneof![8 => packets, 1 => trigger]
@@ -231,7 +231,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         Node { name: format!("n{i}"), endpoints, place: Place::Unsaid }
     };
     Table {
-        faults: Vec::new(),
+        faults: raftq_testkit::engine::words::faults(),
         distributions: Vec::new(),
         phases: Vec::new(),
         probe: None,
@@ -382,6 +382,8 @@ impl Pair {
         self.engine.release(at, &mut out);
         edges.extend(left);
         assert_eq!(edges, self.naive.advance(now), "what happened by itself at {now:?}");
+        // The twin sends no RSTs of its own; golden scripts check those.
+        self.engine.take_resets(|_| {});
         let next = self.naive.next_event(now).map(|next| Self::START + next);
         assert_eq!(self.engine.poll_at(), next, "when to wake next, at {now:?}");
     }
@@ -410,13 +412,17 @@ impl Pair {
                 self.advance(now);
             }
             Deed::Silence(which, held) => {
+                let fault = which.first().map_or(0, |it| it.index(4) as u16);
                 let some = which.iter().map(|index| index.index(self.table.nodes.len()) as u16);
                 let nodes: BTreeSet<u16> = some.collect();
                 let nodes: Vec<u16> = nodes.into_iter().collect();
                 let bits = nodes.iter().fold(0, |bits, node| bits | 1 << node);
                 self.now = now;
-                assert!(self.engine.silence(Self::START + now, 99, bits, *held), "there is room");
-                let wanted = self.naive.silence(99, &nodes, *held);
+                assert!(
+                    self.engine.silence(Self::START + now, fault, bits, *held),
+                    "there is room"
+                );
+                let wanted = self.naive.silence(fault, &nodes, *held);
                 self.compare_silences(&wanted);
                 self.advance(now);
             }

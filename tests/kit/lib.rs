@@ -41,6 +41,7 @@ pub mod etcd_wire;
 pub mod experiment;
 pub mod firewall;
 pub mod fleet;
+pub mod lost;
 pub mod measure;
 pub mod metrics;
 pub mod network;

@@ -11,6 +11,7 @@ mod heal;
 mod hold;
 mod host;
 mod lock_held;
+mod lost;
 mod mark;
 mod mixed;
 mod once;

@@ -30,7 +30,7 @@ fn bytes(v6: bool) -> Vec<u8> {
     let (src, dst) =
         if v6 { ("[fd00::1]:999", "[fd00::2]:7000") } else { ("10.0.0.1:999", "10.0.0.2:7000") };
     let mut out = [0; mangle::COMPOSED_MAX];
-    let rst = Rst { src: end(src), dst: end(dst), seq: 1, ack: 1 };
+    let rst = Rst { src: end(src), dst: end(dst), seq: 1, ack: 1, is_optional: false };
     let len = mangle::rst(&rst, &mut out).expect("it has room");
     out[..len].to_vec()
 }

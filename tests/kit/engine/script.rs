@@ -16,6 +16,7 @@
 //! garbage                          bytes that are not a packet
 //! answer #N n1|stranger|unknown|closed   the sender of packet N
 //! silence n1 | silence n1, held     silences nodes by order; with `held` also their held packets
+//! kill n1 | crash n1               the same for such a fault
 //! speak n1                         ends a silence of a node
 //! know n1:40000 > n2 by n1         a connection that exists before any packet of it
 //! reload, RULES..., adopt          puts other rules into force
@@ -24,7 +25,7 @@
 //! ```
 
 use super::packet::{Build, flags};
-use super::words::{TableLines, number, show, time};
+use super::words::{TableLines, fault, number, show, time};
 use raftq::datapath::stored_packets::StoredPackets;
 use raftq::engine::flows::FlowKey;
 use raftq::engine::held::COPIES;
@@ -126,8 +127,11 @@ impl Player {
                 let (now, answer) = (self.now, self.who(who));
                 self.engine().know_flow(now, now, key, answer);
             }
-            ["silence", nodes] => self.silence(nodes, false),
-            ["silence", nodes, "held"] => self.silence(nodes.trim_end_matches(','), true),
+            ["silence", nodes] => self.silence(u16::MAX, nodes, false),
+            [word @ ("kill" | "crash"), nodes] => {
+                self.silence(fault(word), nodes, *word == "crash")
+            }
+            ["silence", nodes, "held"] => self.silence(u16::MAX, nodes.trim_end_matches(','), true),
             ["speak", node] => {
                 let (node, now) = (self.lines.node(node), self.now);
                 self.engine().end_silence(now, node);
@@ -138,6 +142,7 @@ impl Player {
                 let engine = engine.expect("a script starts before it drains");
                 let said = &mut self.said;
                 engine.drain(&mut |r: Release| say_release(said, parcels, &r));
+                say_resets(said, engine);
             }
             ["counters"] => self.counters(),
             _ => panic!("{words:?} means nothing"),
@@ -196,10 +201,7 @@ impl Player {
             let name = &names[usize::from(edge.rule)].name;
             said.insert(first, format!("{name} {what}"));
         }
-        engine.take_resets(|rst| {
-            let (src, dst) = (rst.src.socket_addr(), rst.dst.socket_addr());
-            said.push(format!("a RST {src} > {dst} seq {} ack {}", rst.seq, rst.ack));
-        });
+        say_resets(said, engine);
         for line in &mut said[first..] {
             line.insert_str(0, &format!("{}: ", show(now)));
         }
@@ -361,10 +363,10 @@ impl Player {
         self.report_silences();
     }
 
-    fn silence(&mut self, nodes: &str, drops_held: bool) {
+    fn silence(&mut self, fault: u16, nodes: &str, drops_held: bool) {
         let nodes = nodes.split(',').fold(0, |bits, name| bits | 1 << self.lines.node(name).0);
         let now = self.now;
-        assert!(self.engine().silence(now, u16::MAX, nodes, drops_held), "there is room");
+        assert!(self.engine().silence(now, fault, nodes, drops_held), "there is room");
         self.report_silences();
     }
 
@@ -493,4 +495,11 @@ fn packet(src: SocketAddr, dst: SocketAddr, kind: &[&str]) -> (Vec<u8>, u32) {
     build.ack = ack.unwrap_or(build.ack);
     build.tos = tos;
     (build.bytes(), mtu)
+}
+
+fn say_resets(said: &mut Vec<String>, engine: &mut Engine) {
+    engine.take_resets(|rst| {
+        let (src, dst) = (rst.src.socket_addr(), rst.dst.socket_addr());
+        said.push(format!("a RST {src} > {dst} seq {} ack {}", rst.seq, rst.ack));
+    });
 }

@@ -19,12 +19,34 @@
 use super::packet::end;
 use raftq::packet::{LinkId, NodeId, Proto};
 use raftq::rules::table::{
-    Action, Delay, Distribution, Dropped, Filter, FlowAge, Node, Order, Place, Rule, Table,
-    Trigger, Unattributed, Window,
+    Action, Delay, Distribution, Dropped, Fault, Filter, FlowAge, Node, Order, Place,
+    ProcessAction, Rule, Table, Trigger, Unattributed, Window,
 };
 use raftq::time::Nanos;
 use std::iter::{Copied, Peekable};
 use std::slice::Iter;
+
+const FAULTS: [ProcessAction; 3] =
+    [ProcessAction::Kill, ProcessAction::Crash, ProcessAction::Pause];
+
+/// The faults of every table. The engine reads only their actions.
+pub fn faults() -> Vec<Fault> {
+    let fault = |action: ProcessAction| Fault {
+        name: action.name().into(),
+        action,
+        host: None,
+        nodes: Vec::new(),
+        window: Window::ALWAYS,
+        words: None,
+        optional: false,
+    };
+    FAULTS.map(fault).into()
+}
+
+/// The index of the fault with this action.
+pub fn fault(word: &str) -> u16 {
+    FAULTS.iter().position(|action| action.name() == word).expect("a fault") as u16
+}
 
 /// The table that the lines of a script describe.
 pub struct TableLines {
@@ -38,7 +60,7 @@ impl TableLines {
     pub fn new() -> Self {
         let mut lines = Self {
             table: Table {
-                faults: Vec::new(),
+                faults: faults(),
                 distributions: Vec::new(),
                 phases: Vec::new(),
                 probe: None,
@@ -158,7 +180,7 @@ impl TableLines {
                 "until" => rule.window.until = time(value(&mut words)),
                 "keep-held" => rule.keeps_held = true,
                 "times" => rule.window.times = Some(number(value(&mut words)) as u32),
-                "kill" | "crash" => {
+                "kill" | "crash" | "pause" => {
                     let nodes = value(&mut words);
                     let trigger = match &mut rule.sides {
                         Some(sides) => {
@@ -177,11 +199,10 @@ impl TableLines {
         rule
     }
 
-    /// A fault has the number of its rule.
     fn trigger(&self, word: &str, nodes: &str) -> Trigger {
         let nodes = nodes.split(',').filter(|name| *name != "sender");
         Trigger {
-            fault: self.table.rules.len() as u16,
+            fault: fault(word),
             nodes: nodes.fold(0, |bits, name| bits | 1 << self.node(name).0),
             drops_held: word == "crash",
         }

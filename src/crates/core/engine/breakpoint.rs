@@ -4,6 +4,7 @@
 //! The packets stay in the kernel. Their bytes are no longer at hand when they are judged, so they
 //! are neither trimmed, damaged nor copied; TCP sends again what is dropped instead.
 
+use super::stalls::Stalls;
 use super::{Changes, Decision, Engine, Facts, Full, Keep, Outlet, Release, Token, Verdict};
 use crate::packet::LinkId;
 use crate::time::Nanos;
@@ -46,6 +47,8 @@ pub(super) struct Stop {
     /// When they are judged at the latest; `None` if packets are judged as they come.
     pub(super) until: Option<Nanos>,
     unreported: Option<Reached>,
+    /// The number of kills before the breakpoint.
+    kills: u64,
     packets: Vec<Stopped>,
     messages: Vec<Message>,
     /// The messages of the packet that was stopped last, if there was room.
@@ -56,10 +59,11 @@ impl Stop {
     pub(super) fn new() -> Self {
         let (packets, messages) =
             (Vec::with_capacity(PACKETS_MAX), Vec::with_capacity(MESSAGES_MAX));
-        Self { until: None, unreported: None, packets, messages, last: None }
+        Self { until: None, unreported: None, kills: 0, packets, messages, last: None }
     }
 
-    pub(super) fn begin(&mut self, now: Nanos, reached: Reached) {
+    pub(super) fn begin(&mut self, now: Nanos, reached: Reached, kills: u64) {
+        self.kills = kills;
         (self.until, self.unreported) = (Some(now + STOP_MAX), Some(reached));
     }
 
@@ -82,9 +86,11 @@ impl Stop {
         Ok(())
     }
 
-    /// Lets all packets pass.
-    pub(super) fn drain(&mut self, out: &mut impl Outlet) {
-        self.packets.drain(..).for_each(|packet| out.leave(Release::pass(packet.token)));
+    /// Lets all packets pass that are not lost.
+    pub(super) fn drain(&mut self, stalls: &Stalls, out: &mut impl Outlet) {
+        for Stopped { token, facts, .. } in self.packets.drain(..) {
+            out.leave(Release { drop: stalls.loses(&facts), ..Release::pass(token) });
+        }
         self.messages.clear();
         self.until = None;
     }
@@ -96,6 +102,11 @@ impl Engine {
     #[inline]
     pub fn report_breakpoint(&mut self, report: impl FnOnce(Reached) -> bool) {
         self.stop.unreported.take_if(|reached| report(*reached));
+    }
+
+    /// Whether the step after the last breakpoint has killed a node.
+    pub(super) fn has_killed_at_breakpoint(&self) -> bool {
+        self.silence.kills > self.stop.kills
     }
 
     /// Judges the packets that have waited, until one of them reaches the next breakpoint.

@@ -14,7 +14,7 @@ use super::flows::{Dialler, FlowId, FlowKey};
 use super::identity::Ends;
 use super::{Engine, Facts};
 use crate::packet::{LinkId, NodeId, PacketView};
-use crate::rules::table::Needs;
+use crate::rules::table::{Action, Needs};
 use crate::time::Nanos;
 use rustc_hash::FxBuildHasher;
 use std::collections::HashSet;
@@ -90,7 +90,12 @@ impl Engine {
     /// What the rules in force need of packets, active or not.
     #[must_use]
     pub fn needs(&self) -> Needs {
-        self.plan.layout.needs
+        // Kills and stalls end with resets where that is possible, but do not require it.
+        let table = &self.plan.table;
+        let mut actions = table.rules.iter().flat_map(|rule| &rule.actions);
+        let injects = table.faults.iter().any(|fault| fault.action.kills())
+            || actions.any(|action| matches!(action, Action::Stall { .. }));
+        self.plan.layout.needs.or(Needs { injects, ..Needs::default() })
     }
 
     /// Whether packets may be on their way to second queues.

@@ -88,6 +88,8 @@ pub struct Flow {
     pub waiting: u32,
     /// Sequence state of each direction, if rules need it.
     pub track: [Track; 2],
+    /// The last acknowledgement number of each direction.
+    pub acked: [u32; 2],
     /// Whether a RST was sent into it; packets in flight after that may cause another one, which is
     /// not counted.
     pub is_reset: bool,
@@ -110,6 +112,7 @@ impl Flow {
             generation,
             waiting: 0,
             track: [Track::default(); 2],
+            acked: [0; 2],
             is_reset: false,
             late: None,
             isn,

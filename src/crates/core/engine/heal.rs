@@ -24,6 +24,8 @@ pub struct Rst {
     pub seq: u32,
     /// Its acknowledgement number: after everything that its receiver has sent.
     pub ack: u32,
+    /// Whether its receiver may be out of reach, so that a failure to send it is not counted.
+    pub is_optional: bool,
 }
 
 /// The flows that lost packets to one rule.
@@ -155,6 +157,15 @@ impl Engine {
         }
     }
 
+    /// Has a RST sent, or counts it if there is no room.
+    pub(super) fn order_reset(&mut self, rst: Rst) {
+        if self.resets.waiting.len() < RESETS_MAX {
+            self.resets.waiting.push(rst);
+        } else {
+            self.plan.counters.totals.unhealed.add(1);
+        }
+    }
+
     /// Whether there are resets to be sent.
     #[inline]
     #[must_use]
@@ -162,7 +173,8 @@ impl Engine {
         !self.resets.waiting.is_empty()
     }
 
-    /// Passes each reset that is to be sent to `send`, once.
+    /// Passes each reset that is to be sent to `send`, once. Packets that were released before have
+    /// to reach their receivers first.
     pub fn take_resets(&mut self, mut send: impl FnMut(&Rst)) {
         self.resets.waiting.drain(..).for_each(|rst| send(&rst));
     }
@@ -192,5 +204,5 @@ fn rst(flows: &Flows, id: FlowId, direction: usize) -> Option<Rst> {
     let seq = own.expects.or(other.lost).or(other.next).or(dials)?;
     let ends = [flow.key.low, flow.key.high];
     let (dst, src) = (ends[direction], ends[1 - direction]);
-    Some(Rst { src, dst, seq, ack: own.next.unwrap_or(0) })
+    Some(Rst { src, dst, seq, ack: own.next.unwrap_or(0), is_optional: false })
 }

@@ -13,6 +13,7 @@
 //! holds.rs      packets that rules hold;  heal.rs  cuts that end with resets
 //! leadership.rs effects of decoded messages on rules;  rare_state.rs  state that few rules need
 //! stalls.rs     connections that were stalled or reset;  late.rs  those reset for their sender
+//! lost.rs       data that is lost when a node is killed
 //! breakpoint.rs packets that wait for the rules of the next step
 //! shared.rs     packets whose sender has to be looked up;  sender_lookup.rs  packets that wait for
 //!               it
@@ -44,6 +45,7 @@ mod late;
 pub mod lateness;
 mod layout;
 mod leadership;
+mod lost;
 pub mod mangle;
 mod matching;
 mod memory;
@@ -100,6 +102,7 @@ pub struct Engine {
     waiting: Vec<Waiting>,
     silence: Silence,
     stalls: Stalls,
+    pending_resets: Vec<lost::PendingReset>,
     resets: Resets,
     stop: Stop,
     diverted: Diverted,
@@ -148,6 +151,7 @@ impl Engine {
             waiting: Vec::with_capacity(WAITING_MAX),
             silence: Silence::new(),
             stalls: Stalls::new(flows),
+            pending_resets: Vec::with_capacity(lost::PENDING_MAX),
             resets: Resets::new(),
             stop: Stop::new(),
             diverted: Diverted::new(),
@@ -309,14 +313,22 @@ impl Engine {
         };
         let link = LinkId::new(from, to, self.plan.table.nodes.len());
         let mut facts = Facts::of(view, link);
-        if self.plan.layout.tracks_flows || !self.held.is_empty() || self.stalls.is_any() {
+        if self.plan.layout.tracks_flows
+            || !self.held.is_empty()
+            || self.stalls.is_any()
+            || self.silence.is_any_dying()
+        {
             facts.is_of(self.find_flow(now, view));
         }
         if self.plan.layout.looks_closely {
             self.look_closely(&mut facts, view, content);
         }
         if !content.messages.is_empty() {
+            let kills = self.silence.kills;
             self.receive(now, Some(from), Some(link), content.messages, content.entries);
+            if self.silence.kills > kills {
+                self.lose(&facts);
+            }
         }
         self.apply_rules(now, start, facts, content.messages)
     }
@@ -433,6 +445,9 @@ impl Engine {
         if !self.waiting.is_empty() {
             self.give_up_waiting(now, out);
         }
+        if !self.pending_resets.is_empty() {
+            self.reset_lost(now);
+        }
     }
 
     /// Records that a packet that was due at `due` left at `now`.
@@ -445,7 +460,8 @@ impl Engine {
     /// When the engine has to be called next; `None`: not before the next packet.
     #[must_use]
     pub fn poll_at(&self) -> Option<Nanos> {
-        if (self.plan.just_adopted || self.has_resets()) && self.start.is_some() {
+        let has_resets = self.has_resets() || self.has_due_reset();
+        if (self.plan.just_adopted || has_resets) && self.start.is_some() {
             // A message or a new table made rules active: their effect on held packets must not
             // wait for another packet.
             return Some(Nanos::ZERO);
@@ -458,18 +474,26 @@ impl Engine {
         [self.held.next_due(), edge, timeout, self.stop.until].into_iter().flatten().min()
     }
 
-    /// Releases everything in flow order, for detaching; rules no longer apply.
+    /// Releases everything in flow order, for detaching; rules no longer apply. Stalled connections
+    /// are reset, so [`Engine::take_resets`] has to follow.
     pub fn drain(&mut self, out: &mut impl Outlet) {
+        if let (Some(until), Some(start)) = (self.stop.until, self.start)
+            && self.has_killed_at_breakpoint()
+        {
+            self.go_on(until, start, out);
+        }
         (self.start, self.observes) = (None, false);
         while let Some(held) = self.held.pop_due(Nanos::MAX) {
             let_go(&mut self.flows, &held);
             out.leave(Release::of(&held));
         }
-        self.stop.drain(out);
+        self.stop.drain(&self.stalls, out);
         for waiting in self.waiting.drain(..) {
             self.flows.get_mut(waiting.flow).waiting = 0;
-            out.leave(Release::pass(waiting.token));
+            let drop = self.stalls.loses(&waiting.facts);
+            out.leave(Release { drop, ..Release::pass(waiting.token) });
         }
+        self.reset_all_stalled();
         self.note_held();
     }
 
@@ -496,7 +520,9 @@ impl Engine {
     fn find_flow(&mut self, now: Nanos, view: &PacketView) -> Found {
         let (key, direction) = FlowKey::of(view.src, view.dst, view.proto);
         let touched = self.flows.touch(now, key, view);
-        let generation = self.flows.get(touched.id).generation;
+        let flow = self.flows.get_mut(touched.id);
+        flow.acked[usize::from(direction)] = view.ack;
+        let generation = flow.generation;
         self.note_touched(touched);
         let mut offset = Facts::NOWHERE;
         if self.plan.layout.tracks_bytes && view.proto == Proto::Tcp {

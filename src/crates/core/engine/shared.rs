@@ -71,7 +71,12 @@ impl Engine {
                 }
                 _ => ((!to_peer).then_some(peer), None),
             };
+            let kills = self.silence.kills;
             self.receive(now, from, link, messages, entries);
+            if self.silence.kills > kills {
+                let nodes = self.plan.table.nodes.len();
+                self.lose_between(&facts, link.map_or((peer, peer), |link| link.ends(nodes)));
+            }
         }
         match dialler {
             // Whatever the other end is: packets to or from this silent node are dropped.
@@ -82,6 +87,9 @@ impl Engine {
             | Dialler::Unnamed
                 if self.silence.has(peer) =>
             {
+                if !to_peer && self.silence.is_dying(peer) {
+                    self.lose_between(&facts, (peer, peer));
+                }
                 self.plan.counters.totals.silenced.add(u64::from(facts.segments));
                 Decision { verdict: Verdict::Drop, ..Decision::foreign() }
             }
@@ -306,6 +314,12 @@ impl Engine {
     /// if it passes such a cut, that cut is counted as leaky.
     fn unattributed(&mut self, peer: NodeId, to_peer: bool, facts: &Facts, why: Unknown) -> bool {
         let Some(start) = self.start else { return false };
+        // While a node is being killed, a socket without a process is taken for one of that node.
+        let is_orphan = why == Unknown::Closed && self.silence.is_any_dying();
+        let is_of_dying = if to_peer { is_orphan } else { self.silence.is_dying(peer) };
+        if is_of_dying {
+            self.lose_between(facts, (peer, peer));
+        }
         let counters = &self.plan.counters;
         let segments = u64::from(facts.segments);
         counters.totals.unattributed.add(segments);
@@ -316,7 +330,7 @@ impl Engine {
             counters.totals.silenced.add(segments);
             return true;
         }
-        if self.plan.table.unattributed == Unattributed::Drop {
+        if self.plan.table.unattributed == Unattributed::Drop || self.stalls.loses(facts) {
             return true;
         }
         let comes_again = why != Unknown::NotFound && facts.proto == Proto::Tcp;

@@ -3,11 +3,12 @@
 //! A silence begins with the very packet that triggers a fault, or by order of the main thread.
 //! Both are reported to the main thread, which ends the silence when the slow work is done. Several
 //! faults may silence one node; its packets pass again when all of them have ended. Held packets
-//! are still delivered, unless a whole host is to be lost (`crash`).
+//! are still delivered, unless a whole host is to be lost (`crash`). What a node sends while it is
+//! being killed never arrives (`lost.rs`).
 
-use super::{Engine, Outlet, Release, let_go};
+use super::{Engine, Outlet, Release, let_go, lost};
 use crate::packet::{LinkId, NodeId};
-use crate::rules::table::{NodeBits, TRIGGERS_MAX, Trigger};
+use crate::rules::table::{NodeBits, TRIGGERS_MAX, Table, Trigger};
 use crate::time::Nanos;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,11 @@ pub struct Silenced {
 #[derive(Debug)]
 pub(super) struct Silence {
     mask: NodeBits,
+    /// The silent nodes that are being killed, or have been.
+    dying: NodeBits,
+    /// The number of silences for a kill so far.
+    pub(super) kills: u64,
+    spares_processes: bool,
     /// The number of faults that silence each node.
     depth: [u16; NodeBits::BITS as usize],
     unreported: Vec<Silenced>,
@@ -39,7 +45,14 @@ pub(super) struct Silence {
 impl Silence {
     pub(super) fn new() -> Self {
         let depth = [0; NodeBits::BITS as usize];
-        Self { mask: 0, depth, unreported: Vec::with_capacity(TRIGGERS_MAX) }
+        Self {
+            mask: 0,
+            dying: 0,
+            kills: 0,
+            spares_processes: false,
+            depth,
+            unreported: Vec::with_capacity(TRIGGERS_MAX),
+        }
     }
 
     /// Whether any node is silent.
@@ -50,6 +63,15 @@ impl Silence {
 
     pub(super) fn has(&self, node: NodeId) -> bool {
         self.mask & bit(node) != 0
+    }
+
+    #[inline]
+    pub(super) fn is_any_dying(&self) -> bool {
+        self.dying != 0
+    }
+
+    pub(super) fn is_dying(&self, node: NodeId) -> bool {
+        self.dying & bit(node) != 0
     }
 
     /// Whether an end of this link is silent.
@@ -65,17 +87,29 @@ impl Silence {
     /// Begins the silence of a fault that a packet triggers. Does nothing, and returns false, at
     /// the limit of unreported silences, since the main thread would not learn of it.
     #[must_use]
-    pub(super) fn trigger(&mut self, t: Nanos, trigger: &Trigger, by: LinkId, all: usize) -> bool {
+    pub(super) fn trigger(
+        &mut self,
+        t: Nanos,
+        trigger: &Trigger,
+        by: LinkId,
+        table: &Table,
+    ) -> bool {
+        let all = table.nodes.len();
         let nodes = if trigger.nodes == 0 { bit(by.ends(all).0) } else { trigger.nodes };
         let Trigger { fault, drops_held, .. } = *trigger;
-        self.begin(Silenced { fault, nodes, at: t, by: Some(by), drops_held })
+        self.begin(Silenced { fault, nodes, at: t, by: Some(by), drops_held }, table)
     }
 
-    fn begin(&mut self, silenced: Silenced) -> bool {
+    fn begin(&mut self, silenced: Silenced, table: &Table) -> bool {
         if self.unreported.len() == self.unreported.capacity() {
             return false;
         }
         self.mask |= silenced.nodes;
+        let fault = table.faults.get(usize::from(silenced.fault));
+        if fault.is_some_and(|fault| fault.action.kills()) && !self.spares_processes {
+            self.dying |= silenced.nodes;
+            self.kills += 1;
+        }
         for (i, depth) in self.depth.iter_mut().enumerate() {
             *depth += u16::from(silenced.nodes & (1 << i) != 0);
         }
@@ -93,7 +127,12 @@ impl Engine {
     /// and returns false, at the limit of unreported silences.
     pub fn silence(&mut self, now: Nanos, fault: u16, nodes: NodeBits, drops_held: bool) -> bool {
         let at = now.saturating_sub(self.start.unwrap_or(now));
-        self.silence.begin(Silenced { fault, nodes, at, by: None, drops_held })
+        self.silence.begin(Silenced { fault, nodes, at, by: None, drops_held }, &self.plan.table)
+    }
+
+    /// For recorded packets: no process is really killed, so its connections go on.
+    pub fn spare_processes(&mut self) {
+        self.silence.spares_processes = true;
     }
 
     /// Ends a node's silence for one fault; returns the time on the rules' clock.
@@ -102,6 +141,7 @@ impl Engine {
         *depth = depth.saturating_sub(1);
         if *depth == 0 {
             self.silence.mask &= !bit(node);
+            self.silence.dying &= !bit(node);
         }
         now.saturating_sub(self.start.unwrap_or(now))
     }
@@ -134,6 +174,10 @@ impl Engine {
         let (plan, flows) = (&*self.plan, &mut self.flows);
         let all = plan.table.nodes.len();
         let before = self.held.len();
+        let (silence, stalls, pending) =
+            (&self.silence, &mut self.stalls, &mut self.pending_resets);
+        // A reset does not wait for what is dropped here.
+        pending.iter_mut().for_each(|it| it.expect_nothing_of(|node| nodes & bit(node) != 0));
         self.held.remove(out, |held, out| {
             let (from, to) = held.facts.link.ends(all);
             if nodes & (bit(from) | bit(to)) == 0 {
@@ -142,6 +186,10 @@ impl Engine {
             let segments = u64::from(held.facts.segments);
             plan.counters.link(held.facts.link).dropped.add(segments);
             plan.counters.totals.silenced.add(segments);
+            let is_current = |id| flows.same(id, held.facts.generation).is_some();
+            if silence.is_dying(from) && held.facts.flow.is_some_and(is_current) {
+                lost::note(stalls, pending, silence, &held.facts, (from, to), |_| Nanos::ZERO);
+            }
             let_go(flows, held);
             out.leave(Release { drop: true, ..Release::of(held) });
             true

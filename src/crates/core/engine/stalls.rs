@@ -3,7 +3,8 @@
 //! A stall begins at a sequence number. Data before it belongs to earlier messages and passes, even
 //! if it is sent again. All data after it is dropped for good, but acknowledgements pass, so that
 //! the other direction continues to work. A stall ends with its connection: a lost message stays
-//! lost, whatever happens to the rule that dropped it.
+//! lost, whatever happens to the rule that dropped it. A kill stalls connections, too, and
+//! all stalled connections are reset when the rules are lifted (`lost.rs`).
 //!
 //! A receiver accepts a RST only with the next sequence number that it expects (RFC 5961). So the
 //! RST takes the place of the earliest segment that was not delivered, and held packets of its
@@ -18,7 +19,8 @@ const ORPHANS_MAX: usize = 1_024;
 
 /// A stalled direction of a flow.
 #[derive(Clone, Copy, Debug)]
-struct Stall {
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(super) struct Stall {
     generation: u32,
     /// The sequence number of the first lost byte.
     seq: u32,
@@ -26,6 +28,24 @@ struct Stall {
     reset_at: Option<Nanos>,
     /// The rule that caused it, if the table still has one of that name.
     rule: Option<u16>,
+    /// The sequence numbers at which the segment that began it starts and ends.
+    first: u32,
+    pub(super) end: u32,
+    /// Whether it has lost data to a kill.
+    by_kill: bool,
+    pub(super) is_receiver_gone: bool,
+    pub(super) awaits_reset: bool,
+    /// Whether RSTs were sent. The stall stays, in case they had no effect.
+    pub(super) is_reset: bool,
+}
+
+impl Stall {
+    /// The sequence numbers that the receiver may expect next, the most likely one first. Any
+    /// segment may have been a retransmission of data that the receiver has.
+    pub(super) fn expected(self) -> impl Iterator<Item = u32> {
+        let others = [self.seq, self.end].into_iter().filter(move |seq| *seq != self.first);
+        std::iter::once(self.first).chain(others)
+    }
 }
 
 /// What happens to a packet in a stalled direction.
@@ -70,14 +90,54 @@ impl Stalls {
 
     /// Begins a stall with this packet. A direction that is already stalled stays as it is.
     #[inline(never)]
-    pub(super) fn begin(&mut self, facts: &Facts, rule: u16, reset_at: Option<Nanos>) {
+    pub(super) fn begin(&mut self, facts: &Facts, rule: Option<u16>, reset_at: Option<Nanos>) {
         let Some(at) = place(facts) else { return };
         let generation = facts.generation;
         if self.places[at].is_some_and(|stall| stall.generation == generation) {
             return;
         }
         self.count += u32::from(self.places[at].is_none());
-        self.places[at] = Some(Stall { generation, seq: facts.seq, reset_at, rule: Some(rule) });
+        self.places[at] = Some(Stall {
+            generation,
+            seq: facts.seq,
+            reset_at,
+            rule,
+            first: facts.seq,
+            end: facts.behind,
+            by_kill: false,
+            is_receiver_gone: false,
+            awaits_reset: false,
+            is_reset: false,
+        });
+    }
+
+    /// The same for data that is lost to a kill.
+    pub(super) fn begin_loss(&mut self, facts: &Facts) -> Option<&mut Stall> {
+        self.begin(facts, None, None);
+        let stall = self.places[place(facts)?].as_mut()?;
+        (stall.by_kill, stall.is_reset) = (true, false);
+        if is_behind(stall.seq, facts.seq) {
+            stall.seq = facts.seq;
+        }
+        Some(stall)
+    }
+
+    pub(super) fn get(&mut self, id: FlowId, direction: u8) -> Option<&mut Stall> {
+        self.places[id.0 as usize * 2 + usize::from(direction)].as_mut()
+    }
+
+    /// Whether a packet has data that must not arrive.
+    pub(super) fn loses(&self, facts: &Facts) -> bool {
+        self.of(facts).is_some_and(|stall| facts.data && is_behind(facts.behind, stall.seq))
+    }
+
+    /// Whether a kill has stalled the direction of a packet.
+    pub(super) fn is_by_kill(&self, facts: &Facts) -> bool {
+        self.of(facts).is_some_and(|stall| stall.by_kill)
+    }
+
+    fn of(&self, facts: &Facts) -> Option<&Stall> {
+        self.places[place(facts)?].as_ref().filter(|stall| stall.generation == facts.generation)
     }
 
     /// What happens to a packet; `waits` is whether others of its direction are held.
@@ -224,7 +284,7 @@ impl Engine {
     }
 }
 
-fn is_of(held: &Held, flow: FlowId, generation: u32, direction: u8) -> bool {
+pub(super) fn is_of(held: &Held, flow: FlowId, generation: u32, direction: u8) -> bool {
     let facts = &held.facts;
     facts.flow == Some(flow) && facts.generation == generation && facts.direction == direction
 }

@@ -33,6 +33,8 @@ enum End {
     Hold,
     Late,
     Breakpoint,
+    /// It has triggered a kill.
+    Lost,
 }
 
 /// What a walk collected.
@@ -111,16 +113,27 @@ impl Engine {
             Some(Late::Dropped) => Walk::to(End::Drop),
         };
         // The packet of a breakpoint was sent before the fault, so a step can still hold it.
-        if is_silenced && !matches!(walk.end, End::Hold | End::Late) {
-            return Some(self.drop_silenced(facts));
+        if !may_stop && !matches!(walk.end, End::Hold | End::Late) {
+            if self.has_killed_at_breakpoint() {
+                self.lose(&facts);
+            }
+            if is_silenced {
+                return Some(self.drop_silenced(facts));
+            }
         }
         let rule = walk.rule.unwrap_or_default();
         match walk.end {
-            End::Stall => self.stalls.begin(&facts, rule, walk.reset_after.map(|it| now + it)),
+            End::Stall => {
+                self.stalls.begin(&facts, Some(rule), walk.reset_after.map(|it| now + it))
+            }
+            End::Lost => {
+                self.lose(&facts);
+                walk.end = End::Drop;
+            }
             End::Late => self.make_late(&facts),
             End::Breakpoint => {
                 let at = now.saturating_sub(start);
-                self.stop.begin(now, Reached { rule, link: facts.link, at });
+                self.stop.begin(now, Reached { rule, link: facts.link, at }, self.silence.kills);
                 return None;
             }
             _ => {}
@@ -142,7 +155,7 @@ impl Engine {
             |verdict, extras| Decision { verdict, facts: Some(facts), rule: walk.rule, extras };
         let link = self.plan.counters.link(facts.link);
         let trim = match walk.end {
-            End::Drop | End::Reset | End::Reject(_) => {
+            End::Drop | End::Lost | End::Reset | End::Reject(_) => {
                 link.dropped.add(segments);
                 let verdict = match (reset_to, walk.end) {
                     (Some(seq), _) => Verdict::Reset { seq },
@@ -182,7 +195,11 @@ impl Engine {
         ports.note_process(proto == Proto::Udp || is_syn || facts.payload_len() > 0);
     }
 
-    fn drop_silenced(&self, facts: Facts) -> Decision {
+    #[inline(never)]
+    fn drop_silenced(&mut self, facts: Facts) -> Decision {
+        if self.silence.is_dying(facts.link.ends(self.plan.table.nodes.len()).0) {
+            self.lose(&facts);
+        }
         self.plan.counters.link(facts.link).dropped.add(facts.segments.into());
         self.plan.counters.totals.silenced.add(facts.segments.into());
         Decision { verdict: Verdict::Drop, facts: Some(facts), ..Decision::foreign() }
@@ -197,6 +214,10 @@ impl Engine {
             Stalled::Passes if matches!(walk.end, End::Stall) => walk.end = End::Accept,
             Stalled::Passes => {}
             Stalled::Lost(rule) => {
+                if self.stalls.is_by_kill(facts) {
+                    // The sender's socket is still there.
+                    self.lose(facts);
+                }
                 self.plan.counters.totals.stalled.add(u64::from(facts.segments));
                 let trims = facts.trimmable && facts.segments == 1;
                 walk.end = if trims { End::Trim } else { End::Drop };
@@ -320,11 +341,12 @@ fn apply(
                 let nodes = special.as_ref().map_or(0, |special| special.nodes);
                 let nodes = if nodes == 0 { trigger.nodes } else { nodes };
                 let trigger = Trigger { nodes, ..trigger };
-                if !silence.trigger(moment.t, &trigger, facts.link, plan.table.nodes.len()) {
+                let kills = silence.kills;
+                if !silence.trigger(moment.t, &trigger, facts.link, &plan.table) {
                     continue;
                 }
                 plan.layout.trigger(rule);
-                walk.end = End::Drop;
+                walk.end = if silence.kills > kills { End::Lost } else { End::Drop };
             }
             Action::Reject(with) => walk.end = End::Reject(with),
             Action::Hold(hold) => walk.end = if hold.is_late { End::Late } else { End::Hold },

@@ -135,6 +135,11 @@ impl Injectors {
         result
     }
 
+    /// The same for a receiver that may be out of reach: an error is not counted.
+    pub fn send_optional(&mut self, packet: &[u8]) -> io::Result<()> {
+        self.try_send(packet).inspect(|()| self.counts.sent += 1)
+    }
+
     /// Records the device that a packet from this address came from. Ignores addresses of no node.
     #[inline]
     pub fn learn(&mut self, addr: u128, from: Neighbour) {

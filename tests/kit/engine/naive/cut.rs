@@ -89,6 +89,15 @@ impl Naive {
         seq
     }
 
+    /// The payload of a segment is lost to a kill, with all data behind it.
+    pub(super) fn lose(&mut self, view: &PacketView, flow: usize) {
+        if view.proto == Proto::Tcp && has_data(view) && view.len > u32::from(view.header_len) {
+            let stall = Stall { from: view.seq, reset_at: None, rule: None };
+            let stall = self.flows[flow].stalls.entry(view.src).or_insert(stall);
+            stall.from = stall.from.min(view.seq);
+        }
+    }
+
     /// Updates the stalls after another table came into force.
     pub(super) fn rename_stalls(&mut self) {
         let rules = &self.table.rules;

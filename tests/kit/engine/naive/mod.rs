@@ -125,6 +125,8 @@ pub struct Naive {
     pub links: BTreeMap<LinkId, LinkSum>,
     /// The number of faults that silence each node.
     silences: BTreeMap<u16, u32>,
+    /// The silent nodes that a fault kills.
+    dying: BTreeSet<u16>,
     pub silenced: u64,
     /// Events triggered by packets, not yet taken.
     pub triggered: Vec<Event>,
@@ -151,6 +153,7 @@ impl Naive {
             arrivals: 0,
             links: BTreeMap::new(),
             silences: BTreeMap::new(),
+            dying: BTreeSet::new(),
             silenced: 0,
             triggered: Vec::new(),
             orphans: Vec::new(),
@@ -279,6 +282,9 @@ impl Naive {
         let segments = u64::from(view.segments);
         self.link(link).packets += segments;
         if self.is_silent(link) {
+            if self.is_from_dying(link) {
+                self.lose(view, flow);
+            }
             self.link(link).dropped += segments;
             self.silenced += segments;
             return (Fate::Drop, None, true);
@@ -370,6 +376,9 @@ impl Naive {
                         let named = (0..128).filter(|n| trigger.nodes & (1 << n) != 0).collect();
                         let nodes = if trigger.nodes == 0 { vec![sender.0] } else { named };
                         let held = trigger.drops_held;
+                        if self.kills(trigger.fault) {
+                            self.lose(view, flow);
+                        }
                         let events = self.begin(trigger.fault, nodes, held, Some(link));
                         self.triggered.extend(events);
                         Some(End::Drop)

@@ -14,6 +14,17 @@ impl Naive {
     pub fn speak(&mut self, node: u16) {
         let depth = self.silences.entry(node).or_default();
         *depth = depth.saturating_sub(1);
+        if *depth == 0 {
+            self.dying.remove(&node);
+        }
+    }
+
+    pub(super) fn kills(&self, fault: u16) -> bool {
+        self.table.faults.get(usize::from(fault)).is_some_and(|it| it.action.name() != "pause")
+    }
+
+    pub(super) fn is_from_dying(&self, link: LinkId) -> bool {
+        self.dying.contains(&link.ends(self.table.nodes.len()).0.0)
     }
 
     pub(super) fn begin(
@@ -26,10 +37,16 @@ impl Naive {
         for node in &nodes {
             *self.silences.entry(*node).or_default() += 1;
         }
+        if self.kills(fault) {
+            self.dying.extend(&nodes);
+        }
         let mut events = Vec::new();
         self.held.sort_by_key(|held| (held.due, held.arrival));
         for one in std::mem::take(&mut self.held) {
             if held && self.ends_at(one.link, &nodes) {
+                if self.is_from_dying(one.link) && !one.trimmed {
+                    self.lose(&one.view, one.flow);
+                }
                 let segments = u64::from(one.view.segments);
                 self.link(one.link).dropped += segments;
                 self.silenced += segments;

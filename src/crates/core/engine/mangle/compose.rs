@@ -45,7 +45,7 @@ pub fn answer(view: &PacketView) -> Option<Rst> {
         view.proto == Proto::Tcp && view.flags & tcp_flags::RST == 0 && (has_ack || view.is_dial());
     let seq = if has_ack { view.ack } else { 0 };
     let ack = view.seq.wrapping_add(view.sequence_len());
-    answers.then_some(Rst { src: view.dst, dst: view.src, seq, ack })
+    answers.then_some(Rst { src: view.dst, dst: view.src, seq, ack, is_optional: false })
 }
 
 /// Writes the error for the sender of the rejected packet `bytes` into `out`, and returns its

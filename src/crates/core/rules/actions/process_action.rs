@@ -139,8 +139,13 @@ impl ProcessAction {
     /// it is done; for a crash, when the node has been started again.
     #[must_use]
     pub fn silences(self) -> bool {
-        self.takes_host_down()
-            || matches!(self, Self::Kill | Self::Pause | Self::Restart | Self::Wipe)
+        self.kills() || self == Self::Pause
+    }
+
+    /// Whether it ends the node's processes at once.
+    #[must_use]
+    pub fn kills(self) -> bool {
+        self.takes_host_down() || matches!(self, Self::Kill | Self::Restart | Self::Wipe)
     }
 
     /// What undoes it, as text; `None` if it is over at once.

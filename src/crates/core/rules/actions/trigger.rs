@@ -19,7 +19,8 @@ pub struct Trigger {
 
 impl Describe for Trigger {
     fn properties(&self) -> Properties {
-        Properties::default()
+        // A kill stalls the connection of the packet.
+        Properties { needs_flow: true, ..Properties::default() }
     }
 
     fn short(&self) -> String {
