@@ -333,6 +333,8 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// held of them.
     fn send_resets(&mut self, now: Nanos) -> io::Result<()> {
         if self.engine.has_resets() {
+            // A RST must not overtake data that was released before it.
+            self.lanes.flush()?;
             let Wiring { injectors, tracer, .. } = &mut self.wiring;
             self.engine.take_resets(|rst| send_rst(injectors, tracer, now, rst));
             self.report_silences()?;
@@ -484,6 +486,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         self.engine.heal_cuts();
         self.send_resets(now)?;
         self.let_go(now, |engine, _, out| engine.drain(out))?;
+        self.send_resets(now)?;
         self.reading = true;
         Ok(())
     }

@@ -101,6 +101,7 @@ impl Simulation {
         let table = rules.table();
         let plan = Prepared::new(Arc::clone(&table), None, |node| shares(&table.nodes, node));
         let mut engine = Engine::new(plan, Limits::for_queues(1));
+        engine.spare_processes();
         engine.start(ZERO);
         Ok(Self {
             engine,
