@@ -157,7 +157,8 @@ fn crash(script: &mut Script<'_>, target: MessageTarget) {
         [Nodes::Receiver, Nodes::Sender]
     };
     let [victim, other] = ends.map(|end| script.name(end));
-    if is_request && script.chance(0.7) {
+    // Without a pause the message is lost, and no node relies on its promise.
+    if script.chance(0.7) {
         script.pause(0.0, 0.01);
     }
     script.end(stopped.cause);
