@@ -2,10 +2,11 @@
 //! attaches by itself for as long as the view is open.
 
 use super::attach::OwnArgs;
+use crate::control::signal_requests::print_refusal;
 use crate::control::status;
 use crate::kernel::control_socket::listener;
 use crate::kernel::poll::Poller;
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use crate::time::Nanos;
 use crate::watch::feed::{self, COMMAND, Feed};
@@ -66,7 +67,8 @@ fn watch(args: &WatchArgs) -> Result<ExitCode, Failed> {
         Signals::block().map_err(|e| failed(&format!("cannot set up signal handling ({e})")))?;
     let view = |socket: &Path, own: bool| {
         if args.json {
-            return lines(socket, &signals);
+            let phase = if own { SignalPhase::AttachedView } else { SignalPhase::Reading };
+            return lines(socket, &signals, phase);
         }
         let feed = Feed::start(socket).map_err(|e| failed(&format!("no thread ({e})")))?;
         let options = Options { until_end: args.until_end, own };
@@ -87,7 +89,7 @@ fn watch(args: &WatchArgs) -> Result<ExitCode, Failed> {
 }
 
 /// Prints one JSON snapshot per line until raftq exits, a signal arrives, or stdout is closed.
-fn lines(socket: &Path, signals: &Signals) -> Result<(), Failed> {
+fn lines(socket: &Path, signals: &Signals, phase: SignalPhase) -> Result<(), Failed> {
     let unable = |e: io::Error| failed(&format!("cannot wait ({e})"));
     let mut poller = Poller::new().map_err(unable)?;
     poller.add(signals.as_fd()).map_err(unable)?;
@@ -106,10 +108,10 @@ fn lines(socket: &Path, signals: &Signals) -> Result<(), Failed> {
             Err(failed) => status::put(&format!("{}\n", failed.why)),
         }
         poller.wait(LINES).map_err(unable)?;
-        match signals.next() {
-            Some(SignalRequest::End | SignalRequest::Reload) => return Ok(()),
+        match signals.next(phase, print_refusal) {
+            Some(SignalRequest::End) => return Ok(()),
             Some(SignalRequest::Stop) => signals.stop_here().map_err(unable)?,
-            None => {}
+            Some(SignalRequest::Reload) | None => {}
         }
     }
 }

@@ -3,7 +3,7 @@
 //! itself.
 
 use crate::datapath::mailbox::Inbox;
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use raftq_common::Error;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -17,19 +17,28 @@ pub struct Embedding<'a> {
     pub ready: Box<dyn Fn(&str) + 'a>,
 }
 
+/// Prints why a signal has no effect.
+pub(crate) fn print_refusal(why: &str) {
+    super::status::put(&format!("\nraftq: {why}\n"));
+}
+
 /// The source of requests.
 pub(crate) enum SignalRequests<'a> {
-    Signals(Signals),
+    Signals(Signals, SignalPhase),
     Mail(&'a Inbox<SignalRequest>),
 }
 
 impl<'a> SignalRequests<'a> {
     /// Blocks signals from here on, unless another part of this process reads them.
-    pub(crate) fn of(behind: Option<&'a Embedding<'_>>) -> Result<Self, Error> {
+    pub(crate) fn of(
+        behind: Option<&'a Embedding<'_>>,
+        is_experiment: bool,
+    ) -> Result<Self, Error> {
+        let phase = if is_experiment { SignalPhase::Faults } else { SignalPhase::Attached };
         match behind {
             Some(behind) => Ok(Self::Mail(&behind.signal_requests)),
             None => Signals::block()
-                .map(Self::Signals)
+                .map(|signals| Self::Signals(signals, phase))
                 .map_err(|e| Error::new(format!("cannot set up signal handling ({e})"))),
         }
     }
@@ -37,7 +46,7 @@ impl<'a> SignalRequests<'a> {
     /// The next request, if there is one.
     pub(crate) fn next(&self) -> Option<SignalRequest> {
         match self {
-            Self::Signals(signals) => signals.next(),
+            Self::Signals(signals, phase) => signals.next(*phase, print_refusal),
             Self::Mail(inbox) => {
                 inbox.open();
                 inbox.take()
@@ -49,7 +58,7 @@ impl<'a> SignalRequests<'a> {
     /// the terminal, which then stops the process itself.
     pub(crate) fn stop_here(&self) -> io::Result<()> {
         match self {
-            Self::Signals(signals) => signals.stop_here(),
+            Self::Signals(signals, _) => signals.stop_here(),
             Self::Mail(_) => Ok(()),
         }
     }
@@ -58,7 +67,7 @@ impl<'a> SignalRequests<'a> {
 impl AsFd for SignalRequests<'_> {
     fn as_fd(&self) -> BorrowedFd<'_> {
         match self {
-            Self::Signals(signals) => signals.as_fd(),
+            Self::Signals(signals, _) => signals.as_fd(),
             Self::Mail(inbox) => inbox.bell.as_fd(),
         }
     }

@@ -171,11 +171,16 @@ impl Cluster {
         self.next_check = now + now.saturating_sub(self.started);
     }
 
+    /// Sends a signal to its raftq, unless that has ended.
+    pub(super) fn signal(&self, signal: Signal) {
+        let _ = self.process.signal(signal);
+    }
+
     /// Asks its raftq to end. The call `id` gets the result.
     pub(super) fn detach(&mut self, id: Option<u64>) {
         if self.detaching.is_none() {
             self.check_processes();
-            let _ = self.process.signal(Signal::SIGTERM);
+            self.signal(Signal::SIGTERM);
         }
         self.detaching.get_or_insert_default().extend(id);
     }

@@ -10,13 +10,14 @@ mod test_outcome;
 
 use crate::control::api::serve::{Call, Server};
 use crate::control::api::{Command, Created};
+use crate::control::signal_requests::print_refusal;
 use crate::control::status;
 use crate::kernel::control_socket::http::Response;
 use crate::kernel::control_socket::listener::ControlListener;
 use crate::kernel::net::{links, netns};
 use crate::kernel::poll::Poller;
 use crate::kernel::process::rootless;
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::packet::Endpoint;
 use crate::results::directory::is_free;
 use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
@@ -89,10 +90,12 @@ pub fn run(words: &[OsString], out: Option<&Path>, host_ports: bool) -> Result<u
     let status = loop {
         let _ = poller.wait(LOOK);
         all.serve();
-        match signals.next() {
-            Some(SignalRequest::Stop) => drop(signals.stop_here()),
-            Some(_) => end_at = end_at.or(Some((clock::now_ns() + GRACE, Signal::SIGTERM))),
-            None => {}
+        match signals.next(SignalPhase::Exec, print_refusal) {
+            Some(SignalRequest::Stop) => all.suspend(&signals),
+            Some(SignalRequest::End) => {
+                end_at = end_at.or(Some((clock::now_ns() + GRACE, Signal::SIGTERM)))
+            }
+            Some(SignalRequest::Reload) | None => {}
         }
         if let Some((_, signal)) = end_at.filter(|(at, _)| clock::now_ns() >= *at) {
             let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
@@ -144,6 +147,13 @@ struct Clusters {
 }
 
 impl Clusters {
+    /// Ctrl-Z. The raftq of a cluster has no terminal, and undoes its faults at the same signal.
+    fn suspend(&self, signals: &Signals) {
+        self.attached.iter().for_each(|cluster| cluster.signal(Signal::SIGTSTP));
+        let _ = signals.stop_here();
+        self.attached.iter().for_each(|cluster| cluster.signal(Signal::SIGCONT));
+    }
+
     fn serve(&mut self) {
         self.server.calls.open();
         while let Some(Call { id, command, .. }) = self.server.calls.take() {

@@ -48,7 +48,7 @@ use crate::kernel::control_socket::listener::{ControlListener, Listen};
 use crate::kernel::firewall::restore::Flavour;
 use crate::kernel::poll;
 use crate::kernel::process::sched;
-use crate::kernel::process::signals::Signals;
+use crate::kernel::process::signals::{SignalPhase, Signals};
 use crate::nemesis::cluster_host::check_offered;
 use crate::nemesis::host::Host;
 use crate::results::commands;
@@ -286,7 +286,7 @@ impl RunState<'_> {
         let recorder = recording::open(directory, epoch)?;
         let recorder = Arc::clone(self.recorder.get_or_init(|| recorder));
         self.enter(STARTING);
-        let listening = Listening::start(&signals)?;
+        let listening = Listening::start(&signals, SignalPhase::Experiment)?;
         let fleet = run.fleet.clone().map(Fleet::connect).transpose()?;
         // They are removed last, when all faults are undone.
         let mut keys = run.running.as_ref().map(Keys::new);
@@ -320,7 +320,7 @@ impl RunState<'_> {
         let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
             self.disturb(attachment, &host, &loads, &episodes, &failovers)?;
         let to = since(epoch);
-        let listening = Listening::start(&signals)?;
+        let listening = Listening::start(&signals, SignalPhase::Experiment)?;
         let mut findings =
             Findings { done, fast_clocks, program, partitions, expected, ..Findings::default() };
         (findings.interrupted, findings.faults_ns) =

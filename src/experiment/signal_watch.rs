@@ -1,7 +1,8 @@
 //! Watches for Ctrl-C while the main thread waits for something else.
 
+use crate::control::signal_requests::print_refusal;
 use crate::kernel::poll;
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::time::Nanos;
 use raftq_common::Error;
 use std::sync::Arc;
@@ -15,12 +16,12 @@ pub(crate) struct Listening {
 }
 
 impl Listening {
-    pub(crate) fn start(signals: &Arc<Signals>) -> Result<Self, Error> {
+    pub(crate) fn start(signals: &Arc<Signals>, phase: SignalPhase) -> Result<Self, Error> {
         let stop = Arc::new(AtomicBool::new(false));
         let (signals, stopped) = (Arc::clone(signals), Arc::clone(&stop));
         let listen = move || {
             while !stopped.load(Ordering::Relaxed) {
-                if let Some(SignalRequest::End | SignalRequest::Reload) = signals.next() {
+                if signals.next(phase, print_refusal) == Some(SignalRequest::End) {
                     raftq_harness::clock::interrupt_waits();
                 }
                 poll::pause(Nanos::from_millis(20));

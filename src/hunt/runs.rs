@@ -9,7 +9,7 @@ use crate::fleet::Pace;
 use crate::fleet::agent::hunting::launch;
 use crate::fleet::controller::Settings;
 use crate::fleet::controller::hunting::{Hunters, Returned};
-use crate::kernel::process::signals::Signals;
+use crate::kernel::process::signals::{SignalPhase, Signals};
 use crate::report;
 use crate::results::commands;
 use crate::results::directory::{RECIPE, RunDirectory, SCENARIO};
@@ -111,7 +111,7 @@ impl<T> Runs<T> {
         // A killed raftq has left it.
         let _ = fs::remove_dir_all(&directory);
         let signals = Signals::block().context(|| "cannot set up signal handling".into())?;
-        let listening = Listening::start(&Arc::new(signals));
+        let listening = Listening::start(&Arc::new(signals), SignalPhase::Hunt);
         let listening =
             listening.map_err(|_| raftq_harness::Error::new("cannot start a thread"))?;
         Ok(Self {

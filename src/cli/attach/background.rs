@@ -3,10 +3,10 @@
 
 use super::{AttachArgs, Target, perform};
 use crate::cli::fleet::FleetArgs;
-use crate::control::signal_requests::Embedding;
+use crate::control::signal_requests::{Embedding, print_refusal};
 use crate::control::{self, Run, status};
 use crate::datapath::mailbox::{self, Post};
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::results::outcome::{ENVIRONMENT, Outcome};
 use crossbeam_channel::{RecvTimeoutError, bounded};
 use std::path::PathBuf;
@@ -88,7 +88,8 @@ impl OwnArgs {
                     // joined.
                     Err(RecvTimeoutError::Disconnected) => break Ok(()),
                     Err(RecvTimeoutError::Timeout)
-                        if signals.next() == Some(SignalRequest::End) =>
+                        if signals.next(SignalPhase::AttachedView, print_refusal)
+                            == Some(SignalRequest::End) =>
                     {
                         break Ok(());
                     }

@@ -5,10 +5,11 @@
 
 mod run_summary;
 
+use crate::control::signal_requests::print_refusal;
 use crate::control::status::{self, Status};
 use crate::datapath::monitor::wire_check;
 use crate::experiment::judge::{NotJudged, judge};
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::results::directory::{SUMMARY, WIRE, WIRE_PLAIN, is_history};
 use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
 use crate::results::verdicts::CheckVerdict;
@@ -137,7 +138,7 @@ fn judged(args: &CheckArgs, path: &Path, ended: &Cell<bool>) -> Result<Judgement
     // until it ends: nothing else in this command reads them.
     let signals = Signals::block().map_err(unable)?;
     let interrupted = || {
-        while let Some(signal_request) = signals.next() {
+        while let Some(signal_request) = signals.next(SignalPhase::Reading, print_refusal) {
             let goes_on = signal_request == SignalRequest::Stop && signals.stop_here().is_ok();
             ended.set(ended.get() || !goes_on);
         }

@@ -12,7 +12,7 @@ use super::theme::Theme;
 use super::view::{KeyAction, Severity, Source, View};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use raftq_kernel::process::signals::{SignalRequest, Signals};
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyEvent, KeyEventKind};
 use ratatui::layout::Size;
@@ -100,10 +100,14 @@ impl Show<'_> {
             if input == Input::Gone || (over && self.options.until_end) {
                 return Ok(());
             }
-            let signal_request = self.signals.next();
-            let mut stops = signal_request == Some(SignalRequest::Stop) && !self.view.own;
-            // The view has no rules to reload. SIGHUP also means that the terminal was closed.
-            if matches!(signal_request, Some(SignalRequest::End | SignalRequest::Reload)) {
+            let phase =
+                if self.view.own { SignalPhase::AttachedView } else { SignalPhase::Reading };
+            let signal_request = self.signals.next(phase, |why| {
+                self.view.said = Some((Severity::Refused, why.into()));
+                changed = true;
+            });
+            let mut stops = signal_request == Some(SignalRequest::Stop);
+            if signal_request == Some(SignalRequest::End) {
                 return Ok(());
             }
             while input == Input::Keys && event::poll(MORE)? {

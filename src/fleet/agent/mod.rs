@@ -31,7 +31,7 @@ use crate::datapath::mailbox::{self, Post};
 use crate::kernel::doctor;
 use crate::kernel::net::topology;
 use crate::kernel::poll::{self, Poller};
-use crate::kernel::process::signals::{SignalRequest, Signals};
+use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use crate::kernel::recovery::clean;
 use crate::rules::table::Node;
 use crate::time::Nanos;
@@ -136,9 +136,7 @@ pub fn serve(access: &Access, options: &Options, key: Option<PublicKey>) -> Resu
     poller.add(inbox.bell.as_fd()).map_err(unable)?;
     loop {
         poller.wait(LOOK).map_err(unable)?;
-        if std::iter::from_fn(|| signals.next())
-            .any(|signal_request| signal_request == SignalRequest::End)
-        {
+        if signals.next(SignalPhase::Agent, say) == Some(SignalRequest::End) {
             agent.leave("the agent exits");
             return Ok(());
         }
@@ -182,7 +180,7 @@ fn connect(access: &Access, name: &str, signals: &Signals) -> Option<Bus> {
         }
         let until = clock::now_ns() + AGAIN;
         while clock::now_ns() < until {
-            if signals.next() == Some(SignalRequest::End) {
+            if signals.next(SignalPhase::Agent, say) == Some(SignalRequest::End) {
                 return None;
             }
             poll::pause(LOOK);

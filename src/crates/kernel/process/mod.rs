@@ -21,6 +21,7 @@ pub mod heartbeat;
 pub mod ptrace;
 pub mod rootless;
 pub mod sched;
+mod signal_table;
 pub mod signals;
 pub mod unprivileged;
 pub mod vdso;

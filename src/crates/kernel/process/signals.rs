@@ -1,20 +1,11 @@
 //! Makes signals pollable: they are blocked in all threads and read from a descriptor.
 
+use super::signal_table::{Meaning, Received, meaning};
+pub use super::signal_table::{SignalPhase, SignalRequest};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::os::fd::{AsFd, BorrowedFd};
-
-/// What a signal asks of raftq.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SignalRequest {
-    /// Detach and end.
-    End,
-    /// Read the rules again.
-    Reload,
-    /// Detach, then stop (Ctrl-Z).
-    Stop,
-}
 
 /// The signals that raftq reads.
 #[derive(Debug)]
@@ -22,6 +13,8 @@ pub struct Signals {
     fd: SignalFd,
     /// SIGCONT, which cancels a stop that has not happened yet.
     continued: SignalFd,
+    /// The number of terminals at the start.
+    terminals: usize,
 }
 
 impl Signals {
@@ -43,6 +36,7 @@ impl Signals {
         Ok(Self {
             fd: SignalFd::with_flags(&signal_requests, flags)?,
             continued: SignalFd::with_flags(&cont, flags)?,
+            terminals: terminals(),
         })
     }
 
@@ -60,19 +54,27 @@ impl Signals {
         Ok(SigSet::from_iter(caught).thread_unblock()?)
     }
 
-    /// The request of the next pending signal, if there is one.
+    /// The next request, if there is one. `refuse` shows the user why a signal has no effect.
     #[must_use]
-    pub fn next(&self) -> Option<SignalRequest> {
-        let info = self.fd.read_signal().ok().flatten()?;
-        Some(match Signal::try_from(info.ssi_signo.cast_signed()) {
-            Ok(Signal::SIGHUP) => SignalRequest::Reload,
-            Ok(Signal::SIGTSTP) => SignalRequest::Stop,
-            _ => SignalRequest::End,
-        })
+    pub fn next(&self, phase: SignalPhase, mut refuse: impl FnMut(&str)) -> Option<SignalRequest> {
+        loop {
+            let info = self.fd.read_signal().ok().flatten()?;
+            let received = match Signal::try_from(info.ssi_signo.cast_signed()) {
+                Ok(Signal::SIGHUP) => Received::Hangup {
+                    is_ignored: ignores_hangup(),
+                    is_closed: terminals() < self.terminals,
+                },
+                Ok(Signal::SIGTSTP) => Received::Suspend,
+                _ => Received::Interrupt,
+            };
+            match meaning(phase, received) {
+                Meaning::Request(request) => return Some(request),
+                Meaning::Refused(why) => refuse(why),
+                Meaning::Ignored => {}
+            }
+        }
     }
-}
 
-impl Signals {
     /// Stops this process until it gets SIGCONT. Does nothing if a SIGCONT has arrived since the
     /// last SIGTSTP; the kernel discards earlier ones when a SIGTSTP arrives.
     pub fn stop_here(&self) -> io::Result<()> {
@@ -93,4 +95,23 @@ impl AsFd for Signals {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.fd.as_fd()
     }
+}
+
+/// Whether SIGHUP is ignored. Linux queues a blocked signal all the same.
+#[expect(unsafe_code, reason = "nix cannot read an action without setting one")]
+fn ignores_hangup() -> bool {
+    // SAFETY: zeros are a valid `sigaction`, and without a new action the call only fills it in.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action);
+        action.sa_sigaction == libc::SIG_IGN
+    }
+}
+
+/// How many of the standard streams are terminals. If there are fewer than before, the terminal is
+/// gone. Any stream may be redirected to a file from the start, and `nohup` redirects all.
+fn terminals() -> usize {
+    let streams =
+        [io::stdin().is_terminal(), io::stdout().is_terminal(), io::stderr().is_terminal()];
+    streams.into_iter().filter(|terminal| *terminal).count()
 }
