@@ -61,14 +61,9 @@ enum Ending {
 
 impl<'a> Control<'a> {
     /// Runs until the rules are over. `early` are commands of the controller that came before the
-    /// rules' clock started, and `terminals` is how many terminals there were at the start.
-    pub(super) fn run<T>(
-        mut self,
-        early: Vec<Command>,
-        terminals: usize,
-        then: impl FnOnce(RulesEnded) -> T,
-    ) -> T {
-        let ending = self.run_loop(early, terminals).unwrap_or_else(|error| {
+    /// rules' clock started.
+    pub(super) fn run<T>(mut self, early: Vec<Command>, then: impl FnOnce(RulesEnded) -> T) -> T {
+        let ending = self.run_loop(early).unwrap_or_else(|error| {
             // The rules have acted until then, so the run has a result all the same.
             self.cx.attached.warnings.push(error.to_string());
             Ending::Broken
@@ -76,7 +71,7 @@ impl<'a> Control<'a> {
         self.finish(ending, then)
     }
 
-    fn run_loop(&mut self, mut early: Vec<Command>, terminals: usize) -> Result<Ending, Error> {
+    fn run_loop(&mut self, mut early: Vec<Command>) -> Result<Ending, Error> {
         let unable = |e: io::Error| Error::new(format!("cannot wait ({e})"));
         let mut poller = self.poller().map_err(unable)?;
         let mut wants_reload = false;
@@ -92,10 +87,6 @@ impl<'a> Control<'a> {
             while let Some(request) = self.signals.next() {
                 match request {
                     SignalRequest::End => return Ok(Ending::Interrupted),
-                    // The terminal was closed, so the user cannot end raftq there.
-                    SignalRequest::Reload if super::terminals() < terminals => {
-                        return Ok(Ending::Interrupted);
-                    }
                     SignalRequest::Reload => wants_reload = true,
                     SignalRequest::Stop => self.suspend()?,
                 }

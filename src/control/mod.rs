@@ -63,7 +63,6 @@ use requests::Requests;
 use selecting::how_queued;
 use signal_requests::{Embedding, SignalRequests};
 use status::Status;
-use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
 /// How long a run continues past its time for rules that wait for a leader.
@@ -139,9 +138,7 @@ pub fn apply<T>(
     run: &Run<'_>,
     finish: impl FnOnce(RulesEnded) -> T,
 ) -> Result<T, Error> {
-    let signal_requests = SignalRequests::of(run.behind.as_ref())?;
-    // Counted first, because a user may close the terminal as soon as something is printed.
-    let terminals = terminals();
+    let signal_requests = SignalRequests::of(run.behind.as_ref(), run.beside.is_some())?;
     let mut status = Status::new(run.quiet).mute(run.behind.is_some());
     // A controller binds roles, applies faults, takes steps and ends the run.
     let (rules, faults, steps) = Default::default();
@@ -210,13 +207,5 @@ pub fn apply<T>(
         phases_until: None,
         cx,
     };
-    Ok(control.run(early, terminals, finish))
-}
-
-/// How many of the standard streams are terminals. If there are fewer than before, the terminal is
-/// gone. Any stream may be redirected to a file from the start, and `nohup` redirects all.
-fn terminals() -> usize {
-    let streams =
-        [io::stdin().is_terminal(), io::stdout().is_terminal(), io::stderr().is_terminal()];
-    streams.into_iter().filter(|terminal| *terminal).count()
+    Ok(control.run(early, finish))
 }
