@@ -53,7 +53,6 @@ use remote::Controller;
 use requests::Requests;
 use selecting::how_queued;
 use signal_requests::Embedding;
-use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
 /// How often the main thread checks that the firewall still has raftq's rules.
@@ -154,8 +153,6 @@ pub fn apply_in<T>(
     finish: impl FnOnce(RulesEnded) -> T,
 ) -> Result<T, Error> {
     let signal_requests = environment.signals(run)?;
-    // Counted first, because a user may close the terminal as soon as something is printed.
-    let terminals = terminals();
     let mut status = environment.status(run);
     // A controller binds roles, applies faults, takes steps and ends the run.
     let (rules, faults, steps) = Default::default();
@@ -225,13 +222,5 @@ pub fn apply_in<T>(
         phases_until: None,
         cx,
     };
-    Ok(control.run(early, terminals, finish))
-}
-
-/// How many of the standard streams are terminals. If there are fewer than before, the terminal is
-/// gone. Any stream may be redirected to a file from the start, and `nohup` redirects all.
-fn terminals() -> usize {
-    let streams =
-        [io::stdin().is_terminal(), io::stdout().is_terminal(), io::stderr().is_terminal()];
-    streams.into_iter().filter(|terminal| *terminal).count()
+    Ok(control.run(early, finish))
 }
