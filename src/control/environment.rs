@@ -40,7 +40,7 @@ pub(super) struct Process;
 
 impl Environment for Process {
     fn signals<'a>(&'a self, run: &'a Run<'_>) -> Result<SignalRequests<'a>, Error> {
-        SignalRequests::of(run.behind.as_ref())
+        SignalRequests::of(run.behind.as_ref(), run.beside.is_some())
     }
 
     fn stop(&self, signals: &SignalRequests<'_>) -> io::Result<()> {

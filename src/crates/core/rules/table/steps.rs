@@ -1,7 +1,7 @@
 //! Steps: rules and faults that begin and end one after the other, as events happen.
 //!
-//! Their rules and faults are the last ones of the table, without nodes and without times. The main
-//! thread gives them both when their step has come (`control/steps/`).
+//! Their rules and faults are the last ones of the table, without nodes and without times. The
+//! controller gives them both when their step has come (`controller/steps/`).
 
 use super::{Event, NodeBits, OpenSet, ResolvedSides};
 use crate::packet::{LinkId, NodeId};

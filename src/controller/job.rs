@@ -1,0 +1,99 @@
+//! One action of a rule on one node, and its result.
+
+use crate::rules::host_faults::{Activation, HostAction, HostFault};
+use crate::rules::table::{Fault, ProcessAction};
+
+/// Why a job has not done what its rule says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Nothing went wrong, but the fault had no effect, or ended early.
+    Missed(String),
+    /// The job failed.
+    Failed(String),
+    /// A fault could not be undone, so no further one may begin.
+    Left(String),
+}
+
+/// A remark on a job that was done, or its failure.
+pub type JobResult = Result<Option<String>, Failure>;
+
+/// The result of an action: done, maybe with a remark, or why it was not done.
+pub(crate) type Done = Result<Option<String>, String>;
+
+/// An action on a node, or its undoing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// The fault it belongs to, by its index in the table.
+    pub fault: usize,
+    /// The serial number of its activation.
+    pub activation: u32,
+    /// The action.
+    pub action: ProcessAction,
+    /// Its settings, if it is a fault of the host.
+    pub host: Option<Activation>,
+    /// The index of the node.
+    pub node: usize,
+    /// Whether the action is to be undone.
+    pub undo: bool,
+    /// The node that is only asked for it, once.
+    pub via: Option<usize>,
+    /// Whether it ends or starts a container that raftq did not start.
+    pub by_runtime: bool,
+    /// Whether that container has to stay down until the action is undone.
+    pub keeps_down: bool,
+}
+
+impl Job {
+    /// Jobs of the same lane are done in order.
+    #[must_use]
+    pub fn lane(&self) -> usize {
+        let is_of_node = self.by_runtime || self.action == ProcessAction::Stop || !self.is_slow();
+        match self {
+            Self { via: Some(_), .. } => 0,
+            _ if is_of_node => 2 + 2 * self.node,
+            Self { host: Some(_), .. } => 3 + 2 * self.node,
+            _ => 1,
+        }
+    }
+
+    /// Whether it brings back a node that was down, other than by undoing.
+    #[must_use]
+    pub(crate) fn revives(&self) -> bool {
+        use ProcessAction::{Add, AddLearner, Replace, Start};
+        !self.undo && matches!(self.action, Start | Add | AddLearner | Replace)
+    }
+
+    /// Whether it waits for the cluster, or for a node that may be slow.
+    pub(crate) fn is_slow(&self) -> bool {
+        use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
+        if self.host.is_some() {
+            return self.action == ProcessAction::Host(HostAction::Command);
+        }
+        self.by_runtime
+            || !matches!(self.action, Kill | Crash | Pause | Resume | Restart | Start | Wipe)
+    }
+
+    /// Whether it only ends a fault.
+    #[must_use]
+    pub fn heals(&self) -> bool {
+        self.undo || matches!(self.action, ProcessAction::Start | ProcessAction::Resume)
+    }
+
+    /// Whether its node is meant to be back afterwards.
+    #[must_use]
+    pub fn restores(&self) -> bool {
+        self.heals() || self.action == ProcessAction::Restart
+    }
+}
+
+/// Whether this ends the processes of a node that raftq did not start.
+pub(crate) fn ends_node(action: ProcessAction) -> bool {
+    use ProcessAction::{Crash, Kill, Restart, Stop};
+    matches!(action, Kill | Crash | Stop | Restart)
+}
+
+/// Whether a fault ends a node, or may make it exit. What a command does is up to its author.
+pub(crate) fn may_end_node(fault: &Fault) -> bool {
+    let of_host = fault.host.as_ref().filter(|it| !matches!(it, HostFault::Command(_)));
+    ends_node(fault.action) || of_host.is_some_and(|it| it.get().properties().may_be_fatal)
+}
