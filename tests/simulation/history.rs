@@ -103,9 +103,11 @@ impl fmt::Display for History {
             lines.push((job.ordered, format!("job: {job}, {:?} at {}", job.result, job.done)));
         }
         let replies = self.inputs.iter().flat_map(|sent| &sent.replies);
-        lines.extend(replies.map(|it| (it.at, format!("reply: {:.200}", it.text.trim()))));
+        lines.extend(
+            replies.map(|it| (it.at, format!("reply: {}", if it.is_ok { "ok" } else { &it.text }))),
+        );
         lines.sort_by_key(|line| line.0);
-        lines.truncate(40);
+        lines.truncate(30);
         lines.extend(self.gaps.iter().map(|gap| (self.end, format!("gap: {}", gap.cause))));
         lines.push((self.end, format!("exit code {}", self.exit_code)));
         lines.iter().try_for_each(|(at, line)| writeln!(f, "# {at:6} {}", line.replace('\n', "")))

@@ -135,8 +135,8 @@ impl Model<'_> {
         }
         let needs: Vec<Needs> = rules.iter().map(|rule| self.needs(rule, t)).collect();
         let mut end = Span::new(
-            self.end_for(&rules, &needs, Truth::Yes, t).lo,
-            self.end_for(&rules, &needs, Truth::Maybe, t).hi,
+            self.end_for(&rules, &needs, Truth::Yes).lo,
+            self.end_for(&rules, &needs, Truth::Maybe).hi,
         );
         let first = end;
         for it in activations().filter(|it| it.end.hi < NEVER && it.due <= first.hi + self.margin) {
@@ -152,13 +152,15 @@ impl Model<'_> {
     }
 
     /// The end if all needs count that are at least so certain.
-    fn end_for(&self, rules: &[&Rule], needs: &[Needs], least: Truth, t: Ms) -> Span {
+    fn end_for(&self, rules: &[&Rule], needs: &[Needs], least: Truth) -> Span {
         let is_experiment = self.script.mode == Mode::Run;
         let counted =
             needs.iter().fold(self.steps.end.max(Span::at(0)), |end, it| end.max(it.counted));
         let (loaded, _) = self.files.last().expect("there is a first file");
-        let changed =
-            Span::new(0, self.rules.iter().map(|it| it.last_input.hi).fold(loaded.hi, Ms::max));
+        let changed = Span::new(
+            0,
+            self.rules.iter().map(|it| it.last_input.hi).fold(loaded.hi.max(0), Ms::max),
+        );
         let is_timed =
             needs.iter().map(|it| it.is_timed).fold(Truth::of(self.has_steps(), true), Truth::max);
         let has_no_times = is_timed.not() >= least;
@@ -176,7 +178,7 @@ impl Model<'_> {
                 .iter()
                 .all(|it| planned(it) && (least == Truth::Maybe || !it.spec.is_triggered()));
         let mut end = counted;
-        if (is_empty || is_instant) && !self.has_steps() && (least == Truth::Maybe || t > 0) {
+        if (is_empty || is_instant) && !self.has_steps() {
             end = end.max(Span::new(if is_experiment { ENDLESS } else { endless.lo }, endless.hi));
         }
         for (rule, needs) in rules.iter().zip(needs) {

@@ -156,7 +156,10 @@ impl Model<'_> {
         let is_alike = |it: &&Rule| it.spec.action() == Some(job.action);
         let rules: Vec<&Rule> = self.rules.iter().filter(is_alike).collect();
         let has_given_up = |it: &Rule| {
-            it.activations.iter().any(|it| it.jobs.is_empty() && it.start.has(job.ordered))
+            it.activations.iter().any(|it| {
+                it.jobs.is_empty()
+                    && (it.start.has(job.ordered) || (job.undo && it.end.hi >= job.ordered))
+            })
         };
         let end = |rule: &&Rule| {
             let spans =

@@ -137,6 +137,7 @@ impl Model<'_> {
             || near.has(phase.lo)
             || near.has(phase.hi)
             || self.awake(t) > t
+            || near.hi >= self.forced_end().lo
         {
             return self.give_up(r, t);
         }

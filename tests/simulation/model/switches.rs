@@ -86,11 +86,11 @@ impl Model<'_> {
     /// An input concerns a rule. That is unpredictable if the rule changes at the same time.
     pub(super) fn touch(&mut self, r: usize, when: Span) {
         let (rule, near) = (&self.rules[r], when.wider(self.margin));
-        let mut jobs = self.history.jobs.iter().filter(|job| near.has(job.ordered));
+        let mut packets = self.history.packets.iter().filter(|it| near.has(it.sent));
         let races = self.is_changing(r, near)
             || rule.spec.schedule(near.lo).take(2).any(|it| near.has(it.lo) || near.has(it.hi))
             || near.has(rule.last_event)
-            || (rule.armed.is_some() && jobs.any(|job| rule.spec.action() == Some(job.action)))
+            || (rule.armed.is_some() && packets.any(|it| it.arrived.is_none()))
             || self.awake(when.lo) > when.lo;
         let is_late =
             rule.active(when.lo).any(|it| it.planned_end.is_some_and(|end| end < when.hi));

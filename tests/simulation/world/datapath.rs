@@ -175,6 +175,10 @@ impl Datapath {
         engine.take_resets(|_| {});
         engine.report_silences(|it| report(Report::Silenced(it)), out);
         engine.report_breakpoint(|it| report(Report::Reached(it)));
+        // A fleet leaves these out.
+        reports.retain(|it| {
+            self.remote.is_none() || !matches!(it, Report::Edge(edge) if edge.by_adoption)
+        });
         for report in reports {
             self.report(t, Some(report));
         }

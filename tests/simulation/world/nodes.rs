@@ -3,8 +3,8 @@
 
 use crate::history::{History, JobEnd, JobRecord, NEVER};
 use crate::script::{Mode, Ms, NODES, Script};
+use raftq::controller::job::{Failure, Job, JobResult};
 use raftq::nemesis::host::RoleReport;
-use raftq::nemesis::job::{Failure, Job, JobResult};
 use raftq::rules::table::ProcessAction as Action;
 use std::collections::VecDeque;
 

@@ -11,15 +11,16 @@ use raftq::control::environment::Environment;
 use raftq::control::signal_requests::{Embedding, SignalRequests};
 use raftq::control::status::Status;
 use raftq::control::{self, Progress, Run};
+use raftq::controller::Reach;
+use raftq::controller::job::{Job, JobResult};
 use raftq::datapath::mailbox::{Inbox, post};
 use raftq::kernel::control_socket::listener::ControlListener;
 use raftq::kernel::process::signals::SignalRequest;
 use raftq::kernel::terminal::color::Line;
-use raftq::nemesis::allowed_faults::Reach;
 use raftq::nemesis::healer::Healer;
 use raftq::nemesis::host::{Host, Judge, RoleReport, SimulatedNodes};
-use raftq::nemesis::job::{Job, JobResult, Jobs};
 use raftq::nemesis::permission::FaultFlags;
+use raftq::nemesis::worker::Jobs;
 use raftq::nemesis::{Happened, Hosted};
 use raftq::rules::Table;
 use raftq::time::Nanos;
@@ -161,7 +162,7 @@ impl SimulatedNodes for Shared {
     }
 
     fn worker(&self) -> Box<dyn Jobs> {
-        Box::new(Worker { world: self.clone(), open: Vec::new() })
+        Box::new(self.clone())
     }
 
     fn healer(&self) -> Box<dyn Healer> {
@@ -196,27 +197,15 @@ impl Healer for HealedAt {
     }
 }
 
-struct Worker {
-    world: Shared,
-    open: Vec<Job>,
-}
-
-impl Jobs for Worker {
+impl Jobs for Shared {
     fn order(&mut self, jobs: &[Job]) {
-        let World { nodes, now, history, .. } = &mut *self.world.lock();
+        let World { nodes, now, history, .. } = &mut *self.lock();
         for job in jobs {
             nodes.order(*now, job, history);
-            self.open.push(job.clone());
         }
     }
 
     fn done(&mut self) -> Option<(Job, JobResult)> {
-        let (job, result) = self.world.lock().nodes.results.pop_front()?;
-        let at = self.open.iter().position(|open| *open == job)?;
-        Some((self.open.remove(at), result))
-    }
-
-    fn open(&self) -> &[Job] {
-        &self.open
+        self.lock().nodes.results.pop_front()
     }
 }
