@@ -107,8 +107,10 @@ impl Controller {
         outlook.armed = outlook.armed.max(record.listed_at);
         if record.spec.on().is_some() || record.spec.is_triggered() {
             let next = record.agenda.next.filter(|_| record.follows_file());
-            // One that is switched off may be switched on again.
-            let may_return = !record.follows_file() && record.origin != Origin::Client;
+            // One that is switched off may be switched to `auto` again.
+            let end = if record.spec.on().is_some() { window.until } else { window.end() };
+            let may_return =
+                !record.follows_file() && record.origin != Origin::Client && self.t < end;
             outlook.may_be_triggered |=
                 record.awaits_trigger(self.t) || next.is_some() || may_return;
             outlook.has_endless_rule |= record.spec.on().is_none() && record.spec.is_unlimited();

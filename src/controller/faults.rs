@@ -99,6 +99,9 @@ impl Controller {
         let cause = if switched.is_some() { Cause::Switch } else { Cause::Event };
         // The clock of another host may be a little behind.
         record.agenda.last_fault = Some(record.placed().map_or(at, |it| it.began.max(at)));
+        // It stays active in the engine, where the next event of a client would not count.
+        record.agenda.needs_rearming |=
+            record.spec.on().is_some_and(|on| on.event.is_of_client() && !on.fires);
         let activation = Activation::new(at, Target::Nodes, cause, plan);
         let serial = record.begin(Activation { nodes, isolated: nodes, ..activation });
         self.inject(id, serial, at, by);
@@ -122,17 +125,17 @@ impl Controller {
                 record.agenda.event_offset += 1;
                 self.tables.is_outdated |= on.times.is_some();
             }
-            None => record.agenda.was_declined = true,
+            None => record.agenda.needs_rearming = true,
         }
         if self.is_running() {
             self.remark(id, "triggered again before it was undone: this does not count");
         }
     }
 
-    /// Arms a trigger again whose packet has started no fault.
-    pub(super) fn rearm_declined(&mut self, id: RuleId) {
+    /// Arms a trigger again that the engine has used up, if it still owes a fault.
+    pub(super) fn rearm(&mut self, id: RuleId) {
         let record = &mut self.records[id];
-        if std::mem::take(&mut record.agenda.was_declined) && record.awaits_trigger(self.t) {
+        if std::mem::take(&mut record.agenda.needs_rearming) && record.awaits_trigger(self.t) {
             record.next_generation();
             self.tables.is_outdated = true;
             if let Some(placed) = record.placed().cloned() {
@@ -238,7 +241,7 @@ impl Controller {
         self.end_isolation(id, serial, NodeBits::MAX);
         self.records[id].close(serial, self.t, why);
         if self.is_running() {
-            self.rearm_declined(id);
+            self.rearm(id);
         }
     }
 

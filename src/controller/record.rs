@@ -93,8 +93,8 @@ pub(super) struct Agenda {
     pub(super) event_offset: i64,
     /// When its fault was last started, since it was last armed.
     pub(super) last_fault: Option<Nanos>,
-    /// Whether a packet has used up its trigger without starting the fault.
-    pub(super) was_declined: bool,
+    /// Whether a packet has used up its trigger, which the engine does not arm again by itself.
+    pub(super) needs_rearming: bool,
 }
 
 /// Sums over all activations, also those that the record no longer keeps.
@@ -362,6 +362,6 @@ impl Record {
     pub(super) fn next_generation(&mut self) {
         self.continuity.generation = self.continuity.generation.wrapping_add(1);
         self.agenda.event_offset = -i64::from(self.agenda.started);
-        self.agenda.was_declined = false;
+        self.agenda.needs_rearming = false;
     }
 }

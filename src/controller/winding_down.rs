@@ -93,7 +93,7 @@ impl Controller {
                     None => rejoin(record, self.t),
                 }
             }
-            self.rearm_declined(id);
+            self.rearm(id);
         }
         due.sort();
         let (missing, what) = if due.is_empty() {

@@ -145,6 +145,7 @@ impl Model<'_> {
                 };
                 (it.end, it.planned_end) =
                     (end.max(when).or_later(self.margin), planned.map(|it| it.hi));
+                it.is_cut = end.hi <= when.hi;
                 it.is_counted = spec.is_finite() || (it.is_counted && is_same_start);
             }
         } else if spec.fault.is_none() && rule.switch == To::Auto {

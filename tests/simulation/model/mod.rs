@@ -277,6 +277,13 @@ impl<'a> Model<'a> {
         })
     }
 
+    /// Whether a fault ends a container without `for`, so that its restart policy applies.
+    fn is_left_to_supervisor(&self, spec: &Spec) -> bool {
+        let is_final =
+            spec.fault.is_some_and(|it| it.1 == Harm::Ends) && !spec.has("for") && !spec.has("in");
+        is_final && self.script.mode == Mode::Containers
+    }
+
     /// A rule is unpredictable from `t` on.
     fn give_up(&mut self, r: usize, t: Ms) {
         let from = t - self.margin;

@@ -2,10 +2,12 @@
 
 use super::span::{Span, Truth};
 use super::starts::LATE_MAX;
+use super::switches::EVIDENCE_MAX;
 use super::{Activation, Model, Origin, Property, Rule};
-use crate::history::{JobEnd, NEVER};
-use crate::script::Ms;
+use crate::history::{JobEnd, NEVER, Sent};
+use crate::script::{Input, Ms};
 use crate::vocabulary::{Effect, Selects};
+use raftq::control::api::To;
 use raftq::results::gap::{Gap, Missing};
 
 /// An activation that misses less of its time may count as whole.
@@ -34,7 +36,11 @@ impl Model<'_> {
             history.gaps.iter().filter(|it| it.missing != Missing::Messages).collect();
         let reasons: Vec<Reason> = (0..self.rules.len()).map(|r| self.reason(r)).collect();
         let (of_steps, of_run) = (self.reason_of_steps(is_interrupted), self.reason_of_run());
-        let mut wrong = Vec::new();
+        let hasty =
+            self.rules.iter().filter(|it| self.was_removed_too_soon(it) && of_run.0 == Truth::No);
+        let mut wrong: Vec<_> = hasty
+            .map(|it| (Property::Reply, format!("`{}` has to wait for a packet", it.spec.name)))
+            .collect();
         for (r, (_, why)) in reasons.iter().enumerate().filter(|it| it.1.0 == Truth::Yes) {
             let is_named = gaps.iter().any(|gap| self.names(gap, r)) || of_run.0 != Truth::No;
             if !is_named || history.exit_code == 0 {
@@ -61,6 +67,20 @@ impl Model<'_> {
             }
         }
         wrong.into_iter().for_each(|(property, what)| self.fail(property, history.end, what));
+    }
+
+    /// A single rule waits for its first packet before it is removed.
+    fn was_removed_too_soon(&self, rule: &Rule) -> bool {
+        let limit = rule.since + EVIDENCE_MAX.min(rule.spec.length.lo) - self.margin;
+        let is_meant = |it: &Sent| {
+            rule.last_input.lo == it.at && it.input == Input::Remove(rule.spec.name.clone())
+        };
+        (rule.origin, rule.switch, rule.spec.fault) == (Origin::Client, To::On, None)
+            && rule.removed.is_some_and(|it| it.hi < limit)
+            && self.history.inputs.iter().any(is_meant)
+            && rule.activations.len() == 1
+            && !rule.spec.is_optional()
+            && self.has_ever_acted(rule) == Truth::No
     }
 
     fn names(&self, gap: &Gap, r: usize) -> bool {

@@ -130,7 +130,11 @@ impl Spec {
 
     /// Whether it is a rule on packets whose links are known beforehand. Nothing can delay it.
     pub(super) fn is_plain(&self) -> bool {
-        self.fault.is_none() && !self.needs_leader() && !self.what.contains("random")
+        self.fault.is_none() && !self.has_roles()
+    }
+
+    pub(super) fn has_roles(&self) -> bool {
+        self.needs_leader() || self.what.contains("random")
     }
 
     /// The number of activations; `None` without a limit.

@@ -22,7 +22,17 @@ impl Model<'_> {
         let (rule, t) = (&mut self.rules[r], planned.lo);
         let spec = Rc::clone(&rule.spec);
         rule.cursor = t + 1;
-        if rule.switch != To::Auto || !rule.is_predictable() {
+        // A fault is switched on only for as long as that activation lasts.
+        let is_on = rule.switch == To::On && spec.fault.is_some() && !spec.is_triggered();
+        let is_skipped =
+            if is_on { rule.active(t).any(|it| it.is_by_switch) } else { rule.switch != To::Auto };
+        if is_on
+            && (self.is_changing(r, Span::at(t).wider(self.margin))
+                || spec.action() == Some("crash"))
+        {
+            self.give_up(r, t);
+        }
+        if is_skipped || !self.rules[r].is_predictable() {
             return;
         }
         let mut it = Activation {
@@ -35,7 +45,11 @@ impl Model<'_> {
             start: Span::new(t, t.max(self.rules[r].last_input.hi)),
             end: Span::at(spec.until()),
             length: if planned.hi < NEVER { Span::at(planned.hi - t) } else { Span::NEVER },
-            is_counted: spec.is_finite() || self.rules[r].activations.is_empty(),
+            is_counted: spec.is_finite()
+                || self.rules[r]
+                    .activations
+                    .iter()
+                    .all(|it| spec.is_triggered() && it.jobs.is_empty()),
             ..Activation::default()
         };
         if !spec.is_plain() {
@@ -102,7 +116,7 @@ impl Model<'_> {
 
     /// Delays a start until a leader is known, if the rule needs one.
     pub(super) fn bind(&self, r: usize, mut start: Span) -> (Span, Roles) {
-        if self.rules[r].spec.needs_leader() {
+        if self.rules[r].spec.has_roles() {
             let elected = |after: Ms| {
                 let mut all = self.history.leaders.iter();
                 all.find(|it| it.0 >= after && it.1.is_some()).map_or(NEVER, |it| it.0)
@@ -191,6 +205,9 @@ impl Model<'_> {
     /// Whether an event counts during an activation.
     fn counts_again(&self, r: usize, t: Ms, roles: Roles) -> Truth {
         let (rule, spec) = (&self.rules[r], &self.rules[r].spec);
+        if self.is_left_to_supervisor(spec) {
+            return Truth::Yes;
+        }
         if spec.follows_client() || spec.fault.is_none() || !spec.is_finite() {
             return Truth::of(!spec.follows_client() && spec.fault.is_none(), true);
         }

@@ -122,7 +122,7 @@ impl Model<'_> {
         let to = if is_done == Truth::Yes { to } else { To::On };
         let rule = &mut self.rules[r];
         let (before, spec) = (std::mem::replace(&mut rule.switch, to), Rc::clone(&rule.spec));
-        rule.was_switched = true;
+        rule.was_switched |= to != To::Auto;
         rule.allowance += u64::from(to == To::On);
         if to != To::Off && (spec.has("on") || spec.is_triggered()) {
             rule.allowance += Rule::allowance_of(&spec);
@@ -137,7 +137,9 @@ impl Model<'_> {
                 self.rules[r].cut(when);
                 self.rules[r].was_loaded_while_off &= before == To::Off;
             }
-            To::Auto if before == To::Auto => {}
+            To::Auto
+                if before == To::Auto
+                    || self.rules[r].active(when.lo).any(|it| !it.is_by_switch) => {}
             To::Auto => self.switch_to_auto(r, when, before),
         }
     }
@@ -146,7 +148,7 @@ impl Model<'_> {
         let (rule, spec, near) = (&self.rules[r], &self.rules[r].spec, when.wider(self.margin));
         let is_active = rule.active(when.lo).next().is_some() || self.is_changing(r, near);
         let is_due = spec.next_start(near.lo).is_some_and(|it| near.has(it.lo));
-        let is_open = (spec.needs_leader() && (self.leaders(when).1 != Truth::No || near.lo < 0))
+        let is_open = (spec.has_roles() && (self.leaders(when).1 != Truth::No || near.lo < 0))
             || spec.what.contains("candidate")
             || spec.links(self.bind(r, when).1).contains(&0)
             || (lasts.is_some() && self.is_instant(spec))
