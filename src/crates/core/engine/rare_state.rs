@@ -52,6 +52,8 @@ pub(super) struct Special {
     /// The activation after that one, or instead of the rest of it.
     next: Option<Planned>,
     starts: u32,
+    /// The last leader that it was given to follow.
+    current: Option<NodeId>,
     all: u16,
 }
 
@@ -86,6 +88,7 @@ impl Special {
                 planned: None,
                 next: None,
                 starts: 0,
+                current: None,
                 all: all as u16,
             })
         })
@@ -176,6 +179,7 @@ impl Special {
 
     /// Records another leader.
     pub(super) fn follow(&mut self, current: Option<NodeId>) {
+        self.current = current;
         for planned in [&mut self.planned, &mut self.next].into_iter().flatten() {
             planned.meant.current = current;
         }
@@ -268,6 +272,10 @@ impl Special {
         };
         (self.planned, self.next) = (old.planned.map(retimed), old.next.map(retimed));
         self.starts = old.starts;
+        // The former rule may not have followed the leader.
+        if self.current.is_some() {
+            self.follow(self.current);
+        }
         if let Some(planned) = self.planned {
             self.bind(planned.meant);
         }
