@@ -60,7 +60,7 @@ impl Controller {
     fn load_rule(
         &mut self,
         spec: Spec,
-        Match { same, replaced }: Match,
+        Match { same, replaced, follows_kill }: Match,
     ) -> (RuleId, Option<String>) {
         let is_on_packets = |id: &RuleId| self.records[*id].spec.fault.is_none();
         if let Some(id) = replaced.filter(|id| is_on_packets(id) && spec.fault.is_none()) {
@@ -74,13 +74,19 @@ impl Controller {
         let was_due = !is_new && (is_due || record.awaits_trigger(self.t));
         update(record, spec);
         if is_new {
-            (record.presence, record.switch) = (Presence::Listed, Switch::Auto);
+            // A fault that was off stays so, unless another version of it was in force since.
+            let stays_off = matches!(record.presence, Presence::Removed(_))
+                && matches!(record.switch, Switch::Off { .. })
+                && record.spec.fault.is_some();
+            record.switch = if stays_off { record.switch } else { Switch::Auto };
+            record.presence = Presence::Listed;
             record.next_generation();
         }
         if is_retimed {
             self.retime(id);
         }
-        let remark = (is_new || is_retimed).then(|| self.reschedule(id, was_due)).flatten();
+        let remark =
+            (is_new || is_retimed).then(|| self.reschedule(id, was_due, follows_kill)).flatten();
         if let Some(old) = replaced {
             self.succeed(id, old);
         }
@@ -111,7 +117,7 @@ impl Controller {
         if is_retimed {
             self.retime(id);
         }
-        is_rescheduled.then(|| self.reschedule(id, false)).flatten()
+        is_rescheduled.then(|| self.reschedule(id, false, false)).flatten()
     }
 
     /// Lets a rule take over the switch and the counters of the one that had its name.
@@ -144,7 +150,11 @@ impl Controller {
         if record.presence == Presence::Replaced {
             return self.end_where(id, End::Overruled, |_| true);
         }
+        let is_hidden = record.is_hidden();
         record.presence = Presence::Removed(record.starts_left(self.t));
+        if is_hidden {
+            record.switch = Switch::Auto;
+        }
         self.end_where(id, End::Removed, |_| true);
     }
 
@@ -153,9 +163,7 @@ impl Controller {
         let record = &mut self.records[id];
         (record.agenda.postponed, record.agenda.is_partial) = (0, false);
         // The user may have corrected a time that had passed.
-        if record.agenda.started == 0 {
-            record.totals.missed = None;
-        }
+        record.totals.missed.take_if(|(.., why)| *why == PASSED || record.agenda.started == 0);
         record.set_next(record.covering(Nanos::ZERO).filter(|_| record.agenda.started == 0));
         for it in record.open.clone() {
             let is_timed_here = it.binding.is_some() || it.is_on_nodes();
@@ -171,17 +179,18 @@ impl Controller {
 
     /// Sets the next start of a rule that is new or has other times. `was_due` if its fault was only
     /// waiting for a leader or a packet. Returns a sentence if starts have passed.
-    fn reschedule(&mut self, id: RuleId, was_due: bool) -> Option<String> {
+    fn reschedule(&mut self, id: RuleId, was_due: bool, follows_kill: bool) -> Option<String> {
         let (t, record) = (self.t, &mut self.records[id]);
         let (first, current) = (record.agenda.next, record.covering(t).filter(|it| it.start <= t));
         let is_fresh = record.totals.faults == 0 && record.open.is_empty() && !record.was_switched;
         let is_meant_now = |number| number == 0 && is_fresh && record.spec.stated_start.is_none();
-        let starts_now = current.is_some_and(|it| was_due || is_meant_now(it.number));
+        let starts_now =
+            current.is_some_and(|it| was_due || (is_meant_now(it.number) && !follows_kill));
         (record.agenda.ready, record.listed_at) = (t, t);
         record.continuity.skips_until = Nanos::ZERO;
         if record.placed().is_some_and(|it| it.cause == Cause::Schedule) {
             record.set_next(record.start_after(t));
-            return None;
+            return miss_owed(record, t);
         } else if record.spec.fault.is_none() || (starts_now && record.spec.is_triggered()) {
             rejoin(record, t);
         } else if starts_now {
@@ -189,13 +198,33 @@ impl Controller {
         } else {
             skip_current(record, t);
         }
-        let first = first.filter(|it| it.start <= t)?;
+        let Some(first) = first.filter(|it| it.start <= t) else { return miss_owed(record, t) };
         let passed = record.starts_between(first, record.agenda.next);
         if !record.spec.is_unlimited() {
             record.miss(passed, first.start, PASSED);
         }
         passed_text(record, passed, first.start, t)
     }
+}
+
+/// Records the starts that the times of a rule count, and that have neither come nor are ahead at
+/// `t`, as after a shorter `every`. Returns a sentence if there are any.
+fn miss_owed(record: &mut Record, t: Nanos) -> Option<String> {
+    let first = record.covering(Nanos::ZERO).filter(|_| !record.spec.is_unlimited())?;
+    let Agenda { next, is_partial, started, .. } = record.agenda;
+    let ahead = next.map_or(0, |next| record.starts_between(next, None));
+    // The current period counts once, whether it continues an activation or waits for a packet.
+    let ahead = if record.spec.is_triggered() {
+        ahead + u64::from(!is_partial && record.awaits_trigger(t))
+    } else {
+        ahead.saturating_sub((is_partial && record.in_engine().is_some()).into())
+    };
+    let done = u64::from(started) + record.totals.missed.map_or(0, |(count, ..)| count);
+    let owed = record.starts_between(first, None).checked_sub(done + ahead).filter(|n| *n > 0)?;
+    let mut periods = std::iter::successors(Some(first), |it| record.covering(it.end));
+    let due = periods.find(|it| it.number >= done)?.start;
+    record.miss(owed, due, PASSED);
+    passed_text(record, owed, due, t)
 }
 
 /// Gives a record the text of its rule in the loaded file.

@@ -1,7 +1,8 @@
 //! Finds the record of each rule of a loaded file.
 
-use super::record::{Origin, Presence, Record, Records, RuleId};
+use super::record::{Origin, Presence, Record, Records, RuleId, Switch};
 use super::spec::{Behaviour, Spec, Times};
+use crate::rules::table::ProcessAction;
 use std::collections::{HashMap, HashSet};
 
 /// How a loaded rule relates to the records.
@@ -11,6 +12,8 @@ pub(super) struct Match {
     pub(super) same: Option<RuleId>,
     /// The rule in force that has its name, and does something else.
     pub(super) replaced: Option<RuleId>,
+    /// Whether it is another version of a rule that has ended a node.
+    pub(super) follows_kill: bool,
 }
 
 /// What two rules have to share in one pass.
@@ -48,6 +51,12 @@ pub(super) fn matches(records: &Records, specs: &[Spec]) -> Vec<Match> {
     let mut matcher = Matcher { records, specs, matches, taken: HashSet::new() };
     let is_listed = |it: &Record| it.presence == Presence::Listed;
     let is_free = |_: &Spec, it: Match| it.same.is_none() && it.replaced.is_none();
+    // Faults may have swapped their names, which must not repeat them.
+    matcher.pair(&[Part::Behaviour, Part::Times, Part::Name], is_listed, is_free);
+    for parts in &SAME[1..3] {
+        let is_fault = |it: &Record| it.spec.fault.is_some() && it.origin != Origin::Client;
+        matcher.pair(parts, |it| is_listed(it) && is_fault(it), is_free);
+    }
     matcher.pair(SAME[0], is_listed, is_free);
     matcher.pair(&[Part::Name], is_listed, is_free);
     // An edit may lead back to a fault that an earlier file had.
@@ -60,7 +69,28 @@ pub(super) fn matches(records: &Records, specs: &[Spec]) -> Vec<Match> {
         matcher.pair(parts, |it| !is_listed(it) && it.origin != Origin::Client, may_return);
     }
     matcher.pair(&[Part::Position], is_listed, is_free);
+    let kept: HashSet<RuleId> = matcher.matches.iter().filter_map(|it| it.same).collect();
+    let former = records.ids().filter(|id| !kept.contains(id)).map(|id| &records[id]);
+    let kills: Vec<_> = former.filter(|it| it.totals.faults > 0 && ends_node(&it.spec)).collect();
+    for (spec, found) in specs.iter().zip(&mut matcher.matches) {
+        found.follows_kill = kills.iter().any(|old| is_version_of(spec, &old.spec));
+    }
     matcher.matches
+}
+
+fn ends_node(spec: &Spec) -> bool {
+    spec.fault.as_ref().is_some_and(|it| it.action.kills() || it.action == ProcessAction::Stop)
+}
+
+/// Whether a fault may be an edit of an earlier one, which ends nodes.
+fn is_version_of(new: &Spec, old: &Spec) -> bool {
+    if !new.is_unnamed() || !old.is_unnamed() {
+        return new.name == old.name;
+    }
+    let is_open = |it: &Spec| it.has_roles() || it.is_triggered();
+    let faults = new.fault.as_ref().zip(old.fault.as_ref());
+    let share_node = faults.is_some_and(|(a, b)| a.nodes.iter().any(|it| b.nodes.contains(it)));
+    ends_node(new) && (share_node || is_open(new) || is_open(old) || new.seed != old.seed)
 }
 
 impl<'a> Matcher<'a> {
@@ -87,9 +117,12 @@ impl<'a> Matcher<'a> {
                 continue;
             };
             let action = |spec: &Spec| spec.fault.as_ref().map(|fault| fault.action);
+            let old = &self.records[id];
+            let stays_off = matches!(old.switch, Switch::Off { .. })
+                && action(spec).and(action(&old.spec)).is_some();
             if parts.contains(&Part::Behaviour) {
                 found.same = Some(id);
-            } else if !spec.is_unnamed() || action(spec) == action(&self.records[id].spec) {
+            } else if !spec.is_unnamed() || action(spec) == action(&old.spec) || stays_off {
                 found.replaced = Some(id);
             } else {
                 // Only its position is the same.

@@ -179,6 +179,11 @@ impl Controller {
             }
             return Err(refusal);
         }
+        // A rule that is added again applies after those that were added meanwhile.
+        if self.records[id].origin == Origin::Client {
+            self.records.listed.retain(|other| *other != id);
+            self.records.listed.push(id);
+        }
         let record = &mut self.records[id];
         let has_acted = std::mem::take(&mut record.totals.has_acted);
         record.totals.idle_additions += u64::from(hidden.is_some() && !has_acted);

@@ -22,7 +22,7 @@ pub(super) struct Spec {
     distributions: Vec<DistTable>,
     /// The range of its first start, if the file has `at` or `in`.
     pub(super) stated_start: Option<(Nanos, Nanos)>,
-    seed: u64,
+    pub(super) seed: u64,
     pub(super) is_optional: bool,
     pub(super) is_of_step: bool,
 }

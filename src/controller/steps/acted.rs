@@ -1,6 +1,7 @@
 //! Whether the steps have acted: each in at least one round, unless it is optional.
 
-use crate::controller::Controller;
+use super::TOO_BRIEF;
+use crate::controller::{Controller, Record};
 use crate::results::gap::{Gap, Missing};
 use crate::results::obligations::{Declared, Obligations};
 use crate::rules::table::steps::{Act, Step, Wait};
@@ -46,9 +47,7 @@ impl Controller {
             Some(Act::Rule(rule, _)) if !self.records[self.steps.rules[rule]].totals.has_acted => {
                 "acted on no packet"
             }
-            Some(Act::Fault { fault, .. })
-                if self.records[self.steps.faults[fault]].totals.faults == 0 =>
-            {
+            Some(Act::Fault { fault, .. }) if is_void(&self.records[self.steps.faults[fault]]) => {
                 "was ended before its fault began"
             }
             // A fault that has failed has a gap of its own.
@@ -56,4 +55,10 @@ impl Controller {
         };
         Err(format!("the step `{}` {why}", step.name))
     }
+}
+
+/// Whether the fault of a step has done nothing, and has no gap of its own for that.
+fn is_void(record: &Record) -> bool {
+    let was_too_brief = record.closed.iter().any(|it| it.flaw.as_deref() == Some(TOO_BRIEF));
+    record.totals.faults == 0 || (was_too_brief && record.spec.is_optional)
 }

@@ -23,6 +23,9 @@ use crate::time::Nanos;
 use std::sync::Arc;
 use waits::Waiting;
 
+/// The flaw of a fault that had no time to act.
+const TOO_BRIEF: &str = "was ended before it was in force: give the step a `for`";
+
 /// The state of the steps.
 pub(super) struct Sequence {
     /// The file that has them, and the record of each of its rules and faults.
@@ -287,7 +290,7 @@ impl Controller {
         let had_no_time = needs_time && self.steps.last_wait < Some(step);
         if had_no_time || self.jobs_of(id).any(changes_host) {
             for it in &mut self.records[id].open {
-                it.flaw = Some("was ended before it was in force: give the step a `for`".into());
+                it.flaw = Some(TOO_BRIEF.into());
             }
         }
         self.end_where(id, End::Completed, |_| true);

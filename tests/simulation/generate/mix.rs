@@ -39,6 +39,8 @@ pub(super) enum Edit {
     Changed,
 }
 
+const SLOW: Kind = |it| Input::Slow(it.node(), it.pick(&[150, 700, 1_800, 3_300]));
+
 /// The kinds of inputs: the share of seeds that use one, and its weight there.
 const KINDS: [(u32, usize, Kind); 11] = [
     (40, 6, Generator::switch),
@@ -46,7 +48,7 @@ const KINDS: [(u32, usize, Kind); 11] = [
     (15, 4, Generator::add_or_remove),
     (100, 1, Generator::event),
     (20, 1, |it| Input::Idle(it.pick(&[1_500, 4_000, 9_000]))),
-    (25, 2, |it| Input::Slow(it.node(), it.pick(&[150, 700, 1_800, 3_300]))),
+    (25, 2, SLOW),
     (12, 1, |it| Input::Fail(it.node())),
     (15, 1, |it| Input::Suspend(it.pick(&[700, 3_000]))),
     (8, 1, |it| Input::Starve(it.pick(&[300, 1_200, 3_300]))),
@@ -61,11 +63,12 @@ impl Mix {
         let (mix, few) = (Self::of_anything(random), random.usize(1..3));
         let [load, switch, event]: [Kind; 3] =
             [Generator::load, Generator::switch, Generator::event];
-        match random.u32(0..10) {
+        match random.u32(0..12) {
             // Edits of active rules on packets.
             0 => {
                 let edits = vec![Changed, Changed, Changed, Retimed, Removed];
-                Self { faults: 0, long: 80, races: 0, rules: few, inputs: vec![load], edits, ..mix }
+                let inputs = vec![load, load, event];
+                Self { faults: 0, long: 80, races: 0, rules: few, inputs, edits, ..mix }
             }
             // Faults that leave the file, and come back.
             1 => {
@@ -75,7 +78,7 @@ impl Mix {
                     long: 0,
                     races: 0,
                     rules: few,
-                    inputs: vec![load],
+                    inputs: vec![load, load, load, switch],
                     edits,
                     ..mix
                 }
@@ -89,6 +92,8 @@ impl Mix {
             }
             // Runs that end by themselves.
             4 => Self { events: 35, long: 50, limits: 0, rules: 2, inputs: vec![event], ..mix },
+            // Timed faults that are late.
+            5 => Self { faults: 80, events: 0, conditions: 0, long: 0, inputs: vec![SLOW], ..mix },
             _ => mix,
         }
     }

@@ -166,6 +166,10 @@ impl Generator {
             Edit::Emptied => rules.clear(),
             Edit::Removed => _ = rules.remove(i),
             Edit::Reordered => self.random.shuffle(&mut rules),
+            Edit::Renamed if i > 0 && rules.iter().all(|it| it["name"].is_string()) => {
+                (rules[0]["name"], rules[i]["name"]) =
+                    (rules[i]["name"].take(), rules[0]["name"].take());
+            }
             Edit::Renamed => rules[i]["name"] = self.name().into(),
             Edit::Retimed => rules[i] = self.valid(|it| it.retimed(&rules[i])),
             Edit::Changed => rules[i] = self.valid(|it| it.edited(&rules[i])),

@@ -120,7 +120,10 @@ impl Generator {
 
     pub(super) fn retimed(&mut self, rule: &Value) -> Value {
         let mut rule = rule.clone();
-        match self.random.u32(0..4) {
+        match self.random.u32(0..5) {
+            0 | 3 if !rule["every"].is_null() => {
+                (rule["for"], rule["every"]) = ("500ms".into(), self.pick(&["1s", "2s"]).into());
+            }
             0 | 1 => rule["for"] = time(self.length()).into(),
             2 => rule["at"] = time(self.random.i64(0..20) * 500).into(),
             _ => {

@@ -122,6 +122,7 @@ impl Model<'_> {
                 .filter(|end| *end <= lasts + LATE_MAX)
                 .fold(lasts, Ms::max);
             let may_be_late = self.is_lost(t)
+                || activations().any(|it| it.due <= lasts && it.start.hi > lasts)
                 || rules.iter().any(|it| !it.is_predictable() || it.armed.is_some())
                 || activations()
                     .any(|it| it.planned_end.is_some_and(|end| end <= lasts) && it.end.hi > lasts);
@@ -142,7 +143,8 @@ impl Model<'_> {
         for it in activations().filter(|it| it.end.hi < NEVER && it.due <= first.hi + self.margin) {
             let has_begun = it.start.hi + self.margin < first.lo
                 && it.planned_end.is_some()
-                && !self.has_steps();
+                && !self.has_steps()
+                && needs.iter().all(|it| it.awaits == Truth::No);
             end = end.max(Span::new(
                 if has_begun && it.has_acted == Truth::Yes { it.end.lo } else { 0 },
                 it.end.hi,
@@ -161,8 +163,10 @@ impl Model<'_> {
             0,
             self.rules.iter().map(|it| it.last_input.hi).fold(loaded.hi.max(0), Ms::max),
         );
-        let is_timed =
-            needs.iter().map(|it| it.is_timed).fold(Truth::of(self.has_steps(), true), Truth::max);
+        let is_timed = needs
+            .iter()
+            .map(|it| it.is_timed)
+            .fold(Truth::of(self.has_steps() && self.files.len() == 1, true), Truth::max);
         let has_no_times = is_timed.not() >= least;
         let last_start = needs.iter().fold(changed, |end, it| end.max(it.first_start));
         let endless = if is_experiment { last_start + Span::at(ENDLESS) } else { Span::NEVER };
@@ -173,12 +177,11 @@ impl Model<'_> {
                 && self.is_instant(&it.spec)
                 && it.spec.is_timed()
         };
-        let is_instant = is_experiment
-            && rules
-                .iter()
-                .all(|it| planned(it) && (least == Truth::Maybe || !it.spec.is_triggered()));
+        let timed = || rules.iter().filter(|it| it.spec.is_timed() && !it.spec.is_triggered());
+        let is_instant = is_experiment && timed().next().is_some() && timed().all(|it| planned(it));
+        let has_steps = self.has_steps() && self.files.len() == 1;
         let mut end = counted;
-        if (is_empty || is_instant) && !self.has_steps() {
+        if (is_empty || is_instant) && !has_steps {
             end = end.max(Span::new(if is_experiment { ENDLESS } else { endless.lo }, endless.hi));
         }
         for (rule, needs) in rules.iter().zip(needs) {
@@ -190,7 +193,7 @@ impl Model<'_> {
                     end.max(if has_no_times && !is_experiment { phase } else { limit.min(phase) });
             }
             let is_switched_on = rule.switch == To::On && least == Truth::Maybe;
-            if needs.is_endless >= least && (!self.has_steps() || is_switched_on) {
+            if needs.is_endless >= least && (!has_steps || is_switched_on) {
                 end = end.max(endless);
             }
             if needs.may_come >= least && has_no_times {
@@ -209,8 +212,10 @@ impl Model<'_> {
             rule.is_predictable() && !rule.was_switched && self.history.stops.is_empty();
         let at = if spec.window.by_switch() { 0 } else { ms(spec.window.at) };
         let first = rule.activations.first().map_or(at, |it| it.start.hi);
-        needs.first_start =
-            Span::new(if spec.is_timed() { at } else { 0 }, at.max(first.min(self.history.end)));
+        needs.first_start = Span::new(
+            if spec.is_timed() && !rule.was_edited { at } else { 0 },
+            at.max(first.min(self.history.end)),
+        );
         needs.is_endless = Truth::of(spec.window.by_switch(), rule.origin == super::Origin::File);
         for planned in spec.schedule(0).take(if spec.is_finite() { usize::MAX } else { 1 }) {
             let end = if is_over_at_once(planned.hi) || planned.hi == NEVER {
@@ -282,11 +287,16 @@ impl Model<'_> {
             is_left && is_required && is_as_written,
         ));
         needs.may_come = Truth::of(
-            is_left || is_armed || (spec.has("on") && rule.was_switched),
+            is_left
+                || is_armed
+                || (rule.was_switched
+                    && (spec.has("on")
+                        || (spec.is_triggered() && spec.schedule(t).next().is_some()))),
             is_left && is_as_written,
         );
         if let Some((it, end)) = &rule.armed {
-            let is_required = !spec.is_optional() && is_as_written && it.is_counted;
+            let is_required =
+                !spec.is_optional() && is_as_written && it.is_counted && !it.is_by_switch;
             needs.counted =
                 needs.counted.max(Span::new(0, if end.hi < NEVER { end.hi } else { it.start.hi }));
             needs.awaits = needs.awaits.max(Truth::of(is_required && end.lo == NEVER, true));

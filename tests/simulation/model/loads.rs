@@ -60,7 +60,13 @@ impl Model<'_> {
 
     /// For each rule of a file, the rule in force that it is. `None` if that is ambiguous.
     fn recognize(&self, specs: &[Rc<Spec>], present: &[usize]) -> Option<Vec<Option<usize>>> {
-        let passes: [fn(&Spec, &Rule) -> bool; 4] = [
+        let passes: [fn(&Spec, &Rule) -> bool; 6] = [
+            |new, old| {
+                new.name == old.name() && new.what == old.spec.what && new.has_times_of(&old.spec)
+            },
+            |new, old| {
+                new.fault.is_some() && new.what == old.spec.what && new.has_times_of(&old.spec)
+            },
             |new, old| new.has("name") && new.name == old.name(),
             |new, old| new.what == old.spec.what && new.has_times_of(&old.spec),
             |new, old| new.what == old.spec.what,
@@ -214,13 +220,28 @@ impl Model<'_> {
         let has_started = all().any(|it| !it.activations.is_empty() || !it.is_predictable());
         let (events, was_switched) =
             (all().map(|it| it.events).max(), all().any(|it| it.was_switched));
+        let was_off = spec.fault.is_some() && all().any(|it| it.switch == To::Off);
+        let has_removal = self.history.inputs.iter().any(|it| matches!(it.input, Input::Remove(_)));
+        let stays_off = is_same
+            && !has_removal
+            && all().all(|it| it.switch == To::Off && it.successor.is_none());
         let r = self.succeed(former.last().copied(), Rc::clone(&spec), when);
         (self.rules[r].events, self.rules[r].was_switched) = (events.unwrap_or(0), was_switched);
+        for old in former {
+            self.rules[old].successor.get_or_insert(r);
+        }
         let has_memory =
             spec.has("on") || spec.is_triggered() || (spec.fault.is_some() && !spec.has("at"));
-        if has_started
-            && has_memory
-            && (!is_same || was_switched || spec.fault.is_none() || spec.is_triggered())
+        if was_off && stays_off {
+            self.rules[r].switch = To::Off;
+
+            if has_started {
+                self.give_up(r, when.lo);
+            }
+        } else if was_off
+            || has_started
+                && has_memory
+                && (!is_same || was_switched || spec.fault.is_none() || spec.is_triggered())
         {
             self.give_up(r, when.lo);
         } else if self.rules[r].is_predictable() && (spec.fault.is_none() || !has_started) {
@@ -249,13 +270,49 @@ impl Model<'_> {
         let spec = &self.rules[r].spec;
         if spec.fault.is_some() && spec.covering(when.lo).is_some() {
             let is_stated = spec.has("at") || spec.has("in");
-            if spec.is_triggered() || (spec.has("every") && !is_stated) {
+            let follows_kill = self.follows_kill(r);
+            if spec.is_triggered()
+                || (!is_stated && (spec.has("every") || follows_kill == Truth::Maybe))
+            {
                 return self.give_up(r, when.lo);
-            } else if is_stated {
+            } else if is_stated || follows_kill == Truth::Yes {
                 return;
             }
         }
         self.start_for_the_rest(r, when);
+    }
+
+    /// Whether a rule is an edit of one that has ended a node.
+    fn follows_kill(&self, r: usize) -> Truth {
+        let ends_node = |it: &Spec| {
+            matches!(
+                it.action(),
+                Some("kill" | "crash" | "stop" | "restart" | "wipe" | "power_failure")
+            )
+        };
+        let (new, none) = (&self.rules[r].spec, Roles::default());
+        let is_edit = |old: &Rule| {
+            let has_acted = old.activations.iter().any(|it| it.has_acted == Truth::Yes);
+            let is_version = if new.has("name") || old.spec.has("name") {
+                Truth::of(new.name == old.name(), old.successor == Some(r))
+            } else {
+                let are_fixed = [new, &old.spec]
+                    .iter()
+                    .all(|it| !it.has_roles() && !it.has("on") && !it.is_triggered());
+                let share_node = !are_fixed || new.nodes(none)[0] & old.spec.nodes(none)[0] != 0;
+                Truth::of(
+                    ends_node(new) && share_node,
+                    old.removed.is_some_and(|it| it.lo == self.rules[r].since),
+                )
+            };
+            is_version.min(Truth::of(has_acted || !old.is_predictable(), has_acted))
+        };
+        self.rules[..r]
+            .iter()
+            .filter(|it| ends_node(&it.spec))
+            .map(is_edit)
+            .max()
+            .unwrap_or_default()
     }
 
     /// When the last event of any kind came, up to `t`.

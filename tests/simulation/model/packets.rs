@@ -92,6 +92,7 @@ impl Model<'_> {
         let is_due = self.next_start().is_some_and(|it| near.has(it.1.lo));
         !fates.may_be_lost
             && fates.acting.is_empty()
+            && fates.arrivals.len() == 1
             && is_calm
             && !is_due
             && self.awake(near.lo) == near.lo

@@ -184,6 +184,11 @@ impl Model<'_> {
         if !rule.was_switched {
             let limit = Truth::of(true, is_plain && self.history.stops.is_empty());
             all.extend(rule.gaps.iter().map(|it| (it.0.min(limit), it.1)));
+            if spec.is_finite() && !spec.is_triggered() && rule.removed.is_none() {
+                let passed = spec.schedule(0).filter(|it| it.lo < rule.cursor).count();
+                let truth = Truth::of(passed > rule.activations.len(), true).min(limit);
+                all.push((truth, "has starts that a load has moved into the past"));
+            }
             for it in &rule.activations {
                 let is_whole = !it.is_cut
                     && it.end.hi < self.closing.lo.max(self.forced_end().lo.min(self.history.end));

@@ -99,7 +99,12 @@ impl Model<'_> {
     pub(super) fn leaders(&self, when: Span) -> (Set, Truth) {
         let (all, mut leaders, mut is_missing) = (&self.history.leaders, 0, false);
         for (i, (since, leader)) in all.iter().enumerate() {
-            let until = all.get(i + 1).map_or(NEVER, |next| next.0 + self.margin);
+            // The report of an election may come later than that of the leader's end.
+            let is_ended_at_once = all
+                .get(i + 1)
+                .is_some_and(|it| it.1.is_none() && it.0 < (*since).max(0) + self.margin);
+            let next = all.get(i + 1 + usize::from(is_ended_at_once));
+            let until = next.map_or(NEVER, |next| next.0 + self.margin);
             if when.meets(Span::new(*since, until)) {
                 leaders |= leader.map_or(0, |node| 1 << node);
                 is_missing |= leader.is_none();

@@ -1,5 +1,5 @@
-//! Steps. No input changes them, so they are taken before the rules. The end of each wait is checked,
-//! and the next step counts from there.
+//! Steps. No input changes them, so they are taken before the rules. The end of each wait is
+//! checked, and the next step counts from there.
 
 use super::ending::WAITING_MAX;
 use super::span::{Span, Truth};

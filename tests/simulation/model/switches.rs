@@ -45,7 +45,7 @@ impl Model<'_> {
         if expected == Truth::of(!reply.is_ok, true) {
             self.fail(Property::Reply, t, format!("`{input}` gets {}", reply.text.trim()));
         }
-        Truth::of(reply.is_ok, t + self.margin < self.closing.lo)
+        Truth::of(reply.is_ok, t + 2 * self.margin < self.forced_end().lo)
     }
 
     /// The rule that a request names. Checks the reply if there is none.

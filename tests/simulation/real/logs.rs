@@ -67,3 +67,17 @@ pub(super) fn read(logs: &[String], start: Ms, end: Ms, history: &mut History) -
     history.leaders.sort_unstable();
     stall
 }
+
+/// The longest time from the order of a pause until it was done, in the output of raftq.
+pub(super) fn slowest_pause(output: &str) -> Ms {
+    let (mut ordered, mut slowest) = (0, 0);
+    for line in output.lines() {
+        let time = line.split_whitespace().nth(1).unwrap_or_default().replace(['.', 's'], "");
+        match time.parse::<Ms>() {
+            Ok(t) if line.contains("\" pause n") => ordered = t,
+            Ok(t) if line.contains("pause done") => slowest = slowest.max(t - ordered),
+            _ => {}
+        }
+    }
+    slowest
+}

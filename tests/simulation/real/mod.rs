@@ -23,12 +23,13 @@ const AT_A_TIME: usize = 3;
 /// When a script that has not ended is interrupted.
 const LONGEST: Ms = 9_250;
 
-/// On an idle host. The longest time for which a node got no CPU is added.
+/// On an idle host. The longest time for which a node got no CPU, or took to pause, is added.
 const MARGIN: Ms = 150;
 const JITTER: Ms = 50;
 
 const PROTOCOL: &str = "  protocol: { framing: udp, all: { term: term }, kind: { field: kind, \
-                        values: { vote_request: vote_request, heartbeat: heartbeat, idle: other } } }\n";
+                        values: { vote_request: vote_request, heartbeat: heartbeat, \
+                        idle: other } } }\n";
 
 /// Words that need more than `node.py` does.
 const UNSUPPORTED: [&str; 11] = [
@@ -147,9 +148,9 @@ fn run(script: &Script) -> (History, String) {
         history.inputs.push(sent);
     }
     let status = raftq.process().wait(LIMIT).expect("raftq ends");
-    let mut result: Value = serde_json::from_str(&raftq.process().stdout()).expect("a result");
+    let result: Value = serde_json::from_str(&raftq.process().stdout()).expect("a result");
     history.exit_code = status.code().and_then(|it| it.try_into().ok()).expect("an exit code");
-    history.gaps = serde_json::from_value(result["gaps"].take()).expect("gaps");
+    history.gaps = serde_json::from_value(flow::items(&result["gaps"]).into()).expect("gaps");
     history.end = (result["seconds"].as_f64().expect("a time") * 1e3) as Ms;
     let ended = now();
     let has_logged = |it: &Process| logs::lines(&it.stdout(), start).any(|it| it.0 > ended + 200);
@@ -161,7 +162,8 @@ fn run(script: &Script) -> (History, String) {
         ended,
         &mut history,
     );
-    (history.margin, history.jitter) = (MARGIN + error + 2 * stall, history.jitter + stall);
+    history.margin = MARGIN + error + 2 * stall + logs::slowest_pause(&raftq.stderr());
+    history.jitter += stall;
     (history, raftq.stderr())
 }
 

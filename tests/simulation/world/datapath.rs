@@ -1,4 +1,4 @@
-//! The real engine in the place of the verdict loop. Orders and reports are late, but stay in order.
+//! The real engine in the place of the verdict loop. Orders and reports are late, but in order.
 
 use super::START;
 use crate::history::{History, NEVER, Packet, ms, nanos};
