@@ -122,7 +122,10 @@ impl Model<'_> {
                 .filter(|end| *end <= lasts + LATE_MAX)
                 .fold(lasts, Ms::max);
             let may_be_late = self.is_lost(t)
-                || activations().any(|it| it.due <= lasts && it.start.hi > lasts)
+                || activations().any(|it| {
+                    (it.due <= lasts && it.start.hi > lasts)
+                        || (it.due + it.length.lo <= lasts && it.end.hi > lasts)
+                })
                 || rules.iter().any(|it| !it.is_predictable() || it.armed.is_some())
                 || activations()
                     .any(|it| it.planned_end.is_some_and(|end| end <= lasts) && it.end.hi > lasts);
@@ -224,6 +227,7 @@ impl Model<'_> {
                 planned.hi
             };
             let is_kept = !spec.is_triggered()
+                && (spec.is_finite() || (is_as_written && !rule.was_edited))
                 && (spec.fault.is_none() || (!rule.was_edited && self.history.stops.is_empty()));
             let latest = if planned.hi < NEVER
                 && (spec.is_triggered() || spec.has("in") || spec.has("every"))
@@ -233,7 +237,7 @@ impl Model<'_> {
                 end
             };
             needs.counted = needs.counted.max(Span::new(
-                if is_kept { end } else { 0 },
+                if is_kept && (planned.hi < NEVER || is_over_at_once(NEVER)) { end } else { 0 },
                 latest.max(if spec.has("for") && spec.is_triggered() {
                     planned.lo + spec.length.hi
                 } else {

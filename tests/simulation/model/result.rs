@@ -184,7 +184,8 @@ impl Model<'_> {
         if !rule.was_switched {
             let limit = Truth::of(true, is_plain && self.history.stops.is_empty());
             all.extend(rule.gaps.iter().map(|it| (it.0.min(limit), it.1)));
-            if spec.is_finite() && !spec.is_triggered() && rule.removed.is_none() {
+            let is_edit = self.rules.iter().any(|it| it.successor == Some(r));
+            if spec.is_finite() && !spec.is_triggered() && rule.removed.is_none() && !is_edit {
                 let passed = spec.schedule(0).filter(|it| it.lo < rule.cursor).count();
                 let truth = Truth::of(passed > rule.activations.len(), true).min(limit);
                 all.push((truth, "has starts that a load has moved into the past"));

@@ -87,7 +87,10 @@ impl Model<'_> {
                 if other == r && it.end.hi > t + 3 * self.margin {
                     return None;
                 }
-                let is_certain = it.due < t && !rule.spec.is_triggered() && !own.is_triggered();
+                let is_certain = it.due < t
+                    && it.start.lo <= t
+                    && !rule.spec.is_triggered()
+                    && !own.is_triggered();
                 let over = if end == it.due { it.start.lo } else { it.end.lo };
                 start = start.max(Span::new(if is_certain { over } else { t }, it.end.hi));
             }
@@ -153,6 +156,7 @@ impl Model<'_> {
         let spec = Rc::clone(&rule.spec);
         let phase = Span::new(ms(spec.window.at), spec.until());
         if rule.last_input.meets(near)
+            || near.has(rule.last_event)
             || near.has(phase.lo)
             || near.has(phase.hi)
             || self.awake(t) > t
@@ -283,6 +287,9 @@ impl Model<'_> {
             self.rules[r].falls_short(truth, "was late");
         }
         let length = if self.is_instant(&spec) { Span::at(0) } else { it.length };
+        if it.end == Span::at(spec.until()) {
+            it.end = it.end + Span::new(done.lo - ordered, done.hi - ordered + self.margin);
+        }
         it.end = (done + length).min(it.end).max(done).or_later(self.margin);
         let (is_irregular, due) = (self.is_irregular(&jobs, it.start.wider(self.margin)), it.due);
         (it.start, it.jobs, it.has_acted) = (Span::new(ordered, done.hi), jobs, Truth::Yes);

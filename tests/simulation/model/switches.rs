@@ -135,7 +135,7 @@ impl Model<'_> {
             To::On => self.switch_on(r, when, lasts),
             To::Off => {
                 self.rules[r].cut(when);
-                self.rules[r].was_loaded_while_off &= before == To::Off;
+                self.rules[r].was_loaded_while_off = false;
             }
             To::Auto
                 if before == To::Auto
