@@ -32,7 +32,14 @@ impl Controller {
             return self.gap_in(record, record.closed.iter().find(is_flawed)?);
         }
         if !record.totals.has_acted && has_to_have_acted(record) {
-            return self.never_acted(record);
+            // The last counters of a fleet may yet show that a rule has acted at the very end.
+            let is_last = |it: &Activation| {
+                it.target == Target::Packets && matches!(it.end, Some((_, End::RunOver)))
+            };
+            let gap = self.never_acted(record);
+            if gap.is_some() || !record.closed.last().is_some_and(is_last) {
+                return gap;
+            }
         }
         if record.totals.idle_additions > 0 {
             let (name, times) = (record.name(), record.totals.idle_additions);

@@ -2,7 +2,7 @@
 
 use super::span::{Span, Truth};
 use super::spec::{Roles, Set, members};
-use super::{Activation, Model, Property};
+use super::{Activation, Model, Property, Rule};
 use crate::history::{NEVER, Packet, ms};
 use crate::script::{Input, Ms};
 use crate::vocabulary::Harm;
@@ -246,6 +246,10 @@ impl Model<'_> {
         let end = (it.start + it.length).min(it.end);
         if spec.fault.is_none() {
             (it.links, it.end) = (spec.links(it.roles), end);
+            // The next repetition may take over a moment early.
+            if let Some(planned) = it.planned_end.filter(|_| spec.has("every")) {
+                it.end.lo = end.lo.min(planned.max(end.lo - super::result::SHORT_MAX));
+            }
             self.rules[r].activations.push(it);
         } else if spec.is_triggered() {
             it.links = spec.links(it.roles);
@@ -313,7 +317,11 @@ impl Model<'_> {
             let start = Span::new(t, self.awake(t) + self.margin);
             let roles = Roles { sender: 1 << packet.from, ..armed.roles };
             let it = Activation { start, roles, ..armed.clone() };
-            if self.rules[r].active(t - self.margin).next().is_some() {
+            let is_rival = |it: &&Rule| {
+                it.spec.action() == spec.action() && (it.armed.is_some() || !it.is_predictable())
+            };
+            let has_rival = self.rules.iter().filter(is_rival).count() > 1;
+            if has_rival || self.rules[r].active(t - self.margin).next().is_some() {
                 self.give_up(r, t);
             } else if packet.arrived.is_none() && self.inject(r, Activation { due: t, ..it }) {
                 self.rules[r].armed = None;

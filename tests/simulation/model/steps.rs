@@ -70,11 +70,9 @@ impl Model<'_> {
 
     fn rule_of(&mut self, step: &Value, rounds: u64) -> Option<usize> {
         step.get("do")?;
-        let spec = Rc::new(Spec::new(
-            step,
-            show(&step["name"]),
-            Window { at: Window::SWITCH, ..Window::ALWAYS },
-        ));
+        let spec =
+            Spec::new(step, show(&step["name"]), Window { at: Window::SWITCH, ..Window::ALWAYS });
+        let spec = Rc::new(Spec { follows_leader: false, ..spec });
         self.steps.rules.push(self.rules.len());
         self.rules.push(Rule { allowance: rounds, ..Rule::new(spec, Origin::Step, 0) });
         self.steps.rules.last().copied()
@@ -84,7 +82,7 @@ impl Model<'_> {
     fn take_step(&mut self, step: &Value, rule: Option<usize>, now: Span) -> Option<Span> {
         let (leader, is_missing) = self.leaders(now);
         let needs_leader = rule.is_some_and(|r| {
-            self.rules[r].spec.needs_leader() || self.rules[r].spec.follows_leader
+            self.rules[r].spec.needs_leader() || self.rules[r].spec.what.contains("current")
         });
         if (needs_leader || step.get("let").is_some()) && is_missing != Truth::No
             || step.get("via").is_some()
