@@ -110,13 +110,14 @@ impl Controller {
     pub(super) fn note_ended_early(&mut self, id: RuleId, nodes: NodeBits, undo: bool) {
         use ProcessAction::{Pause, Restart, Resume, Roll, Start, Wipe};
         let (action, by) = (self.records[id].fault().action, self.records[id].name().to_owned());
+        let stops = |it: ProcessAction| stops_process(it) || it.takes_host_down();
         for other in self.records.slots.clone().into_iter().filter(|other| *other != id) {
             let record = &mut self.records[other];
             let is_ended = match (record.fault().action, undo) {
                 (Pause, true) => action == Pause,
-                (Pause, false) => ends_node(action) || matches!(action, Resume | Roll | Wipe),
-                (down, true) => stops_process(down) && stops_process(action),
-                (down, false) => stops_process(down) && matches!(action, Start | Restart | Wipe),
+                (Pause, false) => stops(action) || matches!(action, Restart | Resume | Roll | Wipe),
+                (down, true) => stops(down) && stops(action),
+                (down, false) => stops(down) && matches!(action, Start | Restart | Wipe),
             };
             let is_hit = |it: &&mut Activation| {
                 // A rule such as `resume` is the usual end of a fault without `for`.

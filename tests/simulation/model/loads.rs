@@ -145,7 +145,11 @@ impl Model<'_> {
         } else if is_active {
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
                 let end = match planned {
-                    _ if spec.has("on") => (it.start + spec.length).min(Span::at(spec.until())),
+                    _ if spec.has("on") => {
+                        let start = Span::at(it.due + spec.after()).or_later(self.margin);
+                        let start = if spec.fault.is_some() { it.start } else { start };
+                        (start + spec.length).min(Span::at(spec.until()))
+                    }
                     Some(planned) => Span::at(planned.hi).or_later(it.start.hi - it.due),
                     None => when,
                 };
@@ -186,7 +190,8 @@ impl Model<'_> {
             self.give_up(new, t);
         } else if let Some(it) = active.filter(|_| goes_on) {
             let links = spec.links(it.roles);
-            self.rules[new].activations.push(Activation { due: t, start: when, links, ..it });
+            let due = if spec.has("on") { it.due } else { t };
+            self.rules[new].activations.push(Activation { due, start: when, links, ..it });
         } else if self.rules[new].switch == To::Auto {
             self.start_loaded(new, when);
         }
