@@ -202,15 +202,15 @@ impl Activation {
         }
         let since = self.since.unwrap_or(until);
         let length = self.is_finite().then(|| self.plan.end_from(since).saturating_sub(since));
+        let late = self.began.saturating_sub(self.plan.ready);
+        if self.cause == Cause::Schedule && length.is_some_and(|it| late > it.max(LATE_MAX)) {
+            return Some(Shortfall::Late(late));
+        }
         if by != End::Completed && until < self.is_complete_at() {
             let had = until.saturating_sub(since);
             let has_length = if by == End::Superseded { self.plan.length } else { length };
             let is_short = self.is_counted && (has_length.is_some() || self.since.is_none());
             return is_short.then_some(Shortfall::CutShort { had, length, by });
-        }
-        let late = self.began.saturating_sub(self.plan.ready);
-        if self.cause == Cause::Schedule && length.is_some_and(|it| late > it.max(LATE_MAX)) {
-            return Some(Shortfall::Late(late));
         }
         let is_idle = !self.is_on_nodes() && !self.has_acted && !self.plan.is_partial;
         is_idle.then_some(Shortfall::Idle)
