@@ -10,7 +10,6 @@
 //! ```
 
 use super::flows::FlowId;
-use super::silence::Silence;
 use super::stalls::{Stalls, is_of};
 use super::{Engine, Facts, Rst};
 use crate::packet::{NodeId, Proto};
@@ -50,7 +49,7 @@ impl Engine {
     #[inline(never)]
     pub(super) fn lose_between(&mut self, facts: &Facts, ends: (NodeId, NodeId)) {
         let Self { stalls, pending_resets, silence, held, .. } = self;
-        note(stalls, pending_resets, silence, facts, ends, |flow| {
+        note(stalls, pending_resets, silence.is_dying(ends.1), facts, ends, |flow| {
             let held = held.iter().filter(|it| is_of(it, flow, facts.generation, facts.direction));
             held.filter(|it| it.facts.data).map(|it| it.due).max().unwrap_or(Nanos::ZERO)
         });
@@ -115,7 +114,7 @@ impl Engine {
 pub(super) fn note(
     stalls: &mut Stalls,
     pending: &mut Vec<PendingReset>,
-    silence: &Silence,
+    is_receiver_gone: bool,
     facts: &Facts,
     ends: (NodeId, NodeId),
     last_due: impl FnOnce(FlowId) -> Nanos,
@@ -123,7 +122,7 @@ pub(super) fn note(
     let has_payload = facts.proto == Proto::Tcp && facts.data && facts.payload_len() > 0;
     let Some(flow) = facts.flow.filter(|_| has_payload) else { return };
     let Some(stall) = stalls.begin_loss(facts) else { return };
-    stall.is_receiver_gone |= silence.is_dying(ends.1);
+    stall.is_receiver_gone |= is_receiver_gone;
     if !stall.awaits_reset && pending.len() < PENDING_MAX {
         stall.awaits_reset = true;
         let Facts { generation, direction, .. } = *facts;

@@ -177,7 +177,9 @@ impl Engine {
         let (silence, stalls, pending) =
             (&self.silence, &mut self.stalls, &mut self.pending_resets);
         // A reset does not wait for what is dropped here.
-        pending.iter_mut().for_each(|it| it.expect_nothing_of(|node| nodes & bit(node) != 0));
+        for reset in pending.iter_mut() {
+            reset.expect_nothing_of(|node| nodes & bit(node) != 0);
+        }
         self.held.remove(out, |held, out| {
             let (from, to) = held.facts.link.ends(all);
             if nodes & (bit(from) | bit(to)) == 0 {
@@ -188,7 +190,8 @@ impl Engine {
             plan.counters.totals.silenced.add(segments);
             let is_current = |id| flows.same(id, held.facts.generation).is_some();
             if silence.is_dying(from) && held.facts.flow.is_some_and(is_current) {
-                lost::note(stalls, pending, silence, &held.facts, (from, to), |_| Nanos::ZERO);
+                let is_gone = silence.is_dying(to);
+                lost::note(stalls, pending, is_gone, &held.facts, (from, to), |_| Nanos::ZERO);
             }
             let_go(flows, held);
             out.leave(Release { drop: true, ..Release::of(held) });

@@ -124,7 +124,7 @@ impl Engine {
         let rule = walk.rule.unwrap_or_default();
         match walk.end {
             End::Stall => {
-                self.stalls.begin(&facts, Some(rule), walk.reset_after.map(|it| now + it))
+                self.stalls.begin(&facts, Some(rule), walk.reset_after.map(|it| now + it));
             }
             End::Lost => {
                 self.lose(&facts);
