@@ -93,7 +93,7 @@ pub fn run(words: &[OsString], out: Option<&Path>, host_ports: bool) -> Result<u
         match signals.next(SignalPhase::Exec, print_refusal) {
             Some(SignalRequest::Stop) => all.suspend(&signals),
             Some(SignalRequest::End) => {
-                end_at = end_at.or(Some((clock::now_ns() + GRACE, Signal::SIGTERM)))
+                end_at = end_at.or(Some((clock::now_ns() + GRACE, Signal::SIGTERM)));
             }
             Some(SignalRequest::Reload) | None => {}
         }

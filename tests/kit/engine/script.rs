@@ -129,7 +129,7 @@ impl Player {
             }
             ["silence", nodes] => self.silence(u16::MAX, nodes, false),
             [word @ ("kill" | "crash"), nodes] => {
-                self.silence(fault(word), nodes, *word == "crash")
+                self.silence(fault(word), nodes, *word == "crash");
             }
             ["silence", nodes, "held"] => self.silence(u16::MAX, nodes.trim_end_matches(','), true),
             ["speak", node] => {
