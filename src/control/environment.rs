@@ -3,12 +3,15 @@
 //! `tests/simulation/` replaces these. It also replaces the clock (`common/virtual_time.rs`), the
 //! verdict loop (`Attached::simulated`) and the nodes (`Host::simulated`).
 
+use super::Run;
 use super::api::serve::Server;
 use super::signal_requests::SignalRequests;
 use super::status::Status;
-use super::{Run, node_restarts};
 use crate::attach::attached::Attached;
 use crate::kernel::control_socket::listener::ControlListener;
+use crate::kernel::process::capabilities::{self, Capability, limit_thread};
+use crate::kernel::recovery::record;
+use crate::results::ownership;
 use raftq_common::Error;
 use std::io;
 
@@ -79,7 +82,17 @@ impl Environment for Process {
         (!listeners.is_empty()).then(|| Server::start(listeners)).transpose()
     }
 
+    /// If raftq may start nodes again it keeps all, so that these get the same as the first ones.
     fn limit_privileges(&self, run: &Run<'_>) {
-        node_restarts::limit_privileges(run);
+        if run.host.as_ref().is_some_and(|hosted| hosted.host.capabilities().is_none()) {
+            return;
+        }
+        // The directory of results still has to be written, whichever user owns it.
+        let files: &[Capability] = match run.record {
+            _ if ownership::is_pending() => &[Capability::DacOverride, Capability::Chown],
+            Some(_) => &[Capability::DacOverride],
+            None => &[],
+        };
+        limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::directory()));
     }
 }

@@ -1,21 +1,16 @@
 //! Nodes that end, leave their addresses and start again by themselves, as containers do: what is
-//! reported, and what it means for the result. Also limits the privileges of the main thread once
-//! it has attached.
+//! reported, and what it means for the result.
 //!
 //! An absence (`attach/node_locations/`) makes the result undecided if a rule concerned the node
 //! meanwhile, unless the same node started again at its address without a sign that it had been at
 //! another one. With such a sign its messages were not judged, so a protocol is enough, too.
 
-use super::Run;
 use super::active_rules::ActiveRules;
 use super::context::Context;
 use crate::attach::attached::address_changes::Moved;
 use crate::attach::node_locations::Absence;
 use crate::controller::Reach;
-use crate::kernel::process::capabilities::{self, Capability, limit_thread};
-use crate::kernel::recovery::record;
 use crate::packet::NodeId;
-use crate::results::ownership;
 use crate::rules::table::Rule;
 use crate::time::Nanos;
 use raftq_common::{Error, clock};
@@ -152,19 +147,4 @@ pub(super) fn moved_elsewhere(
     let what = to.first().map_or("left its address".into(), |to| format!("the address {to}"));
     cx.note(&format!("{} has {what}", cx.name(node)));
     Ok(())
-}
-
-/// Gives up the privileges that only attaching needs. If raftq may start nodes again, it keeps all
-/// of them, because these nodes get the same privileges as the first ones.
-pub(super) fn limit_privileges(run: &Run<'_>) {
-    if run.host.as_ref().is_some_and(|hosted| hosted.host.capabilities().is_none()) {
-        return;
-    }
-    // The directory of results still has to be written, whichever user owns it.
-    let files: &[Capability] = match run.record {
-        _ if ownership::is_pending() => &[Capability::DacOverride, Capability::Chown],
-        Some(_) => &[Capability::DacOverride],
-        None => &[],
-    };
-    limit_thread(&[capabilities::FIREWALL, files].concat(), Some(&record::directory()));
 }

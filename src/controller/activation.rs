@@ -8,10 +8,10 @@
 //! What the engine starts by itself is `Active` when the controller learns of it. A triggered fault
 //! has activations of both kinds: one on packets waits, and its first packet starts one on nodes.
 
-use super::LATE_MAX;
-use super::binding::Binding;
+use super::{LATE_MAX, Leader};
 use crate::engine::counters::RuleTally;
-use crate::rules::table::NodeBits;
+use crate::rules::table::binding::Bound;
+use crate::rules::table::{Event, NodeBits};
 use crate::time::Nanos;
 
 /// An activation may end this much too early, but by no more than a tenth of its length.
@@ -94,6 +94,21 @@ pub(super) enum End {
     Removed,
     Suspended,
     RunOver,
+}
+
+/// What the roles of one activation mean.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Binding {
+    /// The leader when it started.
+    pub(super) leader: Option<Leader>,
+    /// The number that has selected its random nodes.
+    pub(super) choice: u64,
+    /// Its links and actions, unless they are those of the file.
+    pub(super) bound: Option<Bound>,
+    /// The nodes of a fault.
+    pub(super) nodes: NodeBits,
+    /// The event that a breakpoint waits for.
+    pub(super) event: Option<Event>,
 }
 
 /// When an activation should begin and end.

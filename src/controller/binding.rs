@@ -1,27 +1,13 @@
 //! Finds the nodes that words such as `leader` and `random` mean when an activation starts.
 
+use super::activation::Binding;
 use super::record::RuleId;
 use super::{Controller, Leader, Mode, Refusal};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::rules::table::binding::{Bound, links};
-use crate::rules::table::{Event, NodeBits, ResolvedSides};
+use crate::rules::table::{NodeBits, ResolvedSides};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// What the roles of one activation mean.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Binding {
-    /// The leader when it started.
-    pub(super) leader: Option<Leader>,
-    /// The number that has selected its random nodes.
-    pub(super) choice: u64,
-    /// Its links and actions, unless they are those of the file.
-    pub(super) bound: Option<Bound>,
-    /// The nodes of a fault.
-    pub(super) nodes: NodeBits,
-    /// The event that a breakpoint waits for.
-    pub(super) event: Option<Event>,
-}
 
 /// The number that selects among nodes when a rule becomes active for the `n`-th time.
 #[must_use]

@@ -199,8 +199,7 @@ impl Controller {
     }
 }
 
-/// The end of a table by its written times: `lasts`, or the end of its last timed rule that has one.
-/// `None` if there is no such rule.
+/// The end of a table by its written times: `lasts`, or the last end of a timed rule, if any.
 #[must_use]
 pub fn end_of(table: &Table, lasts: Option<Nanos>) -> Option<Nanos> {
     let rules = table.own_rules().iter().filter(|it| it.trigger().is_none() && it.on.is_none());

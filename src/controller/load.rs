@@ -169,8 +169,8 @@ impl Controller {
         }
     }
 
-    /// Sets the next start of a rule that is new or has other times. `was_due` if its fault was only
-    /// waiting for a leader or a packet. Returns a sentence if starts have passed.
+    /// Sets the next start of a rule that is new or has other times. `was_due` if its fault was
+    /// only waiting for a leader or a packet. Returns a sentence if starts have passed.
     fn reschedule(&mut self, id: RuleId, was_due: bool) -> Option<String> {
         let (t, record) = (self.t, &mut self.records[id]);
         let (first, current) = (record.agenda.next, record.covering(t).filter(|it| it.start <= t));

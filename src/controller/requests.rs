@@ -1,7 +1,7 @@
 //! Switches, adds and removes single rules.
 
-use super::activation::{Activation, Cause, End, Plan, State};
-use super::binding::{Binding, bracketed};
+use super::activation::{Activation, Binding, Cause, End, Plan, State};
+use super::binding::bracketed;
 use super::deadline::EVIDENCE_MAX;
 use super::record::{Agenda, Origin, Presence, Record, RuleId, Switch};
 use super::schedule::rejoin;

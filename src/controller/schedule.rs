@@ -1,8 +1,7 @@
 //! Starts and ends the activations that the engine cannot start by itself: faults of nodes, and
 //! rules whose links depend on roles.
 
-use super::activation::{Activation, Cause, End, Plan, State, Target};
-use super::binding::Binding;
+use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
 use super::record::{Record, RuleId};
 use super::{Controller, Mode};
 use crate::rules::table;

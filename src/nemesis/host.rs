@@ -13,7 +13,6 @@ pub use super::discovered::RoleReport;
 use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early};
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
-use super::worker::{Jobs, Worker};
 use crate::attach::attached::Attached;
 use crate::controller::job::{Done, Failure, Job, JobResult};
 use crate::datapath::monitor::RestartNotifier;
@@ -48,6 +47,16 @@ pub trait Judge: Send + Sync {
     fn is_over(&self) -> bool;
 }
 
+/// Does jobs in the background. Dropping it gives up those that are under way.
+pub trait Jobs {
+    /// Hands over the jobs of one fault. They wait until all containers are back whose start was
+    /// ordered before.
+    fn order(&mut self, jobs: &[Job]);
+
+    /// The next job that is done, if one is.
+    fn done(&mut self) -> Option<(Job, JobResult)>;
+}
+
 /// The nodes of a simulation, which runs on the main thread.
 pub trait SimulatedNodes: Send + Sync {
     /// What each node reports; `None` if they cannot be asked.
@@ -77,7 +86,7 @@ pub struct Host {
     needs_helpers: bool,
     /// Reaches the code that checks the messages.
     notifier: Arc<OnceLock<RestartNotifier>>,
-    simulated: Option<Arc<dyn SimulatedNodes>>,
+    pub(super) simulated: Option<Arc<dyn SimulatedNodes>>,
 }
 
 impl Host {
@@ -113,18 +122,6 @@ impl Host {
         let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
         let judge = judge.map(OnceLock::from).unwrap_or_default();
         Ok(Self { calls, judge, allows, simulated: Some(nodes), ..Self::default() })
-    }
-
-    /// Starts the threads that do jobs on so many nodes.
-    pub(crate) fn worker(self: &Arc<Self>, nodes: usize) -> Result<Box<dyn Jobs>, Error> {
-        if let Some(simulated) = &self.simulated {
-            return Ok(simulated.worker());
-        }
-        let host = Arc::clone(self);
-        match Worker::start(self, nodes, move |job| host.perform(job)) {
-            Ok(worker) => Ok(Box::new(worker)),
-            Err(e) => Err(Error::new(format!("cannot start a thread for faults ({e})"))),
-        }
     }
 
     /// Begins to wait until all members are back. `None` if raftq does not drive the clients.

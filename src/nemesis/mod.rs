@@ -12,7 +12,7 @@ pub mod healer;
 pub mod host;
 mod leadership;
 pub mod permission;
-pub mod worker;
+mod worker;
 
 use crate::controller::job::Job;
 use crate::controller::{Input, Leader, Reach};
@@ -20,12 +20,11 @@ use crate::packet::NodeId;
 use crate::rules::Table;
 use crate::rules::host_faults::HostFault;
 use healer::Healer;
-use host::Host;
+use host::{Host, Jobs};
 use leadership::Leadership;
 use raftq_common::Error;
 use std::any::Any;
 use std::sync::Arc;
-use worker::Jobs;
 
 pub use crate::results::event::{Happened, ON_WIRE};
 

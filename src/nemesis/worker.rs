@@ -4,26 +4,17 @@
 //! Each node has a lane, whose jobs are done in order, and a second one for commands. Actions that
 //! wait for the cluster share another lane: they may wait for a node that has to be resumed.
 
-use super::host::Host;
+use super::host::{Host, Jobs};
 use crate::controller::job::{Failure, Job, JobResult};
 use crate::kernel::process::capabilities::limit_thread;
 use crate::kernel::recovery::record;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
+use raftq_common::Error;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-
-/// Does jobs in the background. Dropping it gives up those that are under way.
-pub trait Jobs {
-    /// Hands over the jobs of one fault. They wait until all containers are back whose start was
-    /// ordered before.
-    fn order(&mut self, jobs: &[Job]);
-
-    /// The next job that is done, if one is.
-    fn done(&mut self) -> Option<(Job, JobResult)>;
-}
 
 /// The lanes. Dropping this gives up what is under way, and returns when no job acts any more.
 pub(super) struct Worker {
@@ -48,6 +39,20 @@ struct Task {
     /// It waits until these are disconnected.
     after: Vec<Receiver<()>>,
     _until_done: Sender<()>,
+}
+
+impl Host {
+    /// Starts the threads that do jobs on so many nodes.
+    pub(crate) fn worker(self: &Arc<Self>, nodes: usize) -> Result<Box<dyn Jobs>, Error> {
+        if let Some(simulated) = &self.simulated {
+            return Ok(simulated.worker());
+        }
+        let host = Arc::clone(self);
+        match Worker::start(self, nodes, move |job| host.perform(job)) {
+            Ok(worker) => Ok(Box::new(worker)),
+            Err(e) => Err(Error::new(format!("cannot start a thread for faults ({e})"))),
+        }
+    }
 }
 
 impl Worker {

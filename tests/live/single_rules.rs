@@ -58,7 +58,9 @@ fn a_rule_is_added_and_removed_while_the_others_stay() {
     let verdict = must(&socket, "GET", "/v1/verdict", None);
     assert_eq!(verdict, json!({ "verdict": "no violation", "violations": [], "gaps": [] }));
     let ending = raftq.interrupt();
-    ending.must_be_clean(0);
+    // The third time, `cut it` has dropped all packets before it.
+    assert_eq!(ending.code, 3, "{ending}");
+    assert!(ending.stderr.contains("never matched after it was last added"), "{ending}");
     assert_eq!(ending.of_rule(CUT_NAME, "activations"), 3, "{ending}");
     assert!(ending.of_rule(CUT_NAME, "acted") >= 4, "{ending}");
 }

@@ -42,8 +42,8 @@ fn names_clients(rule: &Map<String, Value>) -> bool {
 }
 
 impl SingleRules {
-    /// Around a load: forgets the added rules. If a loaded rule has the name of one that ends with a
-    /// connection, it takes over that rule's switch, and so it ends with the connection too.
+    /// Around a load: forgets the added rules. If a loaded rule has the name of one that ends with
+    /// a connection, it takes over that rule's switch, and so it ends with the connection too.
     pub(super) fn keep_held(&mut self, rules: &ActiveRules<'_>) {
         self.added.retain(|it| it.held_by.is_some() && is_in_force(rules, &it.name));
         self.added.iter_mut().for_each(|it| it.written.clear());

@@ -7,8 +7,8 @@
 mod acted;
 mod waits;
 
-use super::activation::{Activation, Cause, End, Plan, State, Target};
-use super::binding::{Binding, choice};
+use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
+use super::binding::choice;
 use super::job::Job;
 use super::record::{Records, RuleId};
 use super::{Controller, Effect, Ending, WAITING_MAX};

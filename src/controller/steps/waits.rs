@@ -82,7 +82,7 @@ impl Sequence {
         }
     }
 
-    /// An event may have activated a breakpoint. No packet may reach it, so the event itself counts.
+    /// An event may have activated a breakpoint. That counts even if no packet reaches it.
     pub(in crate::controller) fn activated(&mut self, edge: Edge) {
         if let Some(waiting) = self.waiting.as_mut().filter(|_| edge.active)
             && let Wait::Event(rule, event) = waiting.wait

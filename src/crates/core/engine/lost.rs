@@ -6,7 +6,7 @@
 //! node sends until it is dead.
 //!
 //! ```text
-//! data is dropped --> stalled --> the silence is over, held data is delivered --> RSTs to both ends
+//! data is dropped --> stalled --> the silence is over, held data has left --> RSTs to both ends
 //! ```
 
 use super::flows::FlowId;
