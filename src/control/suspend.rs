@@ -34,7 +34,9 @@ pub(super) fn stop(
     cx.environment.stop(signals).map_err(|e| Error::new(format!("cannot stop ({e})")))?;
     cx.attached.come_back()?;
     rules.selecting = Selecting::after(cx.t());
-    cx.status.warn("continued: the rules are active again");
+    cx.status.warn(
+        "continued: the rules are active again, except for the faults of nodes that were undone",
+    );
     cx.print_warnings();
     rules.handle(cx, Input::Resume);
     Ok(())

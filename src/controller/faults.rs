@@ -13,6 +13,7 @@ use super::schedule::fault_length;
 use super::{Controller, Effect, Mode, Reach, Setup};
 use crate::engine::Silenced;
 use crate::packet::{LinkId, NodeId};
+use crate::results::event::Happened;
 use crate::results::facts::Fact;
 use crate::rules::table::{NodeBits, ProcessAction};
 use crate::time::Nanos;
@@ -217,11 +218,31 @@ impl Controller {
         let Some(undone) = undone else { return self.settle_fault(id, serial) };
         let names = self.node_names(nodes);
         let fact = Fact::Ordered { action: action.name().into(), undo: true };
-        self.note(self.t, id, &format!("over, {undone}: {}", names.join(", ")), names, Some(fact));
+        self.note_of_fault(
+            id,
+            serial,
+            &format!("over, {undone}: {}", names.join(", ")),
+            names,
+            fact,
+        );
         if is_wanted {
             self.note_ended_early(id, nodes, true);
         }
         self.order_jobs(id, serial, true);
+    }
+
+    /// Reports an event of an injected fault. Readers of the events know it by its first name.
+    pub(super) fn note_of_fault(
+        &mut self,
+        id: RuleId,
+        serial: u32,
+        what: &str,
+        nodes: Vec<String>,
+        fact: Fact,
+    ) {
+        let name = self.records[id].activation(serial).injected_as.clone().unwrap_or_default();
+        let happened = Happened::rule(self.t, &name, what).with(Some(fact));
+        self.effects.push(Effect::Event(Happened { nodes, ..happened }));
     }
 
     /// Closes an activation on nodes if nothing is left to do for it.

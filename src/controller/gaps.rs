@@ -55,7 +55,8 @@ impl Controller {
             return self.gap_in(record, flawed);
         }
         if record.spec.rule.is_none() {
-            let cause = format!("`{name}` was never done: {}", self.why_not_started(record));
+            let since = if record.origin == Origin::Edit { " since a load changed it" } else { "" };
+            let cause = format!("`{name}` was never done{since}: {}", self.why_not_started(record));
             return Some(self.gap_of_run(Missing::Fault, &cause));
         }
         // The result has this gap already, from the last counters of all hosts.
@@ -84,6 +85,13 @@ impl Controller {
             "no leader was known"
         } else if record.window().by_switch() {
             "it was not switched on"
+        } else if record.spec.on().is_some_and(|on| on.after > Nanos::ZERO) {
+            "its event came too late, only during the `after` of an earlier one, or not at all"
+        } else if record.spec.on().is_some()
+            && record.spec.is_triggered()
+            && record.totals.serials > 0
+        {
+            "its event or its packet did not come, or only while its fault was active"
         } else if record.spec.on().is_some() {
             "its event did not come"
         } else if record.awaits_trigger(self.t) {

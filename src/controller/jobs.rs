@@ -95,7 +95,7 @@ impl Controller {
             self.note_loss(id, &node, &loss);
         }
         let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed };
-        self.note(t, id, &what, vec![node], Some(fact));
+        self.note_of_fault(id, serial, &what, vec![node], fact);
         // A node that crashed is isolated until it is started again. So is one that the kubelet may
         // start earlier.
         let stays_down = (job.action.takes_host_down() || job.keeps_down) && !job.undo && is_done;
@@ -108,13 +108,13 @@ impl Controller {
     /// Records the faults of other rules that end because this one is done to these nodes, or
     /// undone.
     pub(super) fn note_ended_early(&mut self, id: RuleId, nodes: NodeBits, undo: bool) {
-        use ProcessAction::{Pause, Restart, Resume, Roll, Start, Wipe};
+        use ProcessAction::{Pause, Restart, Resume, Start, Wipe};
         let (action, by) = (self.records[id].fault().action, self.records[id].name().to_owned());
         for other in self.records.slots.clone().into_iter().filter(|other| *other != id) {
             let record = &mut self.records[other];
             let is_ended = match (record.fault().action, undo) {
                 (Pause, true) => action == Pause,
-                (Pause, false) => ends_node(action) || matches!(action, Resume | Roll | Wipe),
+                (Pause, false) => ends_process(action) || action == Resume,
                 (down, true) => stops_process(down) && stops_process(action),
                 (down, false) => stops_process(down) && matches!(action, Start | Restart | Wipe),
             };
@@ -175,6 +175,12 @@ impl Controller {
     pub(super) fn gap_now(&self, missing: Missing, cause: impl Into<String>) -> Gap {
         Gap::new(missing, cause, (self.t.as_secs_f64(), self.t.as_secs_f64()))
     }
+}
+
+/// Whether a node has no process after this action, or another one.
+fn ends_process(action: ProcessAction) -> bool {
+    use ProcessAction::{Downgrade, Remove, Replace, Roll, Stop, Upgrade};
+    action.kills() || matches!(action, Stop | Roll | Upgrade | Downgrade | Remove | Replace)
 }
 
 /// The last job that injects a fault has finished at `t`.

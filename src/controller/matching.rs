@@ -44,8 +44,12 @@ struct Matcher<'a> {
 
 /// One match for each rule of the file.
 pub(super) fn matches(records: &Records, specs: &[Spec]) -> Vec<Match> {
-    let matches = vec![Match::default(); specs.len()];
-    let mut matcher = Matcher { records, specs, matches, taken: HashSet::new() };
+    let mut matcher = Matcher {
+        records,
+        specs,
+        matches: vec![Match::default(); specs.len()],
+        taken: HashSet::new(),
+    };
     let is_listed = |it: &Record| it.presence == Presence::Listed;
     let is_free = |_: &Spec, it: Match| it.same.is_none() && it.replaced.is_none();
     matcher.pair(SAME[0], is_listed, is_free);

@@ -85,19 +85,21 @@ impl Controller {
             if was_due(record, from, self.t) {
                 due.push(format!("`{}`", record.name()));
             }
-            let has_passed = record.agenda.next.is_some_and(|next| next.start <= self.t);
-            if has_passed && record.follows_file() {
+            let passed = record.agenda.next.filter(|next| next.start <= self.t);
+            if let Some(passed) = passed.filter(|_| record.follows_file()) {
                 self.tables.is_outdated = true;
                 match record.spec.fault {
                     Some(_) => skip_current(record, self.t),
                     None => rejoin(record, self.t),
                 }
+                let missed = record.starts_between(passed, record.agenda.next);
+                record.miss(missed, passed.start, "its time passed while raftq was stopped");
             }
             self.rearm(id);
         }
         due.sort();
         let (missing, what) = if due.is_empty() {
-            (Missing::Messages, "no rule was due then".to_owned())
+            (Missing::Messages, "no rule was due then, and no message was read".to_owned())
         } else {
             let due = due.join(", ");
             (

@@ -14,7 +14,7 @@ use crate::rules::table::{Fault, ProcessAction, Rule, Window};
 use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, Admin};
-use raftq_harness::cluster::{Change, ChangedTo, Cluster};
+use raftq_harness::cluster::{self, Change, ChangedTo, Cluster};
 use std::sync::Arc;
 
 /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
@@ -56,6 +56,10 @@ pub(super) fn perform(cluster: &Cluster, job: &Job) -> Result<Option<String>, Er
             return cluster.end(node, &it.rule);
         }
         (_, false, action) => return act(cluster, action, node),
+        // Another rule has resumed or ended it meanwhile.
+        (.., ProcessAction::Pause) if cluster.state(node) != cluster::NodeState::Paused => {
+            return Ok(None);
+        }
         (.., ProcessAction::Pause) => ProcessAction::Resume,
         // Another rule has added it meanwhile.
         (.., ProcessAction::Remove) if cluster.is_member(node) => return Ok(None),

@@ -42,7 +42,8 @@ impl Controller {
             _ if is_left_out && step.wait == Some(Wait::Commit { is_expected: true }) => {
                 return Ok(());
             }
-            _ if is_left_out => "was left out, as it had no nodes",
+            Some(Act::Rule(..)) if is_left_out => "was left out, as it had no nodes",
+            _ if is_left_out => "was left out, as it had no nodes that were up and not paused",
             Some(Act::Rule(rule, _)) if !self.records[self.steps.rules[rule]].totals.has_acted => {
                 "acted on no packet"
             }

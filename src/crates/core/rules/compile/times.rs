@@ -42,7 +42,7 @@ pub(crate) fn window(
     repeats(entry, push);
     let start =
         at.map_or(Nanos::ZERO, |at| at.value.low + drawn(key, Part::At, 0, at.value.width()));
-    Window {
+    let window = Window {
         at: from + start,
         lasts: least(lasts),
         every: least(every),
@@ -52,6 +52,25 @@ pub(crate) fn window(
         },
         draws,
         until,
+    };
+    warn_of_starts_after_phase(entry, &window, push);
+    window
+}
+
+/// Warns if the phase of a rule ends before the rule has had its `times`.
+fn warn_of_starts_after_phase(
+    entry: &RuleEntry,
+    window: &Window,
+    push: &mut impl FnMut(Diagnostic),
+) {
+    if let (Some(times), Some(written), Some(_)) = (window.times, entry.times, window.every)
+        && window.until < Nanos::MAX
+        && let Some(last) = window.covering(window.end().saturating_sub(Nanos(1)))
+        && last.number + 1 < times.into()
+    {
+        let message = format!("only {} of these {times} starts are in its phase", last.number + 1);
+        let help = "a rule ends with its phase: make that longer, or write fewer times";
+        push(Diagnostic::warning(message).at(written.span).field("times").help(help));
     }
 }
 

@@ -155,7 +155,11 @@ impl Sides {
         let (first, second) =
             if self.from.set.rest { (&self.to, &self.from) } else { (&self.from, &self.to) };
         let one = first.bits(bindings, 0);
-        let other = second.bits(bindings, one);
+        let other = match second.bits(bindings, one) {
+            // The first side may have all nodes, as in `{ to: random }`.
+            0 if !second.set.rest => second.bits(bindings, 0),
+            other => other,
+        };
         let (from, to) = if self.from.set.rest { (other, one) } else { (one, other) };
         let masks = super::Masks { from, to, both: self.both };
         let ids = || (0..bindings.nodes).map(NodeId::at);
