@@ -1,6 +1,6 @@
 //! Replies to each request once its change is in force.
 
-use super::activation::{Activation, Cause, State};
+use super::activation::{Cause, State};
 use super::record::RuleId;
 use super::table::Tables;
 use super::{Confirmation, Controller, Effect, Refusal};
@@ -12,6 +12,7 @@ const JOBS_MAX: Nanos = Nanos::from_secs(3);
 /// A request that was carried out, and is not in force yet.
 pub(super) struct Pending {
     call: u64,
+    asked_at: Nanos,
     /// The rules whose faults it has started or ended.
     rules: Vec<RuleId>,
     /// The number of the table that has it, and since when that is in force.
@@ -44,8 +45,17 @@ impl Controller {
 
     fn await_change(&mut self, call: u64, rules: Vec<RuleId>, within: Nanos, passed: Vec<String>) {
         let (table, limit) = (self.tables.current(), self.t + within);
-        let (adopted_at, failure) = (None, None);
-        self.pending.push(Pending { call, rules, table, adopted_at, limit, failure, passed });
+        let (asked_at, adopted_at, failure) = (self.t, None, None);
+        self.pending.push(Pending {
+            call,
+            asked_at,
+            rules,
+            table,
+            adopted_at,
+            limit,
+            failure,
+            passed,
+        });
     }
 
     /// Another table is in force since `at`.
@@ -85,12 +95,18 @@ impl Controller {
         }
         let record = pending.rules.first().map(|id| &self.records[*id]);
         let is_on_nodes = record.is_some_and(|it| it.spec.rule.is_none());
-        let since = pending.adopted_at.filter(|_| !is_on_nodes).unwrap_or(self.t);
-        let all = record.into_iter().flat_map(|it| it.open.iter().chain(&it.closed));
-        let is_own =
-            |it: &&Activation| it.cause == Cause::Switch && it.is_on_nodes() == is_on_nodes;
-        let last = all.filter(is_own).max_by_key(|it| it.serial).filter(|it| it.is_finite());
-        let until = last.map(|it| it.plan.end_from(it.since.unwrap_or(since)));
+        let mut all = record.into_iter().flat_map(|it| it.closed.iter().chain(&it.open));
+        let started = all.rfind(|it| {
+            it.cause == Cause::Switch
+                && it.is_on_nodes() == is_on_nodes
+                && it.plan.start == pending.asked_at
+        });
+        // A fault applies to packets from the isolation of its nodes on.
+        let since = if is_on_nodes { started.map(|it| it.began) } else { pending.adopted_at };
+        let since = since.unwrap_or(self.t);
+        let until = started
+            .filter(|it| it.is_finite())
+            .map(|it| it.plan.end_from(it.since.unwrap_or(self.t)));
         Ok(Confirmation { since, until, passed: pending.passed })
     }
 }

@@ -114,16 +114,12 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
     let killed = switch(&socket, "gone", "on");
     successor(&socket, victim);
     assert_eq!(rule(&socket, "gone")["state"], "active");
-    // No rules can be loaded while the action is in progress.
+    // A load without the rule undoes its fault.
     let other = "rules: [{ name: moved, at: switch, node: random 1 followers, do: transfer }]\n";
-    let (refused, answer) = call(&socket, "PUT", "/v1/rules", Some(other));
-    assert_eq!(refused, 409, "{answer}");
-    assert!(answer["error"].as_str().is_some_and(|why| why.contains("gone")), "{answer}");
-    switch(&socket, "gone", "off");
-    switch(&socket, "not yet", "off");
+    let (status, answer) = call(&socket, "PUT", "/v1/rules", Some(other));
+    assert_eq!(status, 200, "{answer}");
     let events = || fs::read_to_string(run.out.join("events.jsonl")).expect("events");
     until("it to run again", || !times(&events(), "gone", "started again").is_empty());
-    until("other rules", || call(&socket, "PUT", "/v1/rules", Some(other)).0 == 200);
     let leads = leader_after(&socket, 0);
     switch(&socket, "moved", "on");
     successor(&socket, leads);
