@@ -199,7 +199,7 @@ impl<'a> Control<'a> {
             | Report::Drained(_) => {}
             Report::Silenced(silenced) => rules.handle(cx, Input::Silenced(silenced)),
             Report::SilenceOver(fault, node, at) => {
-                rules.handle(cx, Input::SilenceOver(fault, node, at))
+                rules.handle(cx, Input::SilenceOver(fault, node, at));
             }
             Report::Transition(seen) => self.on_transition(seen),
             Report::Moved(node, addresses) => {

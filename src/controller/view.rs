@@ -151,12 +151,11 @@ impl Record {
     /// When its fault ends, or the time for which it was switched on.
     #[must_use]
     pub fn until(&self) -> Option<Nanos> {
-        let last = match self.spec.rule {
-            None => self.faults().last(),
-            Some(_) => {
-                let mut all = self.closed.iter().chain(&self.open);
-                all.rfind(|it| self.switch == Switch::On && !it.is_on_nodes())
-            }
+        let last = if self.spec.rule.is_none() {
+            self.faults().last()
+        } else {
+            let mut all = self.closed.iter().chain(&self.open);
+            all.rfind(|it| self.switch == Switch::On && !it.is_on_nodes())
         };
         last.filter(|it| it.is_finite()).map(|it| it.plan.end_from(it.since.unwrap_or(it.began)))
     }

@@ -23,6 +23,9 @@ use crate::time::Nanos;
 use std::sync::Arc;
 use waits::Waiting;
 
+/// The flaw of a fault that had no time to act.
+const TOO_BRIEF: &str = "was ended before it was in force: give the step a `for`";
+
 /// The state of the steps.
 pub(super) struct Sequence {
     /// The file that has them, and the record of each of its rules and faults.
@@ -266,16 +269,16 @@ impl Controller {
         let step = &file.steps.all[index];
         match step.act {
             Some(Act::Rule(rule, _)) => {
-                self.end_where(self.steps.rules[rule], End::Completed, |_| true)
+                self.end_where(self.steps.rules[rule], End::Completed, |_| true);
             }
             Some(Act::Fault { fault, .. }) => self.end_fault(self.steps.faults[fault], index),
-            Some(Act::PauseLoad) => {
-                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) {
-                    self.effects.push(Effect::PauseLoad(false));
-                    self.note_step(step, "the clients go on");
-                }
+            Some(Act::PauseLoad)
+                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) =>
+            {
+                self.effects.push(Effect::PauseLoad(false));
+                self.note_step(step, "the clients go on");
             }
-            None => {}
+            Some(Act::PauseLoad) | None => {}
         }
     }
 
@@ -287,7 +290,7 @@ impl Controller {
         let had_no_time = needs_time && self.steps.last_wait < Some(step);
         if had_no_time || self.jobs_of(id).any(changes_host) {
             for it in &mut self.records[id].open {
-                it.flaw = Some("was ended before it was in force: give the step a `for`".into());
+                it.flaw = Some(TOO_BRIEF.into());
             }
         }
         self.end_where(id, End::Completed, |_| true);

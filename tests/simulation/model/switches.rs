@@ -45,7 +45,7 @@ impl Model<'_> {
         if expected == Truth::of(!reply.is_ok, true) {
             self.fail(Property::Reply, t, format!("`{input}` gets {}", reply.text.trim()));
         }
-        Truth::of(reply.is_ok, t + self.margin < self.closing.lo)
+        Truth::of(reply.is_ok, t + 2 * self.margin < self.forced_end().lo)
     }
 
     /// The rule that a request names. Checks the reply if there is none.
@@ -135,7 +135,7 @@ impl Model<'_> {
             To::On => self.switch_on(r, when, lasts),
             To::Off => {
                 self.rules[r].cut(when);
-                self.rules[r].was_loaded_while_off &= before == To::Off;
+                self.rules[r].was_loaded_while_off = false;
             }
             To::Auto
                 if before == To::Auto
