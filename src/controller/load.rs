@@ -33,7 +33,9 @@ impl Controller {
         }
         let listed: HashSet<RuleId> = self.records.listed.iter().copied().collect();
         let mut gone: Vec<RuleId> = former.into_iter().filter(|id| !listed.contains(id)).collect();
-        gone.iter().for_each(|id| self.retire(*id));
+        for &id in &gone {
+            self.retire(id);
+        }
         gone.retain(|id| self.records[*id].open.iter().any(Activation::is_on_nodes));
         // Rules with roles join this table, and the engine has it before it isolates any node.
         self.tables.is_outdated = true;
@@ -177,8 +179,8 @@ impl Controller {
         }
     }
 
-    /// Sets the next start of a rule that is new or has other times. `was_due` if its fault was only
-    /// waiting for a leader or a packet. Returns a sentence if starts have passed.
+    /// Sets the next start of a rule that is new or has other times. `was_due` if its fault was
+    /// only waiting for a leader or a packet. Returns a sentence if starts have passed.
     fn reschedule(&mut self, id: RuleId, was_due: bool, follows_kill: bool) -> Option<String> {
         let (t, record) = (self.t, &mut self.records[id]);
         let (first, current) = (record.agenda.next, record.covering(t).filter(|it| it.start <= t));

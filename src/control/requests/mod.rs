@@ -254,10 +254,10 @@ impl Requests {
             reply.iter().flat_map(|it| &it.passed).for_each(|passed| cx.warn(passed.clone()));
             match (caller, reply, change) {
                 (Some(caller), Ok(it), change) => {
-                    self.respond(caller.id, confirm(cx, caller, change, &it))
+                    self.respond(caller.id, confirm(cx, caller, change, &it));
                 }
                 (Some(caller), Err(it), _) => {
-                    self.respond(caller.id, Response::error(409, &it.why, it.hint))
+                    self.respond(caller.id, Response::error(409, &it.why, it.hint));
                 }
                 (None, Ok(it), Change::Loaded(_, rules, _)) => {
                     let what = format!("loaded {rules} rules");

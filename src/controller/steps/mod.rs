@@ -7,8 +7,8 @@
 mod acted;
 mod waits;
 
-use super::activation::{Activation, Cause, End, Plan, State, Target};
-use super::binding::{Binding, choice};
+use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
+use super::binding::choice;
 use super::job::Job;
 use super::record::{Records, RuleId};
 use super::{Controller, Effect, Ending, WAITING_MAX};
@@ -269,16 +269,16 @@ impl Controller {
         let step = &file.steps.all[index];
         match step.act {
             Some(Act::Rule(rule, _)) => {
-                self.end_where(self.steps.rules[rule], End::Completed, |_| true)
+                self.end_where(self.steps.rules[rule], End::Completed, |_| true);
             }
             Some(Act::Fault { fault, .. }) => self.end_fault(self.steps.faults[fault], index),
-            Some(Act::PauseLoad) => {
-                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) {
-                    self.effects.push(Effect::PauseLoad(false));
-                    self.note_step(step, "the clients go on");
-                }
+            Some(Act::PauseLoad)
+                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) =>
+            {
+                self.effects.push(Effect::PauseLoad(false));
+                self.note_step(step, "the clients go on");
             }
-            None => {}
+            Some(Act::PauseLoad) | None => {}
         }
     }
 
