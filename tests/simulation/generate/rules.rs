@@ -140,9 +140,8 @@ impl Generator {
         match self.random.u32(0..20) {
             0 => rule["optional"] = (rule["optional"] != true).into(),
             1 => rule = json!({ "name": rule["name"].as_str().unwrap_or("r0"), "do": "drop" }),
-            2..=4 => rule["do"] = self.action(is_fault),
             5..=11 if !is_fault => rule["where"] = parse(self.prefer(3, &CONDITIONS).0),
-            5..=8 => rule["do"] = self.action(is_fault),
+            2..=8 => rule["do"] = self.action(is_fault),
             _ if is_fault => rule["node"] = self.set(),
             _ => {
                 remove(&mut rule, &["from", "to", "between"]);

@@ -251,38 +251,7 @@ impl Model<'_> {
                 Truth::of(is_endless, is_kept && !rule.was_switched),
             );
         }
-        for it in &rule.activations {
-            if it.start.hi > self.history.end.min(it.due + WAITING_MAX) && it.planned_end.is_some()
-            {
-                needs.awaits = Truth::of(
-                    true,
-                    it.start.lo > self.history.end
-                        && !spec.is_optional()
-                        && it.is_counted
-                        && !it.is_cut,
-                );
-                needs.is_timed = needs.is_timed.min(Truth::Maybe);
-                needs.counted.hi =
-                    needs.counted.hi.max(if it.start.hi < NEVER { it.end.hi } else { 0 });
-            } else if it.end.hi == NEVER {
-                needs.counted = needs.counted.max(Span::new(0, it.start.hi));
-                needs.is_endless = needs.is_endless.max(Truth::of(
-                    !is_final,
-                    it.end.lo == NEVER
-                        && it.due < self.closing.lo
-                        && (!it.is_by_switch || self.script.mode != Mode::Run),
-                ));
-            } else {
-                let is_awaited = it.is_counted
-                    && !(spec.is_triggered() && it.jobs.is_empty())
-                    && it.due < self.closing.lo
-                    && !(spec.is_optional() && it.start.hi >= self.closing.lo);
-                needs.counted = needs.counted.max(Span::new(
-                    if is_awaited { it.end.lo } else { 0 },
-                    if it.is_counted || spec.has("on") { it.end.hi } else { 0 },
-                ));
-            }
-        }
+        self.add_activations(rule, is_final, &mut needs);
         let is_required = !spec.is_optional() && rule.events < spec.times().unwrap_or(1);
         let is_left = spec.has("on") && spec.times().is_none_or(|times| rule.events < times);
         let is_armed = rule.armed.as_ref().is_some_and(|it| it.1.hi > t);
@@ -316,5 +285,42 @@ impl Model<'_> {
             };
         }
         needs
+    }
+
+    /// Adds what the activations of `rule` need. `is_final`: its fault cannot be undone.
+    fn add_activations(&self, rule: &Rule, is_final: bool, needs: &mut Needs) {
+        let spec = &rule.spec;
+        for it in &rule.activations {
+            if it.start.hi > self.history.end.min(it.due + WAITING_MAX) && it.planned_end.is_some()
+            {
+                needs.awaits = Truth::of(
+                    true,
+                    it.start.lo > self.history.end
+                        && !spec.is_optional()
+                        && it.is_counted
+                        && !it.is_cut,
+                );
+                needs.is_timed = needs.is_timed.min(Truth::Maybe);
+                needs.counted.hi =
+                    needs.counted.hi.max(if it.start.hi < NEVER { it.end.hi } else { 0 });
+            } else if it.end.hi == NEVER {
+                needs.counted = needs.counted.max(Span::new(0, it.start.hi));
+                needs.is_endless = needs.is_endless.max(Truth::of(
+                    !is_final,
+                    it.end.lo == NEVER
+                        && it.due < self.closing.lo
+                        && (!it.is_by_switch || self.script.mode != Mode::Run),
+                ));
+            } else {
+                let is_awaited = it.is_counted
+                    && !(spec.is_triggered() && it.jobs.is_empty())
+                    && it.due < self.closing.lo
+                    && !(spec.is_optional() && it.start.hi >= self.closing.lo);
+                needs.counted = needs.counted.max(Span::new(
+                    if is_awaited { it.end.lo } else { 0 },
+                    if it.is_counted || spec.has("on") { it.end.hi } else { 0 },
+                ));
+            }
+        }
     }
 }

@@ -31,7 +31,9 @@ impl Model<'_> {
         let jobs =
             |set: &Set| members(*set).map(|it| self.unclaimed(action, it, false, when)).collect();
         let jobs: Vec<usize> = sets.iter().filter(|set| **set != 0).filter_map(jobs).min()?;
-        jobs.iter().for_each(|job| self.claimed[*job] = true);
+        for job in &jobs {
+            self.claimed[*job] = true;
+        }
         Some(jobs)
     }
 

@@ -33,9 +33,9 @@ impl Model<'_> {
             let former = partner.map(|r| self.rules[r].name()).filter(|it| it.starts_with("rule "));
             let name = spec.written["name"].as_str().or(former).unwrap_or("rule ").to_owned();
             let r = match partner {
-                Some(r) if self.rules[r].spec.what == spec.what => self.keep(r, spec, when),
+                Some(r) if self.rules[r].spec.what == spec.what => self.keep(r, &spec, when),
                 Some(r) => self.change(r, spec, when),
-                None => self.introduce(spec, when),
+                None => self.introduce(&spec, when),
             };
             // The manual does not say for which of a rule's names other random times are drawn.
             let rule = &self.rules[r];
@@ -109,19 +109,19 @@ impl Model<'_> {
     }
 
     /// The rule does the same, perhaps at other times.
-    fn keep(&mut self, r: usize, spec: Rc<Spec>, when: Span) -> usize {
+    fn keep(&mut self, r: usize, spec: &Rc<Spec>, when: Span) -> usize {
         let (old, t) = (Rc::clone(&self.rules[r].spec), when.lo);
         if old.is_optional() != spec.is_optional() {
             self.give_up(r, t);
         }
         if spec.has_times_of(&old) {
-            self.rules[r].spec = Rc::new(Spec { window: old.window, ..Spec::clone(&spec) });
+            self.rules[r].spec = Rc::new(Spec { window: old.window, ..Spec::clone(spec) });
             return r;
         }
         self.touch(r, when);
         let rule = &mut self.rules[r];
-        (rule.spec, rule.cursor, rule.was_edited) = (Rc::clone(&spec), t, true);
-        rule.allowance += Rule::allowance_of(&spec);
+        (rule.spec, rule.cursor, rule.was_edited) = (Rc::clone(spec), t, true);
+        rule.allowance += Rule::allowance_of(spec);
         self.touch(r, when);
         let rule = &mut self.rules[r];
         let (is_active, planned) = (rule.active(t).next().is_some(), spec.covering(t));
@@ -210,14 +210,12 @@ impl Model<'_> {
     }
 
     /// The rule is new. What it has done in an earlier file is not repeated.
-    fn introduce(&mut self, spec: Rc<Spec>, when: Span) -> usize {
+    fn introduce(&mut self, spec: &Rc<Spec>, when: Span) -> usize {
         let is_former = |r: &usize| {
             let old = &self.rules[*r];
             let is_number = !spec.has("name") && old.name() == "rule ";
             old.removed.is_some()
-                && (old.names.contains(&spec.name)
-                    || is_number
-                    || may_do_the_same(&old.spec, &spec))
+                && (old.names.contains(&spec.name) || is_number || may_do_the_same(&old.spec, spec))
         };
         let former: Vec<usize> = (0..self.rules.len()).filter(is_former).collect();
         let all = || former.iter().map(|r| &self.rules[*r]);
@@ -230,7 +228,7 @@ impl Model<'_> {
         let stays_off = is_same
             && !has_removal
             && all().all(|it| it.switch == To::Off && it.successor.is_none());
-        let r = self.succeed(former.last().copied(), Rc::clone(&spec), when);
+        let r = self.succeed(former.last().copied(), Rc::clone(spec), when);
         (self.rules[r].events, self.rules[r].was_switched) = (events.unwrap_or(0), was_switched);
         for old in former {
             self.rules[old].successor.get_or_insert(r);

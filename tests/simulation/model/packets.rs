@@ -191,15 +191,16 @@ impl Model<'_> {
             let mut apply = |truth: Truth, release: &dyn Fn() -> Span, fates: &mut Fates| {
                 match effect {
                     Effect::Delay(by) => {
-                        arrival = arrival + Span::new(if truth == Truth::Yes { by } else { 0 }, by)
+                        arrival = arrival + Span::new(if truth == Truth::Yes { by } else { 0 }, by);
                     }
                     Effect::Accept => fates.arrivals.push(arrival),
                     Effect::Hold => {
-                        fates.arrivals.push(Span::new(release().lo, release().hi.max(arrival.hi)))
+                        fates.arrivals.push(Span::new(release().lo, release().hi.max(arrival.hi)));
                     }
                     Effect::Drop | Effect::Lose => fates.may_be_lost = true,
                     Effect::Unknown => {
-                        (fates.may_be_lost, _) = (true, fates.arrivals.push(Span::new(0, NEVER)))
+                        fates.may_be_lost = true;
+                        fates.arrivals.push(Span::new(0, NEVER));
                     }
                 }
                 match effect {

@@ -66,7 +66,9 @@ impl Model<'_> {
                 wrong.push((Property::FalseAlarm, gap.cause.clone()));
             }
         }
-        wrong.into_iter().for_each(|(property, what)| self.fail(property, history.end, what));
+        for (property, what) in wrong {
+            self.fail(property, history.end, what);
+        }
     }
 
     /// A single rule waits for its first packet before it is removed.

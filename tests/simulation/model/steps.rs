@@ -31,8 +31,14 @@ pub(super) struct Steps {
 
 impl Default for Steps {
     fn default() -> Self {
-        let (rules, are_stopped, roles, waits) = Default::default();
-        Self { rules, end: Span::at(-NEVER), lost_at: NEVER, are_stopped, roles, waits }
+        Self {
+            rules: Vec::new(),
+            end: Span::at(-NEVER),
+            lost_at: NEVER,
+            are_stopped: false,
+            roles: Roles::default(),
+            waits: 0,
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use raftq::datapath::arrived::Arrived;
 use raftq::datapath::mailbox::{Inbox, Order, Post, Report, post};
 use raftq::datapath::remote_reports::Live;
 use raftq::datapath::verdict_loop::LoopResults;
-use raftq::engine::counters::{Count, Counters};
+use raftq::engine::counters::{Count, Counters, RuleCounts};
 use raftq::engine::{Changes, Content, Engine, Limits, Prepared, Release, Token, Verdict};
 use raftq::kernel::firewall::restore::Flavour;
 use raftq::kernel::process::sched::Urgency;
@@ -249,7 +249,7 @@ fn outlet(now: Ms, history: &mut History) -> impl FnMut(Release) {
 }
 
 fn each(counters: &Counters) -> impl Iterator<Item = &Count> {
-    let rules = counters.rules.iter().flat_map(|it| it.each());
+    let rules = counters.rules.iter().flat_map(RuleCounts::each);
     let links = counters.links.iter().map(|it| &it.packets);
     rules.chain(links).chain([&counters.totals.packets, &counters.totals.held])
 }
