@@ -25,7 +25,7 @@ macro_rules! fixtures {
             for entry in fs::read_dir(directory()).expect("tests/lint can be listed") {
                 let path = entry.expect("tests/lint can be listed").path();
                 let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-                assert!(known.contains(&name), "add {name} to the list in tests/lint.rs");
+                assert!(known.contains(&name), "add {name} to the list in tests/core/lint.rs");
             }
         }
     };
@@ -64,6 +64,7 @@ fixtures! {
     faults_that_cannot_follow_an_event,
     messages_need_a_protocol,
     messages_that_cannot_be,
+    more_times_than_the_phase_has_room_for,
     only_tcp_is_reset_or_stalled,
     protocol_tells_who_leads,
     sets_that_no_event_tells,
