@@ -143,12 +143,18 @@ impl Model<'_> {
         if is_open || spec.is_triggered() || !rule.is_predictable() {
             self.give_up(r, t);
         } else if is_active {
+            let is_at_once =
+                |it: &Spec| it.fault.is_some() && !it.has("every") && it.covering(0).is_some();
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
                 let end = match planned {
                     _ if spec.has("on") => {
                         let start = Span::at(it.due + spec.after()).or_later(self.margin);
                         let start = if spec.fault.is_some() { it.start } else { start };
                         (start + spec.length).min(Span::at(spec.until()))
+                    }
+                    // A load has started it, and `for` counts from then.
+                    _ if it.due > 0 && is_at_once(&old) && is_at_once(spec) => {
+                        (it.start + spec.length).min(Span::at(spec.until()))
                     }
                     Some(planned) => Span::at(planned.hi).or_later(it.start.hi - it.due),
                     None => when,

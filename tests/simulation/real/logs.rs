@@ -1,6 +1,6 @@
 //! Reads the packets, the pauses and the elections from the output of `node.py`.
 
-use crate::history::{History, JobRecord, Packet};
+use crate::history::{History, JobRecord, NEVER, Packet};
 use crate::script::Ms;
 use raftq::wire::Kind;
 use std::collections::HashMap;
@@ -20,8 +20,11 @@ pub(super) fn lines(log: &str, start: Ms) -> impl Iterator<Item = (Ms, Vec<&str>
 pub(super) fn read(logs: &[String], start: Ms, end: Ms, history: &mut History) -> Ms {
     let (mut sent, mut arrived, mut pauses, mut stall) =
         (Vec::new(), HashMap::new(), Vec::new(), 0);
+    // From the start of a pause until the node has read what arrived meanwhile. That is one round
+    // after `continued`, because the pause may have begun after the reads of its round.
+    let mut backlogs = Vec::new();
     for (node, log) in logs.iter().enumerate() {
-        let mut ran = 0;
+        let (mut ran, mut behind_since) = (0, None);
         for (t, words) in lines(log, start).filter(|line| line.0 > 0) {
             match words[..] {
                 ["sent", id, to, kind] => {
@@ -35,19 +38,26 @@ pub(super) fn read(logs: &[String], start: Ms, end: Ms, history: &mut History) -
                     history.leaders.extend((kind == Kind::VoteRequest).then_some((t, Some(node))));
                 }
                 ["got", id] => _ = arrived.entry(id).or_insert(t),
-                ["continued"] => pauses.push((node, std::mem::replace(&mut ran, t), t)),
-                _ => stall = stall.max(t - std::mem::replace(&mut ran, t) - TICK),
+                ["continued"] => {
+                    behind_since.get_or_insert(ran);
+                    pauses.push((node, std::mem::replace(&mut ran, t), t));
+                }
+                _ => {
+                    backlogs.extend(behind_since.take().map(|from| (node, from, t)));
+                    stall = stall.max(t - std::mem::replace(&mut ran, t) - TICK);
+                }
             }
         }
+        backlogs.extend(behind_since.map(|from| (node, from, NEVER)));
     }
     for (id, mut packet) in sent.into_iter().filter(|it| it.1.sent < end) {
         packet.arrived = arrived.get(id).copied();
         // A paused node logs a packet later than its host has sent or received it.
-        let is_late = |&(node, from, to): &(usize, Ms, Ms)| {
-            (node == packet.to && packet.arrived.is_some_and(|at| (from..=to + TICK).contains(&at)))
-                || (node == packet.from && (from..=to).contains(&packet.sent))
+        let is_within = |times: &[(usize, Ms, Ms)], node: usize, at: Ms| {
+            times.iter().any(|it| it.0 == node && (it.1..=it.2).contains(&at))
         };
-        packet.is_timed = !pauses.iter().any(is_late);
+        packet.is_timed = !is_within(&pauses, packet.from, packet.sent)
+            && packet.arrived.is_none_or(|at| !is_within(&backlogs, packet.to, at));
         history.packets.push(packet);
     }
     for (node, from, to) in pauses {

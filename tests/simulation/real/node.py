@@ -17,8 +17,8 @@ own, leader_file, addresses = int(sys.argv[1]), Path(sys.argv[2]), sys.argv[3:]
 numbers, continued = itertools.count(), []
 
 
-def log(*words):
-    print(time.monotonic_ns() // 1_000_000, *words, flush=True)
+def log(*words, at=None):
+    print((at or time.monotonic_ns()) // 1_000_000, *words, flush=True)
 
 
 def send(to, kind, **fields):
@@ -49,7 +49,12 @@ def main():
         until = time.monotonic() + 0.025
         while select.select([receiver], [], [], max(0, until - time.monotonic()))[0]:
             log("got", json.loads(receiver.recv(999))["ping"])
-        log("continued" if continued and continued.pop() else "runs")
+        # Read before the check, so that a pause after the check is not taken for a stall.
+        ran = time.monotonic_ns()
+        if continued and continued.pop():
+            log("continued")
+        else:
+            log("runs", at=ran)
 
 
 main()
