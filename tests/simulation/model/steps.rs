@@ -119,6 +119,16 @@ impl Model<'_> {
         let (spec, roles) = (Rc::clone(&self.rules[r].spec), self.steps.roles);
         let nodes = if spec.fault.is_some() { spec.nodes(roles) } else { Vec::new() };
         let is_out = nodes.iter().any(|it| *it == 0 || it & self.busy_nodes(r, now) != 0);
+        // The manual does not say whether a step or a rule gets a node that both want at once.
+        let near = now.wider(self.margin);
+        let is_rival = |it: &Rule| {
+            it.origin != Origin::Step
+                && it.spec.action() == spec.action()
+                && it.spec.next_start(near.lo.max(0)).is_some_and(|start| near.has(start.lo))
+        };
+        if spec.fault.is_some() && self.rules.iter().any(is_rival) {
+            return None;
+        }
         if is_out || spec.links(roles).contains(&0) || self.awake(now.hi) > now.hi {
             return None;
         }

@@ -1,6 +1,7 @@
-"""node.py INDEX LEADER_FILE ADDRESS...: sends each peer ten datagrams a second, and prints what it sees.
+"""node.py INDEX LEADER_FILE ADDRESS...: sends each peer ten datagrams a second, and logs them.
 
-LEADER_FILE has the term and the index of the leader. Each line begins with the monotonic time in ms.
+LEADER_FILE has the term and the index of the leader. Each line of the log begins with the
+monotonic time in ms.
 """
 
 import itertools
