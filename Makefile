@@ -65,7 +65,7 @@ help:
 	@echo 'make fuzz        every parser, ten minutes each (SECONDS=n; TARGETS="rules history")'
 	@echo 'make lint        formatting and lints'
 	@echo 'make pictures    the pictures in the README, made from a real run'
-	@echo 'make page        bundle web/src into web/dist, which is committed (needs npm)'
+	@echo 'make page        bundle web/src into crates/report/assets, which is committed (needs npm)'
 	@echo 'make clean-host  remove what killed runs left on this host'
 
 setup:

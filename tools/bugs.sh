@@ -11,8 +11,8 @@ raftq=$1 out=$2 witness=$3
 shift 3
 cd "$(dirname "$0")/.."
 case $witness in
-clients) list=tests/bugs.tsv others='processes|recovers|rejoins|available|invariants' ;;
-wire) list=tests/bugs-wire.tsv others='processes|linearizable|durable|set|append|counter|stale reads' ;;
+clients) list=tests/data/bugs.tsv others='processes|recovers|rejoins|available|invariants' ;;
+wire) list=tests/data/bugs-wire.tsv others='processes|linearizable|durable|set|append|counter|stale reads' ;;
 *) echo "bugs.sh: the witness is clients or wire, not $witness" >&2 && exit 2 ;;
 esac
 caught=0 missed=0 accused=0

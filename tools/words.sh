@@ -7,6 +7,6 @@ cd "$(dirname "$0")/.."
 words='told|tells|somebody|whoever|lacks|anew|bears|manieth|stands beside|hangs on'
 # These are keys and values in files of released versions.
 formats='["`](told|lacks)["`]'
-found=$(git grep -nwiIE "$words" -- '*.rs' '*.md' '*.sh' '*.py' '*.c' ':!tests/released' ':!tools/words.sh' |
+found=$(git grep -nwiIE "$words" -- '*.rs' '*.md' '*.sh' '*.py' '*.c' ':!tests/data/released' ':!tools/words.sh' |
     grep -vE "$formats" || true)
 [ -z "$found" ] || die "words: say it in other words (tools/words.sh):" "$found"

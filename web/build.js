@@ -1,5 +1,5 @@
-// Bundles src/ into dist/, which is committed, so that a build of raftq needs no npm.
-// `--check` bundles into a scratch place and fails where dist/ is not what comes out.
+// Bundles src/ into ASSETS, which is committed, so that a build of raftq needs no npm.
+// `--check` bundles into a scratch place and fails where ASSETS is not what comes out.
 
 import { build } from "esbuild";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
+const ASSETS = "../crates/report/assets";
 const here = dirname(fileURLToPath(import.meta.url));
 const names = ["report.js", "report.css"];
 
@@ -36,7 +37,7 @@ async function licence() {
 }
 
 async function same(scratch, name) {
-  const committed = await readFile(join(here, "dist", name)).catch(() => Buffer.alloc(0));
+  const committed = await readFile(join(here, ASSETS, name)).catch(() => Buffer.alloc(0));
   return committed.equals(await readFile(join(scratch, name)));
 }
 
@@ -47,7 +48,7 @@ if (process.argv.includes("--check")) {
     for (const name of names) {
       if (!(await same(scratch, name))) {
         console.error(
-          `web/dist/${name} is not what web/src makes; run \`make page\` and commit it.`,
+          `The bundled ${name} is not what web/src makes; run \`make page\` and commit it.`,
         );
         process.exitCode = 1;
       }
@@ -56,5 +57,5 @@ if (process.argv.includes("--check")) {
     await rm(scratch, { recursive: true });
   }
 } else {
-  await bundle(join(here, "dist"));
+  await bundle(join(here, ASSETS));
 }

@@ -15,7 +15,7 @@ use crate::stats::median;
 use crate::world::World;
 use clap::Args;
 use nix::sys::signal::Signal;
-use raftq_harness::number::to_u64;
+use raftq_common::number::to_u64;
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Measures the cost of reading a message: captures of real clusters pass through `raftq::wire`
+//! Measures the cost of reading a message: captures of real clusters pass through `raftq_core::wire`
 //! repeatedly.
 //!
 //! It uses the connections that a capture neither opens nor closes, with all their packets,
@@ -12,10 +12,10 @@ use crate::Fault;
 use crate::clock::cpu_ns;
 use crate::stats::median;
 use pcap_file::pcap::PcapReader;
-use raftq::packet::{Endpoint, PacketView, Proto, tcp_flags};
-use raftq::time::Nanos;
-use raftq::wire::{Protocol, Reader, Segment, protocols};
-use raftq_harness::number::{to_u32, to_u64};
+use raftq_common::number::{to_u32, to_u64};
+use raftq_common::time::Nanos;
+use raftq_core::packet::{Endpoint, PacketView, Proto, tcp_flags};
+use raftq_core::wire::{Protocol, Reader, Segment, protocols};
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ const LOADS: [(&str, &str, Protocol, u16); 4] = [
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
     /// The directory with the captures
-    #[arg(long, default_value = "tests/pcaps")]
+    #[arg(long, default_value = "tests/data/pcaps")]
     captures: PathBuf,
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,

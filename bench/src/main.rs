@@ -12,7 +12,7 @@
 //! child.rs    processes that cannot outlive the driver
 //! load/       sources and sinks of traffic, one process each
 //! checker.rs  `raftq check` on each workload; history.rs, store.rs: generate the histories
-//! decode.rs   messages of captures through `raftq::wire`
+//! decode.rs   messages of captures through `raftq_core::wire`
 //! table.rs    the cost of rules, depending on their number
 //! report.rs   the table, ratios and targets; stats.rs: confidence intervals
 //! clock.rs    time, and the CPU time of another process
@@ -138,7 +138,7 @@ enum Command {
 fn main() -> ExitCode {
     let command = Cli::parse().command;
     if matches!(command, Command::Guardian) {
-        return raftq::attach::guardian::main();
+        return raftq_attach::guardian::main();
     }
     match dispatch(command) {
         Ok(code) => ExitCode::from(code),

@@ -9,7 +9,7 @@ use crate::child::Child;
 use crate::clock::now_ns;
 use crate::engine::{Hook, start_raftq_with, two_nodes};
 use crate::measure::{Bench, DELAY_RATE, READER_CPU, SOURCE_CPU};
-use raftq_harness::number::to_u64;
+use raftq_common::number::to_u64;
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};

@@ -11,11 +11,11 @@
 use crate::Fault;
 use crate::clock::cpu_ns;
 use crate::stats::median;
-use raftq::engine::{Engine, Limits, Prepared, Release};
-use raftq::packet::PacketView;
-use raftq::rules::{self, Table};
-use raftq::time::Nanos;
-use raftq_harness::number::to_u8;
+use raftq_common::number::to_u8;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Engine, Limits, Prepared, Release};
+use raftq_core::packet::PacketView;
+use raftq_core::rules::{self, Table};
 use std::fmt::Write;
 use std::hint::black_box;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! Users' files, parsed by the functions that open them, including encodings and compression.
 
-use raftq::scenario::{Replacements, Scenario};
-use raftq::simulate::capture::Capture;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::workloads;
+use raftq_pcap::Capture;
+use raftq_scenario::{Replacements, Scenario};
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -12,11 +12,11 @@ pub use wire::{
     tls, udp,
 };
 
-use raftq::kernel::net::netlink;
-use raftq::kernel::queue::nfqueue;
-use raftq::packet::PacketView;
-use raftq::rules;
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
+use raftq_core::packet::PacketView;
+use raftq_core::rules;
+use raftq_kernel::net::netlink;
+use raftq_kernel::queue::nfqueue;
 
 /// A function that takes an input.
 pub type Target = fn(&[u8]);

@@ -1,9 +1,9 @@
 //! Writes the initial inputs of all fuzz targets, made from the project's files: `fuzz-seeds
 //! DIRECTORY`, run in the root directory of the project.
 
-use raftq::packet::{PacketView, Proto, tcp_flags};
-use raftq::simulate::capture::Capture;
-use raftq_traffic::{Framing, Write, tls};
+use raftq_core::packet::{PacketView, Proto, tcp_flags};
+use raftq_pcap::Capture;
+use raftq_testkit_traffic::{Framing, Write, tls};
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,9 @@ const SIZE_MAX: usize = 12_000;
 
 /// The directories with sample files of each target, and the endings of these files.
 const FILES: [(&str, &[&str], &[&str]); 5] = [
-    ("rules", &["rules", "tests/lint"], &["yaml"]),
+    ("rules", &["rules", "crates/core/tests/lint"], &["yaml"]),
     ("scenario", &["tests/scenarios"], &["yaml"]),
-    ("adapter", &["adapters", "tests/inputs"], &["yaml"]),
+    ("adapter", &["adapters", "tests/cli/inputs"], &["yaml"]),
     ("history", &["tests", "harness/tests"], &["jsonl", "edn", "log", "txt"]),
     ("capture", &["tests"], &["pcap", "pcapng"]),
 ];
@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     fs::write(out.join("netlink/packet"), DATAGRAM)?;
-    let script = raftq_traffic::script(3, true);
+    let script = raftq_testkit_traffic::script(3, true);
     for (name, framing) in Framing::ALL {
         let target = name.split('-').next().unwrap_or(name);
         fs::write(out.join(target).join(name), pieces(&framing.encode(&script)))?;
@@ -65,7 +65,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let input = [secrets.as_bytes(), &[0], &pieces(&wire)].concat();
         fs::write(out.join(format!("tls/{suite:?}")), input)?;
     }
-    for entry in fs::read_dir("tests/pcaps")? {
+    for entry in fs::read_dir("tests/data/pcaps")? {
         let path = entry?.path();
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let Some((target, _)) = CAPTURES.iter().find(|(_, prefix)| name.starts_with(prefix)) else {
@@ -81,9 +81,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 /// One connection, as the input of a decoder.
 fn pieces(writes: &[Write]) -> Vec<u8> {
     let mut input = Vec::new();
-    for segment in raftq_traffic::segments(writes) {
+    for segment in raftq_testkit_traffic::segments(writes) {
         let (back, syn) =
-            (segment.src != raftq_traffic::ends()[0], segment.flags == tcp_flags::SYN);
+            (segment.src != raftq_testkit_traffic::ends()[0], segment.flags == tcp_flags::SYN);
         if syn || !segment.payload.is_empty() {
             raftq_fuzz::piece(&mut input, back, syn, segment.payload);
         }

@@ -3,9 +3,9 @@
 //! The bytes of every segment are computed from their sequence numbers, so that each output byte
 //! shows whether it is in its place.
 
-use raftq::time::Nanos;
-use raftq::wire::stream::{Arrival, HELD_MAX, PIECES_MAX, Piece, Stream};
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
+use raftq_common::time::Nanos;
+use raftq_core::wire::stream::{Arrival, HELD_MAX, PIECES_MAX, Piece, Stream};
 
 /// The byte of a stream at this sequence number.
 const fn byte_at(seq: u32) -> u8 {

@@ -1,11 +1,11 @@
 //! The decoders, called through the reader that feeds them.
 
-use raftq::packet::Endpoint;
-use raftq::time::Nanos;
-use raftq::wire::tls::key_log::KeyLog;
-use raftq::wire::{Protocol, Reader, Segment, protocols};
-use raftq_harness::number::{to_u16, to_u32};
-use raftq_traffic::Framing;
+use raftq_common::number::{to_u16, to_u32};
+use raftq_common::time::Nanos;
+use raftq_core::packet::Endpoint;
+use raftq_core::wire::tls::key_log::KeyLog;
+use raftq_core::wire::{Protocol, Reader, Segment, protocols};
+use raftq_testkit_traffic::Framing;
 use std::sync::{Arc, LazyLock};
 
 /// Decodes these bytes with the protocol of the embedded node.
@@ -70,7 +70,7 @@ pub fn resp(data: &[u8]) {
 
 /// The same for datagrams.
 pub fn udp(data: &[u8]) {
-    static PROTOCOL: LazyLock<Protocol> = LazyLock::new(raftq_traffic::in_datagrams);
+    static PROTOCOL: LazyLock<Protocol> = LazyLock::new(raftq_testkit_traffic::in_datagrams);
     read(*PROTOCOL, data);
 }
 

@@ -1,17 +1,16 @@
 //! `raftq adapter check`: starts a cluster, tries each request, and says what that allows.
 
 use super::failed;
-use crate::control::status;
-use crate::experiment::{leader, loads};
-use crate::kernel::process::rootless;
-use crate::results::directory::Reserved;
-use crate::results::outcome::BAD_INPUT;
-use crate::scenario::needs;
 use raftq_common::Error;
 use raftq_common::text::on_terminal;
+use raftq_control::status;
+use raftq_experiment::{leader, loads};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::workloads;
+use raftq_kernel::process::rootless;
+use raftq_results::directory::Reserved;
+use raftq_results::outcome::BAD_INPUT;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
@@ -111,7 +110,7 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
     };
     let names = workloads::ALL.iter().map(|it| it.description().name);
     line("workloads", &list(names.filter(|name| has_workload(name)).collect()));
-    let scenarios = needs::of_shipped_scenarios();
+    let scenarios = super::scenario_needs::of_shipped_scenarios();
     let has_rest = |name: &str| match name {
         "watch" | "ids" => has_workload(name),
         "workloads" => ["txn", "lock"].into_iter().all(has_workload),

@@ -13,33 +13,32 @@ use super::listen::ListenArgs;
 use super::probe::ProbeArgs;
 use super::running::DeploymentArgs;
 use super::{bad_input, report};
-use crate::attach::{Options, QueueKind};
-use crate::control::failover::{Cut, FailoverWatch};
-use crate::control::session::Session;
-use crate::control::{self, Run, status};
-use crate::controller::Reach;
-use crate::datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
-use crate::datapath::monitor;
-use crate::discover::survey::Seen;
-use crate::discover::{member_states, pinned};
-use crate::experiment::verdict::adapter_paths;
-use crate::fleet;
-use crate::fleet::controller::Fleet;
-use crate::kernel::firewall::restore::Flavour;
-use crate::nemesis::Hosted;
-use crate::nemesis::allowed_faults::check_reversible;
-use crate::nemesis::discovered::Found;
-use crate::nemesis::foreign::logs::NodeLogs;
-use crate::nemesis::host::Host;
-use crate::nemesis::permission::FaultFlags;
-use crate::results::directory::is_free;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, UNDECIDED, VIOLATED};
-use crate::results::ownership;
-use crate::results::summary;
-use crate::rules::{Inputs, SetArg, Source, Table};
-use crate::time::Nanos;
 use clap::ValueEnum;
+use raftq_attach::{Options, QueueKind};
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_control::failover::{Cut, FailoverWatch};
+use raftq_control::session::Session;
+use raftq_control::{Run, status};
+use raftq_controller::Reach;
+use raftq_core::rules::{Inputs, SetArg, Source, Table};
+use raftq_datapath::capture::{CAPTURE_MAX, CaptureWord, Pcap};
+use raftq_datapath::monitor;
+use raftq_discover::survey::Seen;
+use raftq_discover::{member_states, pinned};
+use raftq_experiment::verdict::adapter_paths;
+use raftq_fleet::controller::Fleet;
+use raftq_kernel::firewall::restore::Flavour;
+use raftq_nemesis::Hosted;
+use raftq_nemesis::allowed_faults::{check_reversible, foreign_reach};
+use raftq_nemesis::discovered::Found;
+use raftq_nemesis::foreign::logs::NodeLogs;
+use raftq_nemesis::host::Host;
+use raftq_nemesis::permission::FaultFlags;
+use raftq_results::directory::is_free;
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, UNDECIDED, VIOLATED};
+use raftq_results::ownership;
+use raftq_results::summary;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -63,7 +62,7 @@ pub(super) struct Target {
     #[arg(long = "set", value_name = "NAME=NODE,...", value_parser = SetArg::parse)]
     sets: Vec<SetArg>,
     /// Detach after this time, such as 30s [default: when the last rule has ended]
-    #[arg(long = "for", value_name = "TIME", value_parser = crate::rules::duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = raftq_core::rules::duration)]
     lasts: Option<Nanos>,
     /// Seed of random decisions [default: the file's]
     #[arg(long, value_name = "N")]
@@ -129,7 +128,7 @@ pub(super) struct AttachArgs {
     capture: CaptureWord,
     /// Maximum size of that file; recording stops there
     #[arg(long, value_name = "SIZE", requires = "captured", default_value = CAPTURE_MAX,
-        value_parser = crate::rules::size)]
+        value_parser = raftq_core::rules::size)]
     capture_max: u64,
     /// Log Raft messages to this file, as JSON lines, compressed if its name ends in .gz; needs
     /// `protocol` in `cluster`
@@ -193,7 +192,7 @@ impl From<FlavourArg> for Flavour {
 const WIRE_MAX: u64 = 100_000_000;
 
 fn wire_max(text: &str) -> Result<u64, String> {
-    match crate::rules::size(text)? {
+    match raftq_core::rules::size(text)? {
         ..1_000_000 => Err("it has to be at least 1MB".into()),
         bytes => Ok(bytes),
     }
@@ -219,9 +218,12 @@ impl AttachArgs {
         })
     }
 
-    fn compile(&self, inputs: Inputs) -> Result<crate::rules::Compiled, crate::rules::Report> {
+    fn compile(
+        &self,
+        inputs: Inputs,
+    ) -> Result<raftq_core::rules::Compiled, raftq_core::rules::Report> {
         if self.local_clients {
-            inputs.compile_with_clients(&crate::exec::clients())
+            inputs.compile_with_clients(&raftq_exec::clients())
         } else {
             inputs.compile()
         }
@@ -258,7 +260,7 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
         if is_found && !args.quiet {
             status::put(&format!("raftq: {}\n", pinned::plan(&table)));
         }
-        control::run(table, &run)
+        raftq_control::run(table, &run)
     });
     match came {
         Ok(came) => {
@@ -325,7 +327,7 @@ fn perform(
     let allows = args.target.allows;
     let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
     let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults);
-    let reach = allows.permission().map_or(Reach::Nothing, |_| Reach::of_foreign(&table.nodes));
+    let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
         // Only now can the agents be asked.
@@ -333,7 +335,7 @@ fn perform(
             let known = (&*foreign, found.as_deref());
             check_reversible(&it.table, it.table.members(), known, allows).map(|()| it)
         }),
-        None => crate::attach::attach(table, options)
+        None => raftq_attach::attach(table, options)
             .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
     };
     let title = args.rules.as_deref().map_or(String::new(), |path| path.display().to_string());
@@ -452,7 +454,7 @@ fn connect(args: &AttachArgs, table: &Table) -> Result<Option<Fleet>, ExitCode> 
         ExitCode::from(code)
     };
     settings.access.check().map_err(|e| bad_input(&format!("raftq: {e}\n")))?;
-    fleet::check(table, &settings.access, None).map_err(|error| fail(error, BAD_INPUT))?;
+    raftq_fleet::check(table, &settings.access, None).map_err(|error| fail(error, BAD_INPUT))?;
     let unfit =
         [(args.trace.is_some(), "--trace"), (matches!(args.queue, QueueArg::Nfq), "--queue nfq")];
     if let Some((_, option)) = unfit.into_iter().find(|(is_given, _)| *is_given) {

@@ -1,9 +1,9 @@
 //! `raftq clean`: removes what killed raftq processes left behind.
 
 use super::lint::put;
-use crate::control::status;
-use crate::kernel::recovery::clean::clean_all;
-use crate::results::outcome::ENVIRONMENT;
+use raftq_control::status;
+use raftq_kernel::recovery::clean::clean_all;
+use raftq_results::outcome::ENVIRONMENT;
 use std::process::ExitCode;
 
 /// Remove what killed raftqs left on this host.

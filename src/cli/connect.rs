@@ -1,15 +1,15 @@
 //! The options that say how to connect to a running cluster. They apply to the whole process, and
 //! to the raftq processes that it starts: the runs of a hunt, and the removal of keys.
 
-use crate::control::status;
-use crate::kernel::net::container::Container;
-use crate::kernel::process::environment;
-use crate::nemesis::discovered::target::Target;
-use crate::rules::Source;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use raftq_common::Error;
 use raftq_common::error::Context as _;
+use raftq_control::status;
+use raftq_core::rules::Source;
 use raftq_harness::adapter::{self, Adapter, Settings};
+use raftq_kernel::net::container::Container;
+use raftq_kernel::process::environment;
+use raftq_nemesis::discovered::target::Target;
 use std::net::IpAddr;
 use std::path::Path;
 

@@ -1,13 +1,13 @@
 //! `raftq decode CAPTURE`: prints recorded packets as Raft messages, without privileges.
 
 use super::failed;
-use crate::describe::decode::decode;
-use crate::describe::recording::Recording;
-use crate::results::outcome::UNDECIDED;
-use crate::rules;
-use crate::wire::{Protocol, protocols};
 use raftq_common::Error;
+use raftq_core::rules;
+use raftq_core::wire::{Protocol, protocols};
+use raftq_describe::decode::decode;
+use raftq_describe::recording::Recording;
 use raftq_harness::adapter::{Adapter, shipped};
+use raftq_results::outcome::UNDECIDED;
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ pub(super) struct ReadingArgs {
 pub(super) fn run(args: &DecodeArgs) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     let decoded = protocol(&args.protocol).and_then(|protocol| {
-        let (protocol, _program) = crate::datapath::decoder_program::start(protocol, false)?;
+        let (protocol, _program) = raftq_datapath::decoder_program::start(protocol, false)?;
         let recording =
             Recording::open(&args.pcap, args.reading.port, args.reading.key_log.as_deref())?;
         decode(&recording, protocol, &mut |line| {
@@ -51,7 +51,7 @@ pub(super) fn run(args: &DecodeArgs) -> ExitCode {
         })
     });
     // A reader may have closed the pipe, as `head` does.
-    let summary = decoded.iter().map(crate::describe::decode::Decoded::summary).collect::<String>();
+    let summary = decoded.iter().map(raftq_describe::decode::Decoded::summary).collect::<String>();
     let _ = out.write_all(summary.as_bytes()).and_then(|()| out.flush());
     decoded.map_or_else(
         |error| failed(&error),

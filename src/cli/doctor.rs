@@ -1,20 +1,20 @@
 //! `raftq doctor`: prints what is missing on the host, and the commands that fix it.
 
 use super::lint::put;
-use crate::control::status;
-use crate::discover::names::Names;
-use crate::kernel::doctor::{self, Finding, State};
-use crate::kernel::firewall::chains::Spec;
-use crate::kernel::firewall::foreign_rules;
-use crate::kernel::firewall::iptables::Flavour;
-use crate::kernel::net::container::Proxy;
-use crate::kernel::net::owners::Owners;
-use crate::kernel::net::topology::{self, Site};
-use crate::kernel::process::{apparmor, sched};
-use crate::packet::NodeId;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
-use crate::rules::table::Node;
-use crate::rules::{Inputs, Report, SetArg};
+use raftq_control::status;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Node;
+use raftq_core::rules::{Inputs, Report, SetArg};
+use raftq_discover::names::Names;
+use raftq_kernel::doctor::{self, Finding, State};
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::foreign_rules;
+use raftq_kernel::firewall::iptables::Flavour;
+use raftq_kernel::net::container::Proxy;
+use raftq_kernel::net::owners::Owners;
+use raftq_kernel::net::topology::{self, Site};
+use raftq_kernel::process::{apparmor, sched};
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use serde_json::json;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

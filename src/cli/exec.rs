@@ -1,10 +1,9 @@
 //! `raftq exec -- COMMAND`: runs the user's tests.
 
-use crate::control::status;
-use crate::exec;
-use crate::kernel::process::rootless;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
 use nix::sys::signal::SigSet;
+use raftq_control::status;
+use raftq_kernel::process::rootless;
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -42,13 +41,13 @@ pub(super) struct InnerArgs {
 }
 
 pub(super) fn run(args: &ExecArgs) -> ExitCode {
-    let code = exec::run(&args.words, args.out.as_deref(), args.host_ports);
+    let code = raftq_exec::run(&args.words, args.out.as_deref(), args.host_ports);
     code.map_or_else(|e| super::failed(&e), ExitCode::from)
 }
 
 /// Relays the ports of the host until `raftq exec` ends.
 pub(super) fn relay() -> ExitCode {
-    exec::host_ports::relay().map_or_else(|e| super::failed(&e), |()| ExitCode::SUCCESS)
+    raftq_exec::host_ports::relay().map_or_else(|e| super::failed(&e), |()| ExitCode::SUCCESS)
 }
 
 /// The command sees the user who has started raftq, and gets the signals that raftq blocks.

@@ -1,15 +1,15 @@
 //! Several hosts: how to reach them, `raftq agent`, and `raftq fleet`.
 
 use super::bad_input;
-use crate::control::status;
-use crate::fleet::PATIENCE_MIN;
-use crate::fleet::agent::{self, Allowed};
-use crate::fleet::controller::Settings;
-use crate::fleet::setup::{self, Ssh, keys, kubernetes};
-use crate::results::outcome::ENVIRONMENT;
-use crate::time::Nanos;
 use raftq_bus::Access;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_control::status;
+use raftq_fleet::PATIENCE_MIN;
+use raftq_fleet::agent::{self, Allowed};
+use raftq_fleet::controller::Settings;
+use raftq_fleet::setup::{self, Ssh, keys, kubernetes};
+use raftq_results::outcome::ENVIRONMENT;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -104,7 +104,7 @@ pub(super) struct FleetArgs {
 }
 
 fn timeout(text: &str) -> Result<Nanos, String> {
-    let time = crate::rules::duration(text)?;
+    let time = raftq_core::rules::duration(text)?;
     if time < PATIENCE_MIN { Err("use at least 300ms".into()) } else { Ok(time) }
 }
 

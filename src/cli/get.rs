@@ -1,9 +1,9 @@
 //! `raftq get`: downloads the systems that adapters start.
 
 use super::bad_input;
-use crate::control::status;
-use crate::results::outcome::ENVIRONMENT;
+use raftq_control::status;
 use raftq_harness::adapter::Adapter;
+use raftq_results::outcome::ENVIRONMENT;
 use std::process::ExitCode;
 
 /// Download the system of an adapter, such as etcd; needs no root.

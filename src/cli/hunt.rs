@@ -2,16 +2,16 @@
 
 use super::fleet::FleetArgs;
 use super::running::RunningArgs;
-use crate::control::status::Status;
-use crate::fleet::agent::hunting::default_jobs;
-use crate::hunt::campaign::Hunt;
-use crate::hunt::fault_names;
-use crate::hunt::move_choice::MoveSelection;
-use crate::hunt::shrink::Shrink;
-use crate::rules::duration;
-use crate::time::Nanos;
 use clap::builder::PossibleValuesParser;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_control::status::Status;
+use raftq_core::rules::duration;
+use raftq_fleet::agent::hunting::default_jobs;
+use raftq_hunt::campaign::Hunt;
+use raftq_hunt::fault_names;
+use raftq_hunt::move_choice::MoveSelection;
+use raftq_hunt::shrink::Shrink;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 

@@ -1,17 +1,17 @@
 //! `raftq lint`: checks rule, scenario and adapter files without privileges, and prints what they
 //! mean.
 
-use crate::control::status;
-use crate::controller::Reach;
-use crate::discover::offline::Offline;
-use crate::experiment::{repeat, verdict};
-use crate::fleet;
-use crate::results::outcome::BAD_INPUT;
-use crate::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
-use crate::scenario::{self, Replacements, Scenario};
 use raftq_bus::Access;
+use raftq_common::text::shown;
+use raftq_control::status;
+use raftq_controller::Reach;
+use raftq_core::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
+use raftq_discover::offline::Offline;
+use raftq_experiment::{repeat, verdict};
 use raftq_harness::adapter::{Adapter, of_scenario};
-use raftq_harness::text::shown;
+use raftq_nemesis::allowed_faults::check_reach;
+use raftq_results::outcome::BAD_INPUT;
+use raftq_scenario::{Replacements, Scenario};
 use serde_json::json;
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-pub(super) use crate::control::status::print as put;
+pub(super) use raftq_control::status::print as put;
 
 /// Arguments of `raftq lint`.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,7 +73,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         return print(&rules::schema(), false);
     }
     if args.scenario_schema {
-        return print(&crate::scenario::schema(), false);
+        return print(&raftq_scenario::schema(), false);
     }
     if args.adapter_schema {
         return print(&raftq_harness::adapter::schema(), false);
@@ -95,7 +95,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
     let access = Access { urls: args.fleet.clone(), ..Access::default() };
     let rules = |compiled: Compiled| {
         if !args.fleet.is_empty()
-            && let Err(refusal) = fleet::check(&compiled.table, &access, None)
+            && let Err(refusal) = raftq_fleet::check(&compiled.table, &access, None)
         {
             let error = Diagnostic::error(refusal.message).help(refusal.hint);
             return Err(Report::without_place(vec![error]));
@@ -110,7 +110,7 @@ pub(super) fn run(args: &LintArgs) -> ExitCode {
         if is_adapter(&inputs.rules) {
             return load(path).map(Valid::Adapter);
         }
-        if scenario::is_scenario(&inputs.rules) {
+        if raftq_scenario::is_scenario(&inputs.rules) {
             return rehearse(inputs.rules, path, sets).and_then(rules);
         }
         compile_offline(&Inputs { sets, ..inputs }).and_then(attachable).and_then(rules)
@@ -173,7 +173,8 @@ fn compile_offline(inputs: &Inputs) -> Result<Compiled, Report> {
 /// Refuses faults of disks, which a cluster that is running already cannot have.
 fn attachable(compiled: Compiled) -> Result<Compiled, Report> {
     let of_hosts = compiled.table.faults.iter().filter(|fault| fault.host.is_some());
-    let refused = of_hosts.filter_map(|it| Reach::Signals.check(std::slice::from_ref(it)).err());
+    let refused =
+        of_hosts.filter_map(|it| check_reach(Reach::Signals, std::slice::from_ref(it)).err());
     let errors: Vec<_> = refused.map(|it| Diagnostic::error(it.message).help(it.hint)).collect();
     if errors.is_empty() { Ok(compiled) } else { Err(Report::without_place(errors)) }
 }

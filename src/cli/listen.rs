@@ -1,7 +1,7 @@
 //! `--listen` and `--listen-token`: the API at a loopback address.
 
-use crate::kernel::control_socket::listener::{Listen, Token};
 use raftq_harness::{input, text};
+use raftq_kernel::control_socket::listener::{Listen, Token};
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;

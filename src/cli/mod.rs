@@ -23,17 +23,18 @@ mod report;
 mod rules;
 mod run;
 mod running;
+mod scenario_needs;
 mod simulate;
 mod watch;
 mod welcome;
 
-use crate::attach::guardian;
-use crate::control::status;
-use crate::results::commands;
-use crate::results::outcome::BAD_INPUT;
-use crate::results::ownership;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use log::LevelFilter;
+use raftq_attach::guardian;
+use raftq_control::status;
+use raftq_results::commands;
+use raftq_results::outcome::BAD_INPUT;
+use raftq_results::ownership;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
@@ -144,7 +145,7 @@ pub fn main() -> ExitCode {
         .filter_module("fuser", LevelFilter::Off)
         .init();
     commands::set_program(std::env::args_os().next().unwrap_or_default().as_ref());
-    crate::kernel::process::apparmor::leave_own_profile();
+    raftq_kernel::process::apparmor::leave_own_profile();
     let code = dispatch();
     for warning in ownership::hand_over() {
         status::put(&format!("raftq: warning: {warning}\n"));
@@ -194,7 +195,7 @@ fn dispatch() -> ExitCode {
             bad_input(&welcome::text())
         }
         Err(e) => {
-            let code = if e.use_stderr() { crate::results::outcome::BAD_INPUT } else { 0 };
+            let code = if e.use_stderr() { raftq_results::outcome::BAD_INPUT } else { 0 };
             let _ = e.print();
             ExitCode::from(code)
         }

@@ -3,17 +3,17 @@
 mod protocol;
 
 use super::bad_input;
-use crate::control::status;
-use crate::discover::names::Names;
-use crate::discover::survey::{self, Seen};
-use crate::nemesis::discovered::restarts::stays_down;
-use crate::nemesis::discovered::target::Target;
-use crate::nemesis::foreign::Foreign;
-use crate::results::outcome::ENVIRONMENT;
-use crate::results::ownership;
 use raftq_common::Error;
+use raftq_common::text::shown;
+use raftq_control::status;
+use raftq_discover::names::Names;
+use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::Adapter;
-use raftq_harness::text::shown;
+use raftq_nemesis::discovered::restarts::stays_down;
+use raftq_nemesis::discovered::target::Target;
+use raftq_nemesis::foreign::Foreign;
+use raftq_results::outcome::ENVIRONMENT;
+use raftq_results::ownership;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::PathBuf;
@@ -255,8 +255,8 @@ fn with_adapter(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::{Inputs, Source};
-    use crate::scenario::{Replacements, Scenario};
+    use raftq_core::rules::{Inputs, Source};
+    use raftq_scenario::{Replacements, Scenario};
     use std::path::Path;
 
     fn compile(text: &str) -> usize {

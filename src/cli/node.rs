@@ -19,7 +19,7 @@ pub(super) fn run(args: &Args) -> ExitCode {
     match raftq_node::run(&args.node) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            crate::control::status::put(&format!("raftq node: {error}\n"));
+            raftq_control::status::put(&format!("raftq node: {error}\n"));
             ExitCode::from(error.exit_code)
         }
     }

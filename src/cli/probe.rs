@@ -1,9 +1,9 @@
 //! The options of the user's probe, which replace `probe` of a file.
 
-use crate::results::failover::Application;
-use crate::rules::{Probe, ProbeTarget, duration};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::rules::{Probe, ProbeTarget, duration};
+use raftq_results::failover::Application;
 use std::time::Duration;
 
 const HEADING: &str = "Your application";

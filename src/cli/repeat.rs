@@ -2,14 +2,14 @@
 
 use super::report;
 use super::run::{self, Job};
-use crate::control::status;
-use crate::experiment::Experiment;
-use crate::experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
-use crate::kernel::terminal::color;
-use crate::results::directory::{Reserved, RunDirectory, is_free};
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
+use raftq_common::clock::interrupted;
 use raftq_common::{Error, clock};
-use raftq_harness::clock::interrupted;
+use raftq_control::status;
+use raftq_experiment::Experiment;
+use raftq_experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
+use raftq_kernel::terminal::color;
+use raftq_results::directory::{Reserved, RunDirectory, is_free};
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use std::io;
 use std::path::Path;
 use std::process::ExitCode;

@@ -6,13 +6,13 @@ use super::probe::ProbeArgs;
 use super::report;
 use super::run::{self, Job};
 use super::running::RunningArgs;
-use crate::control::status;
-use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
-use crate::experiment::replay::Comparison;
-use crate::experiment::verdict_text;
-use crate::kernel::terminal::color;
-use crate::results::directory::SCENARIO;
-use crate::results::stored_run::StoredRun;
+use raftq_control::status;
+use raftq_datapath::capture::{CAPTURE_MAX, CaptureWord};
+use raftq_experiment::replay::Comparison;
+use raftq_experiment::verdict_text;
+use raftq_kernel::terminal::color;
+use raftq_results::directory::SCENARIO;
+use raftq_results::stored_run::StoredRun;
 use serde_json::json;
 use std::io;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ pub(super) struct ReplayArgs {
     capture: Option<CaptureWord>,
     /// Maximum size of wire.pcapng; recording stops there
     #[arg(long, value_name = "SIZE", default_value = CAPTURE_MAX,
-        value_parser = crate::rules::size)]
+        value_parser = raftq_core::rules::size)]
     capture_max: u64,
     #[command(flatten)]
     budget: BudgetArg,

@@ -1,15 +1,14 @@
 //! `raftq report RUN`: writes a run's report again from its directory, or compares several runs.
 
 use super::bad_input;
-use crate::control::status;
-use crate::experiment::repeat::Repeat;
-use crate::kernel::terminal::color;
-use crate::report;
-use crate::report::compare::Comparison;
-use crate::results::directory::REPORT;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
-use crate::results::ownership;
-use crate::results::stored_run::StoredRun;
+use raftq_control::status;
+use raftq_experiment::repeat::Repeat;
+use raftq_kernel::terminal::color;
+use raftq_report::compare::Comparison;
+use raftq_results::directory::REPORT;
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
+use raftq_results::ownership;
+use raftq_results::stored_run::StoredRun;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io};
@@ -38,7 +37,9 @@ pub(super) struct ReportArgs {
 
 /// Writes the report and prints its path, or compares runs.
 pub(super) fn run(args: &ReportArgs) -> ExitCode {
-    if let Some(path) = args.out.iter().chain(&args.html).find(|path| report::is_recorded(path)) {
+    if let Some(path) =
+        args.out.iter().chain(&args.html).find(|path| raftq_report::is_recorded(path))
+    {
         return bad_input(&format!(
             "raftq: {} belongs to a run, and would be overwritten\n  help: name another file\n",
             path.display()
@@ -94,7 +95,7 @@ fn several(args: &ReportArgs) -> ExitCode {
 }
 
 fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
-    let story = match report::read_story(directory) {
+    let story = match raftq_report::read_story(directory) {
         Ok(story) => story,
         Err(why) => return bad_input(&format!("raftq: {why}\n")),
     };
@@ -110,7 +111,7 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
     let text = if args.json {
         serde_json::to_string(&story).unwrap_or_default() + "\n"
     } else {
-        match report::write(&story, directory, args.out.as_deref()) {
+        match raftq_report::write(&story, directory, args.out.as_deref()) {
             Ok(path) => format!("{}\n", path.display()),
             Err(why) => {
                 status::put(&format!("raftq: {why}\n"));
@@ -133,10 +134,11 @@ fn lost_since_report(directory: &Path) -> Option<String> {
 /// violation before it and the report's path after it. A failure is reported, and does not change
 /// the run's result.
 pub(super) fn around(directory: &Path, result: &str) -> String {
-    let story = report::read_story(directory);
+    let story = raftq_report::read_story(directory);
     let color = color::color(&io::stdout());
-    let lead = story.as_ref().map(|story| report::lead::text(story, color)).unwrap_or_default();
-    match story.and_then(|story| report::write(&story, directory, None)) {
+    let lead =
+        story.as_ref().map(|story| raftq_report::lead::text(story, color)).unwrap_or_default();
+    match story.and_then(|story| raftq_report::write(&story, directory, None)) {
         Ok(path) => format!("{lead}{result}  report    {}\n", path.display()),
         Err(why) => {
             status::put(&format!("raftq: warning: no report was written: {why}\n"));

@@ -1,16 +1,16 @@
 //! `raftq rules`: switches the rules of a running raftq, through its control socket.
 
-use crate::control::status;
-use crate::results::outcome::BAD_INPUT;
-use crate::rules;
-use crate::rules::SIZE_MAX;
-use crate::time::Nanos;
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_api::client;
 use raftq_api::client::{Failed, path_of_rule};
 use raftq_api::{JSON, To, YAML};
+use raftq_common::time::Nanos;
+use raftq_control::status;
+use raftq_core::rules;
+use raftq_core::rules::SIZE_MAX;
 use raftq_harness::{input, text};
+use raftq_results::outcome::BAD_INPUT;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::PathBuf;

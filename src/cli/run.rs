@@ -6,27 +6,27 @@ use super::listen::ListenArgs;
 use super::probe::ProbeArgs;
 use super::report;
 use super::running::RunningArgs;
-use crate::control::status;
-use crate::datapath::capture::{CAPTURE_MAX, CaptureWord};
-use crate::experiment::repeat::TIMES_MAX;
-use crate::experiment::replay::Recipe;
-use crate::experiment::running::{Running, Wanted};
-use crate::experiment::verdict::Summary;
-use crate::experiment::{Experiment, verdict_text};
-use crate::fleet::Pace;
-use crate::fleet::controller::Settings;
-use crate::kernel::control_socket::listener::Listen;
-use crate::kernel::process::rootless;
-use crate::kernel::terminal::color;
-use crate::results::directory::{Reserved, SEED, is_free};
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
-use crate::results::recipe::RunningOptions;
-use crate::results::stored_run::StoredRun;
-use crate::rules::{Report, SetArg, Source};
-use crate::scenario::{Replacements, Scenario, TopologyWord};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_control::status;
+use raftq_core::rules::{Report, SetArg, Source};
+use raftq_datapath::capture::{CAPTURE_MAX, CaptureWord};
+use raftq_experiment::repeat::TIMES_MAX;
+use raftq_experiment::replay::Recipe;
+use raftq_experiment::running::{Running, Wanted};
+use raftq_experiment::verdict::Summary;
+use raftq_experiment::{Experiment, verdict_text};
+use raftq_fleet::Pace;
+use raftq_fleet::controller::Settings;
 use raftq_harness::adapter::{Adapter, of_scenario};
+use raftq_kernel::control_socket::listener::Listen;
+use raftq_kernel::process::rootless;
+use raftq_kernel::terminal::color;
+use raftq_results::directory::{Reserved, SEED, is_free};
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
+use raftq_results::recipe::RunningOptions;
+use raftq_results::stored_run::StoredRun;
+use raftq_scenario::{Replacements, Scenario, TopologyWord};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -91,7 +91,7 @@ pub(super) struct RunOptions {
     capture: CaptureWord,
     /// Maximum size of wire.pcapng; recording stops there
     #[arg(long, value_name = "SIZE", default_value = CAPTURE_MAX,
-        value_parser = crate::rules::size)]
+        value_parser = raftq_core::rules::size)]
     capture_max: u64,
     /// Write the secrets of TLS between the nodes to tls-keys.log, with which Wireshark decrypts
     /// wire.pcapng
@@ -101,10 +101,10 @@ pub(super) struct RunOptions {
     #[arg(long, hide = true)]
     survey: bool,
     /// End the steps at the first `heal` after this time, and write no report
-    #[arg(long, hide = true, value_name = "TIME", value_parser = crate::rules::duration)]
+    #[arg(long, hide = true, value_name = "TIME", value_parser = raftq_core::rules::duration)]
     episodes_for: Option<Nanos>,
     /// Probe each node, and ask for its status, at most this often
-    #[arg(long, hide = true, value_name = "TIME", value_parser = crate::rules::duration)]
+    #[arg(long, hide = true, value_name = "TIME", value_parser = raftq_core::rules::duration)]
     poll_every: Option<Nanos>,
     #[command(flatten)]
     budget: BudgetArg,

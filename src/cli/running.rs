@@ -1,14 +1,14 @@
 //! The options that name a running cluster.
 
-use crate::experiment::running::Wanted;
-use crate::experiment::running::budget::{RUN_MAX, SERIES_MAX, WriteBudget};
-use crate::experiment::running::keys::Left;
-use crate::kernel::recovery::undo::Recorded;
-use crate::nemesis::discovered::target::Target;
-use crate::nemesis::permission::FaultFlags;
-use crate::results::outcome::BAD_INPUT;
-use crate::rules::locator::Deployment;
 use raftq_common::Error;
+use raftq_core::rules::locator::Deployment;
+use raftq_experiment::running::Wanted;
+use raftq_experiment::running::budget::{RUN_MAX, SERIES_MAX, WriteBudget};
+use raftq_experiment::running::keys::Left;
+use raftq_kernel::recovery::undo::Recorded;
+use raftq_nemesis::discovered::target::Target;
+use raftq_nemesis::permission::FaultFlags;
+use raftq_results::outcome::BAD_INPUT;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ pub(super) struct RunningArgs {
     attach: Vec<String>,
     /// The most bytes to write to it [default: 16MB; 256MB for all runs of a hunt or of --repeat]
     #[arg(long, value_name = "SIZE", requires = "running", help_heading = HEADING,
-        value_parser = crate::rules::size)]
+        value_parser = raftq_core::rules::size)]
     write_max: Option<u64>,
     #[command(flatten)]
     allows: FaultFlags,

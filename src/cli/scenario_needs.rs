@@ -23,3 +23,40 @@ pub(crate) fn of_shipped_scenarios() -> BTreeMap<String, BTreeSet<String>> {
     }
     needs
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftq_harness::system::Operation;
+    use raftq_nemesis::cluster_host::needs;
+    use raftq_scenario::{Replacements, Scenario};
+
+    #[test]
+    fn the_manual_says_what_each_shipped_scenario_needs() {
+        let documented = of_shipped_scenarios();
+        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+        let mut seen = 0;
+        for path in std::fs::read_dir(directory).expect("scenarios").flatten().map(|one| one.path())
+        {
+            if path.extension().is_none_or(|ending| ending != "yaml") {
+                continue;
+            }
+            let (scenario, _) =
+                Scenario::load(&path, &Replacements::default()).expect("it is right");
+            let loads = scenario.loads.iter();
+            let operations = loads.flat_map(|load| load.workload.operations(&load.mix));
+            // The probe writes all the time, whatever the workload is.
+            let operations = operations.chain([Operation::Write]).map(|one| one.word().to_owned());
+            let table = scenario
+                .rehearse(Some(raftq_core::wire::protocols::embedded::PROTOCOL))
+                .expect("it compiles")
+                .table;
+            let faults = table.faults.iter().filter(|fault| !fault.optional);
+            let calls = faults.flat_map(needs).map(ToString::to_string);
+            let needed: BTreeSet<String> = operations.chain(calls).collect();
+            assert_eq!(documented.get(&scenario.name), Some(&needed), "{}", scenario.name);
+            seen += 1;
+        }
+        assert_eq!(seen, documented.len());
+    }
+}

@@ -1,13 +1,13 @@
 //! `raftq simulate RULES PCAP`: applies rules to recorded packets, without privileges.
 
-use crate::control::status;
-use crate::results::outcome::{BAD_INPUT, NEVER_MATCHED};
-use crate::rules::{Inputs, SetArg};
-use crate::simulate::Simulation;
-use crate::simulate::capture::Capture;
-use crate::simulate::output::{Form, Writer, unwritten};
 use raftq_common::Error;
 use raftq_common::exit_codes::HOLDS;
+use raftq_control::status;
+use raftq_core::rules::{Inputs, SetArg};
+use raftq_pcap::Capture;
+use raftq_results::outcome::{BAD_INPUT, NEVER_MATCHED};
+use raftq_simulate::Simulation;
+use raftq_simulate::output::{Form, Writer, unwritten};
 use std::ffi::OsStr;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};

@@ -2,17 +2,17 @@
 //! attaches by itself for as long as the view is open.
 
 use super::attach::OwnArgs;
-use crate::control::signal_requests::print_refusal;
-use crate::control::status;
-use crate::kernel::control_socket::listener;
-use crate::kernel::poll::Poller;
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
-use crate::time::Nanos;
-use crate::watch::feed::{self, COMMAND, Feed};
-use crate::watch::screen::{self, Options};
 use raftq_api::client::{self, Failed};
-use raftq_harness::text::json_on_terminal;
+use raftq_common::text::json_on_terminal;
+use raftq_common::time::Nanos;
+use raftq_control::signal_requests::print_refusal;
+use raftq_control::status;
+use raftq_kernel::control_socket::listener;
+use raftq_kernel::poll::Poller;
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
+use raftq_watch::feed::{self, COMMAND, Feed};
+use raftq_watch::screen::{self, Options};
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! What `raftq` alone prints on a terminal: where to begin.
 
-use crate::discover::survey;
+use raftq_discover::survey;
 use std::fmt::Write as _;
 
 const WELCOME: &str = "\

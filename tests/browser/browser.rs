@@ -16,13 +16,13 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The driver, and the session with the browser that it started.
-pub struct Browser {
+pub(crate) struct Browser {
     driver: Child,
     pub client: Client,
 }
 
 /// Runs a test with its own browser. However the test ends, no process is left.
-pub fn browse<T: Future<Output = ()>>(test: impl FnOnce(Client) -> T) {
+pub(crate) fn browse<T: Future<Output = ()>>(test: impl FnOnce(Client) -> T) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -96,19 +96,19 @@ fn driver() -> (Child, u16) {
 }
 
 /// Opens a page, and waits until its script has drawn it or reported an error.
-pub async fn open(client: &Client, page: &Path) {
+pub(crate) async fn open(client: &Client, page: &Path) {
     client.goto(&format!("file://{}", page.display())).await.expect("the page opens");
     until(client, "document.documentElement.dataset.ready").await;
 }
 
 /// The value of a JavaScript expression.
-pub async fn ask(client: &Client, expression: &str) -> Value {
+pub(crate) async fn ask(client: &Client, expression: &str) -> Value {
     let asked = client.execute(&format!("return {expression}"), vec![]).await;
     asked.unwrap_or_else(|error| panic!("{expression}: {error}"))
 }
 
 /// Waits until an expression is true, and checks it whenever the page may have drawn.
-pub async fn until(client: &Client, expression: &str) {
+pub(crate) async fn until(client: &Client, expression: &str) {
     let look = format!(
         "const done = arguments[0]; \
          const look = () => ({expression}) ? done(true) : requestAnimationFrame(look); look();"
@@ -118,7 +118,7 @@ pub async fn until(client: &Client, expression: &str) {
 }
 
 /// Presses keys, one after the other.
-pub async fn press(client: &Client, keys: &[char]) {
+pub(crate) async fn press(client: &Client, keys: &[char]) {
     let mut actions = KeyActions::new("keys".to_owned());
     for value in keys {
         actions = actions.then(KeyAction::Down { value: *value });
@@ -149,14 +149,14 @@ impl WebDriverCompatibleCommand for Special {
 }
 
 /// A command of the browser's own protocol.
-pub async fn devtools(client: &Client, command: &str, parameters: Value) -> Value {
+pub(crate) async fn devtools(client: &Client, command: &str, parameters: Value) -> Value {
     let body = json!({ "cmd": command, "params": parameters });
     let done = client.issue_cmd(Special { path: "goog/cdp/execute", body }).await;
     done.unwrap_or_else(|error| panic!("{command}: {error}"))
 }
 
 /// The browser's complaints since the last operation: exceptions, refused resources.
-pub async fn complaints(client: &Client) -> Vec<String> {
+pub(crate) async fn complaints(client: &Client) -> Vec<String> {
     let body = json!({ "type": "browser" });
     let log = client.issue_cmd(Special { path: "se/log", body }).await.expect("it keeps a log");
     let entries = log.as_array().expect("a list of entries");

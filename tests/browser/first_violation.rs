@@ -1,7 +1,7 @@
 //! A result leads to the cause: it begins with the earliest violation, and has the logs.
 
+use crate::browser::{ask, browse, complaints, open};
 use raftq_testkit::experiment::{RAFTQ, root, start_text};
-use raftq_testkit::reports::browser::{ask, browse, complaints, open};
 use std::process::Command;
 
 const PANIC: &str = "IndexError: entry 7 is not in the log";

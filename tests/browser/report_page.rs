@@ -1,14 +1,14 @@
 //! The report's page, opened in a browser: what a reader sees, can reach with keys and can print,
 //! and that hostile names have no effect.
 
+use crate::browser::{ask, browse, complaints, devtools, open, press, until};
+use crate::reports::{big, holding, hostile, undecided, untraced, violated};
 use fantoccini::Client;
 use fantoccini::actions::{InputSource, WheelAction, WheelActions};
 use fantoccini::key::Key;
 use fantoccini::wd::PrintConfiguration;
-use raftq::report::page::page;
-use raftq::report::story::Story;
-use raftq_testkit::reports::browser::{ask, browse, complaints, devtools, open, press, until};
-use raftq_testkit::reports::{big, holding, hostile, undecided, untraced, violated};
+use raftq_report::page::page;
+use raftq_report::story::Story;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;

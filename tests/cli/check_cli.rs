@@ -1,7 +1,7 @@
 //! `raftq check` as a tool: its inputs, its output, and its exit codes. Nothing here needs root.
 
+use raftq_common::clock::pause;
 use raftq_harness::check::Budget;
-use raftq_harness::clock::pause;
 use raftq_testkit::cli::printed;
 use serde_json::Value;
 use std::fs;
@@ -299,7 +299,7 @@ fn appends_without_a_sender_are_those_of_their_node() {
             + &format!(r#""known":[[16,2,"65f6442ce4a27bc{hash}"]]}}"#)
     };
     let nodes = ["a", "b", "c"].map(String::from).into();
-    let header = raftq::observe::file::Header::new("etcd", nodes).line();
+    let header = raftq_core::observe::file::Header::new("etcd", nodes).line();
     let lines =
         [header, append(1, r#""sender":"19ba61053b07e494","#, 1), append(2, "", 2), String::new()];
     let file = tempfile::NamedTempFile::new().expect("a file");

@@ -11,11 +11,11 @@ fn tables_go_to_stdout_and_diagnostics_to_stderr() {
     let (code, tables, errors) = lint(&["rules/slow.yaml"]);
     assert!(tables.starts_with("rules/slow.yaml: 3 nodes, 1 rule"));
     assert_eq!((code, errors.as_str()), (Some(0), ""));
-    let (code, tables, errors) = lint(&["tests/lint/unknown_node.yaml"]);
+    let (code, tables, errors) = lint(&["crates/core/tests/lint/unknown_node.yaml"]);
     assert_eq!((code, tables.as_str()), (Some(4), ""));
-    assert!(errors.contains("tests/lint/unknown_node.yaml:7:11"), "{errors}");
+    assert!(errors.contains("crates/core/tests/lint/unknown_node.yaml:7:11"), "{errors}");
     assert!(!errors.contains('\x1b'), "a pipe gets no colours: {errors}");
-    let (code, tables, errors) = lint(&["tests/lint/one_way_drop.yaml"]);
+    let (code, tables, errors) = lint(&["crates/core/tests/lint/one_way_drop.yaml"]);
     assert!(code == Some(0) && errors.starts_with("warning: ") && !tables.is_empty());
 }
 
@@ -33,7 +33,7 @@ fn adapters_are_checked_as_well() {
 #[test]
 fn one_bad_file_among_many_fails() {
     let (code, tables, _) =
-        lint(&["rules/slow.yaml", "tests/lint/empty.yaml", "rules/halves.yaml"]);
+        lint(&["rules/slow.yaml", "crates/core/tests/lint/empty.yaml", "rules/halves.yaml"]);
     assert_eq!(code, Some(4));
     assert!(tables.contains("rules/slow.yaml: ") && tables.contains("rules/halves.yaml: "));
 }
@@ -62,7 +62,8 @@ fn a_cluster_of_ones_own() {
 
 #[test]
 fn json_holds_tables_and_diagnostics() {
-    let (code, json, _) = lint(&["--json", "rules/one-way.yaml", "tests/lint/unknown_node.yaml"]);
+    let (code, json, _) =
+        lint(&["--json", "rules/one-way.yaml", "crates/core/tests/lint/unknown_node.yaml"]);
     assert_eq!(code, Some(4));
     let json: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
     assert_eq!(json[0]["table"]["rules"][0]["links"][0], serde_json::json!(["n2", "n1"]));

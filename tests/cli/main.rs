@@ -1,18 +1,17 @@
 //! Tests of the program `raftq` that need no root.
 
 mod check_cli;
-mod cycles;
-mod docs;
 mod get;
+mod inputs;
 mod lint_cli;
 #[cfg(feature = "nats")]
 mod nats_driver;
 mod new;
 mod node_members;
+mod openapi;
 mod released;
 mod report_golden;
 mod run_cli;
 mod simulate_formats;
 mod simulate_golden;
 mod summary;
-mod tidy;

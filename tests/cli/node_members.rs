@@ -4,7 +4,7 @@
 //! Uses real processes on addresses of 127.0.0.0/8 that only this test uses; needs no root.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! Compares `docs/openapi.yaml` with the code: exactly its paths and methods are supported.
 
-use raftq::control::api::{JSON, PATHS, Routed, YAML, route};
-use raftq::kernel::control_socket::http::Request;
-use raftq::kernel::control_socket::listener::Visitor;
+use raftq_control::api::{JSON, PATHS, Routed, YAML, route};
+use raftq_kernel::control_socket::http::Request;
+use raftq_kernel::control_socket::listener::Visitor;
 use raftq_testkit::api::{check, description, operations};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

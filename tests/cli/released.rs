@@ -1,14 +1,14 @@
-//! Files that earlier releases wrote and accepted work with this version: `tests/released/`.
+//! Files that earlier releases wrote and accepted work with this version: `tests/data/released/`.
 
-use raftq::scenario::{Replacements, Scenario};
 use raftq_harness::adapter::Adapter;
+use raftq_scenario::{Replacements, Scenario};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
 fn released(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released").join(name)
 }
 
 fn raftq(args: &[&str]) -> Output {

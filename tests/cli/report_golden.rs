@@ -1,10 +1,10 @@
-//! Trimmed directories of real runs give the stories in `tests/golden/report/`. Missing or cut-off
+//! Trimmed directories of real runs give the stories in `tests/cli/golden/report/`. Missing or cut-off
 //! files are reported, and the rest is still shown.
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 
-use raftq::report::story::Story;
-use raftq::report::{REPORT, read_story};
+use raftq_report::story::Story;
+use raftq_report::{REPORT, read_story};
 use raftq_testkit::cli::raftq;
 use serde_json::Value;
 use std::fmt::Write;
@@ -17,7 +17,8 @@ fn tests() -> &'static Path {
 }
 
 fn runs() -> Vec<String> {
-    let entries = fs::read_dir(tests().join("report_runs")).expect("directories of runs").flatten();
+    let entries =
+        fs::read_dir(tests().join("data/report_runs")).expect("directories of runs").flatten();
     let mut names: Vec<String> =
         entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();
@@ -61,7 +62,7 @@ fn rendered(story: &Story) -> String {
 /// A copy of a run's directory.
 fn copy(name: &str) -> TempDir {
     let copy = tempfile::tempdir().expect("a directory");
-    let from = tests().join("report_runs").join(name);
+    let from = tests().join("data/report_runs").join(name);
     fs::create_dir(copy.path().join("nodes")).expect("a directory");
     for directory in [from.clone(), from.join("nodes")] {
         for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
@@ -86,8 +87,8 @@ fn each_directory_gives_the_expected_story() {
     assert!(names.len() >= 2, "only {names:?} were found");
     let mut wrong = Vec::new();
     for name in names {
-        let got = rendered(&story(&tests().join("report_runs").join(&name)));
-        let path = tests().join("golden/report").join(format!("{name}.txt"));
+        let got = rendered(&story(&tests().join("data/report_runs").join(&name)));
+        let path = tests().join("cli/golden/report").join(format!("{name}.txt"));
         if update {
             fs::write(&path, &got).expect("the text can be written");
             continue;
@@ -121,12 +122,12 @@ fn a_killed_run_shows_everything_but_its_verdict() {
     assert_eq!(killed.run.started, whole.run.started);
     assert!(killed.faults.is_some());
     assert_eq!(killed.run.seed, whole.run.seed);
-    let names = |phases: &[raftq::report::story::Phase]| -> Vec<String> {
+    let names = |phases: &[raftq_report::story::Phase]| -> Vec<String> {
         phases.iter().map(|phase| phase.name.clone()).collect()
     };
     assert_eq!(names(&killed.phases), names(&whole.phases));
     let sums = |story: &Story| -> Vec<(String, u64, u64)> {
-        let sum = |rule: &raftq::report::story::RuleSum| {
+        let sum = |rule: &raftq_report::story::RuleSum| {
             (rule.name.clone(), rule.activations, rule.matched)
         };
         let mut sums: Vec<_> = story.rules.iter().map(sum).collect();
@@ -144,7 +145,7 @@ fn without_the_wire_roles_are_what_nodes_said_when_they_were_asked() {
     fs::remove_file(directory.path().join("wire.jsonl")).expect("it was there");
     let story = story(directory.path());
     assert!(story.messages.at.is_empty());
-    let leads = |node: &raftq::report::story::NodeLane| {
+    let leads = |node: &raftq_report::story::NodeLane| {
         node.roles.iter().any(|span| span.role == "leader" && span.term.is_some())
     };
     assert!(story.nodes.iter().filter(|node| leads(node)).count() >= 2, "{:?}", story.nodes);

@@ -1,6 +1,6 @@
 //! Invalid scenarios and histories are reported without root, and before anything is started.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::cli::raftq;
 use raftq_testkit::terminal::Terminal;
 use std::ffi::OsStr;
@@ -211,7 +211,7 @@ fn several_runs_are_compared_and_other_directories_are_reported() {
     let run = |name: &str, summary: &str| {
         let run = directory.path().join(name);
         fs::create_dir(&run).expect("a directory");
-        fs::copy(Path::new("tests/summaries").join(summary), run.join("summary.json"))
+        fs::copy(Path::new("tests/data/summaries").join(summary), run.join("summary.json"))
             .expect("a summary");
         run.to_str().expect("a path").to_owned()
     };

@@ -30,7 +30,7 @@ struct Frame {
 }
 
 fn frames() -> Vec<Frame> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pcaps");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/pcaps");
     let file = File::open(path.join(format!("{CAPTURE}.pcap"))).expect("the capture");
     let mut reader = PcapReader::new(file).expect("a capture");
     let mut frames = Vec::new();
@@ -265,15 +265,14 @@ fn damaged_files_never_panic() {
                 bytes[at] = next(256) as u8;
             }
             bytes.truncate(bytes.len() - next(40));
-            let mut capture =
-                match raftq::simulate::capture::Capture::new(Box::new(std::io::Cursor::new(bytes)))
-                {
-                    Ok(capture) => capture,
-                    Err(unread) => {
-                        assert!(!unread.message.is_empty());
-                        continue;
-                    }
-                };
+            let mut capture = match raftq_pcap::Capture::new(Box::new(std::io::Cursor::new(bytes)))
+            {
+                Ok(capture) => capture,
+                Err(unread) => {
+                    assert!(!unread.message.is_empty());
+                    continue;
+                }
+            };
             let mut packets = 0;
             while let Ok(Some(recorded)) = capture.next_packet() {
                 packets += 1;

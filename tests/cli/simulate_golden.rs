@@ -1,4 +1,4 @@
-//! Rules applied to real captures: each file in `tests/golden/simulate/` names its capture and
+//! Rules applied to real captures: each file in `tests/cli/golden/simulate/` names its capture and
 //! contains the result. Some contain the whole output; others only its events and its end, with
 //! digests of all lines, as text and as JSON, which are the same on every machine.
 //!
@@ -26,7 +26,8 @@ fn simulate(rules: &Path, pcap: &Path, more: &[&str]) -> String {
 fn render(rules: &Path) -> String {
     let text = fs::read_to_string(rules).expect("a rule file");
     let pcap = text.lines().next().and_then(|line| line.strip_prefix("# pcap: "));
-    let pcap = tests().join("pcaps").join(format!("{}.pcap", pcap.expect("it names a capture")));
+    let pcap =
+        tests().join("data/pcaps").join(format!("{}.pcap", pcap.expect("it names a capture")));
     let all = simulate(rules, &pcap, &[]);
     let json = simulate(rules, &pcap, &["--json"]);
     assert_eq!(all, simulate(rules, &pcap, &[]), "the same twice");
@@ -52,7 +53,7 @@ fn render(rules: &Path) -> String {
 #[test]
 fn the_same_packets_rules_and_seed_give_the_same_output() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
-    let directory = tests().join("golden/simulate");
+    let directory = tests().join("cli/golden/simulate");
     let mut names: Vec<_> = fs::read_dir(&directory)
         .expect("the rule files are there")
         .map(|entry| entry.expect("a readable directory").path())
@@ -86,8 +87,8 @@ fn the_same_packets_rules_and_seed_give_the_same_output() {
 
 #[test]
 fn another_seed_draws_other_values() {
-    let rules = tests().join("golden/simulate/delays-keep-order-and-drops-come-first.yaml");
-    let pcap = tests().join("pcaps/raftrs-0-startup.pcap");
+    let rules = tests().join("cli/golden/simulate/delays-keep-order-and-drops-come-first.yaml");
+    let pcap = tests().join("data/pcaps/raftrs-0-startup.pcap");
     let seeds = ["3", "4", "5"].map(|seed| simulate(&rules, &pcap, &["--seed", seed]));
     assert_eq!(seeds[0], simulate(&rules, &pcap, &[]), "3 is the file's own");
     assert!(seeds[0] != seeds[1] && seeds[1] != seeds[2]);
@@ -101,7 +102,7 @@ fn a_group_may_be_given() {
                 groups: { victim: }\n\
                 rules: [{ name: cut, from: victim, to: any, do: { drop: { what: packets } } }]\n";
     fs::write(&rules, text).expect("a temporary file");
-    let pcap = tests().join("pcaps/raftrs-0-startup.pcap");
+    let pcap = tests().join("data/pcaps/raftrs-0-startup.pcap");
     let of = |victim: &str| simulate(&rules, &pcap, &["--set", victim]);
     assert!(of("victim=n1").contains("n1 -> n3  dropped  \"cut\""));
     assert!(!of("victim=n1").contains("n3 -> n1  dropped"));

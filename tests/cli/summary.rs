@@ -2,10 +2,10 @@
 //! their schema, and converted to `JUnit` test suites.
 
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite, XmlString};
-use raftq::experiment::verdict::SUMMARY;
-use raftq::results::junit::{self, JUNIT, Made};
-use raftq::results::stored_run::StoredRun;
-use raftq::results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_experiment::verdict::SUMMARY;
+use raftq_results::junit::{self, JUNIT, Made};
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_testkit::summary::{stored, strangers};
 use serde_json::{Value, json};
 use std::fs;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/summaries").join(format!("{name}.json"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/summaries").join(format!("{name}.json"))
 }
 
 /// A run's directory with only its summary. If the format has new fields, `UPDATE_GOLDEN=1` writes

@@ -7,19 +7,13 @@ use std::path::{Path, PathBuf};
 use syn::visit::{self, Visit};
 
 /// The source directories of the packages.
-const PACKAGES: [&str; 11] = [
-    "src",
-    "src/crates/api",
-    "src/crates/bus",
-    "src/crates/common",
-    "src/crates/core",
-    "src/crates/host",
-    "src/crates/kernel",
-    "src/crates/watch",
-    "harness/src",
-    "adapters/embedded/src",
-    "bench/src",
-];
+fn packages() -> Vec<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let crates = fs::read_dir(root.join("crates")).expect("the packages").flatten();
+    let crates = crates.filter(|entry| !entry.file_name().to_string_lossy().starts_with("testkit"));
+    let others = [".", "harness", "adapters/embedded", "bench"].map(|package| root.join(package));
+    crates.map(|entry| entry.path()).chain(others).map(|package| package.join("src")).collect()
+}
 
 type Module = Vec<String>;
 
@@ -65,7 +59,7 @@ impl Visit<'_> for Paths {
     }
 }
 
-/// The files of a package by module, without tests and other packages.
+/// The files of a package by module, without tests.
 fn modules(root: &Path, directory: &Path, found: &mut BTreeMap<Module, PathBuf>) {
     for entry in fs::read_dir(directory).expect("a directory of the project").flatten() {
         let path = entry.path();
@@ -73,8 +67,7 @@ fn modules(root: &Path, directory: &Path, found: &mut BTreeMap<Module, PathBuf>)
         let mut module: Module =
             inside.iter().map(|part| part.to_string_lossy().into_owned()).collect();
         if path.is_dir() {
-            let is_package = PACKAGES.iter().any(|package| path.ends_with(package));
-            if !is_package && !path.ends_with("tests") {
+            if !path.ends_with("tests") {
                 modules(root, &path, found);
             }
         } else if path.extension().is_some_and(|e| e == "rs") && !path.ends_with("tests.rs") {
@@ -118,8 +111,8 @@ fn reached(from: &Module, imports: &BTreeMap<Module, BTreeSet<Module>>) -> BTree
 #[test]
 fn modules_of_a_directory_do_not_import_in_a_circle() {
     let (mut wrong, mut count) = (Vec::new(), 0);
-    for package in PACKAGES {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(package);
+    for root in packages() {
+        let package = root.display();
         let mut files = BTreeMap::new();
         modules(&root, &root, &mut files);
         // Between the entries of one directory. An import deep inside an entry is one of the entry.

@@ -1,7 +1,7 @@
 //! The links, rule files, scenarios and commands in README and docs work.
 
-use raftq::rules::{Inputs, Source};
-use raftq::scenario::{Replacements, Scenario};
+use raftq_core::rules::{Inputs, Source};
+use raftq_scenario::{Replacements, Scenario};
 use std::collections::HashMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

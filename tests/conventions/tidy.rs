@@ -1,7 +1,7 @@
 //! Checks of the project's conventions: unsafe code, sizes, shipped files.
 
-use raftq::scenario::{Replacements, Scenario};
 use raftq_harness::adapter::Adapter;
+use raftq_scenario::{Replacements, Scenario};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,7 +25,7 @@ fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
 }
 
 fn sources() -> Vec<(PathBuf, String)> {
-    let directories = ["src", "adapters", "harness/src", "harness/tests", "bench/src", "tests"];
+    let directories = ["src", "crates", "adapters", "harness", "bench", "fuzz", "tests"];
     directories
         .iter()
         .flat_map(|directory| files(&root().join(directory), "rs"))
@@ -48,8 +48,9 @@ fn unsafe_code_stays_in_the_kernel_shell_and_gives_its_reason() {
                 continue;
             }
             let place = format!("{}:{}", path.display(), i + 1);
-            if path.starts_with("src") {
-                assert!(path.starts_with("src/crates/kernel"), "{place}: unsafe outside the shell");
+            let is_test = path.iter().any(|part| part.to_string_lossy().starts_with("test"));
+            if (path.starts_with("src") || path.starts_with("crates")) && !is_test {
+                assert!(path.starts_with("crates/kernel/src"), "{place}: unsafe outside the shell");
             }
             let before: Vec<&str> = text.lines().take(i).collect();
             let near = &before[before.len().saturating_sub(12)..];
@@ -140,4 +141,16 @@ fn the_binary_needs_no_function_that_came_after_glibc_2_31() {
     let needed = needed.filter_map(|line| line.split_whitespace().nth(7));
     let newer: Vec<&str> = needed.filter(|symbol| newer(symbol).is_some()).collect();
     assert!(newer.is_empty(), "call these by their system call's number: {newer:?}");
+}
+
+/// `cargo package` takes no file from outside a package's directory.
+#[test]
+fn packages_have_current_copies_of_the_files_that_they_embed() {
+    for (original, copy) in [
+        ("docs/openapi.yaml", "crates/control/src/api/openapi.yaml"),
+        ("ci/daemonset.yml", "crates/fleet/src/setup/daemonset.yml"),
+    ] {
+        let read = |path| fs::read(root().join(path)).expect(path);
+        assert!(read(original) == read(copy), "run: cp {original} {copy}");
+    }
 }

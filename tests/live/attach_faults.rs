@@ -4,7 +4,7 @@
 use crate::switch::must_have_been_stopped;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::{now, since, wait_for};
+use raftq_common::clock::{now, since, wait_for};
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
 use raftq_testkit::probe::Probe;
 use std::fs;

@@ -2,7 +2,7 @@
 //! trace, a second raftq, other programs that change the firewall, and refusals.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, since};
+use raftq_common::clock::{now, since};
 use raftq_harness::netns::Namespace;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::measure::await_matched;

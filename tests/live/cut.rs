@@ -1,7 +1,7 @@
 //! Cuts, as observed by the sockets on both sides: in one direction and in both, of data and of
 //! packets, of old and new connections.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::network::{
     Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, now_us,
 };

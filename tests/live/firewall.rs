@@ -1,7 +1,7 @@
 //! What other programs do to the host's firewall while raftq is attached: reported when it happens,
 //! and the result is undecided.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Namespace;
 use raftq_testkit::network;
 use raftq_testkit::network::{

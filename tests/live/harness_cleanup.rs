@@ -2,7 +2,7 @@
 //! ends.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::{BridgeOptions, Bridged, Stack};
 use raftq_harness::owner::{Scratch, runs};
 use raftq_harness::process::{Launch, Process, inside_namespace};

@@ -3,7 +3,7 @@
 
 use raftq_testkit::{api, network, sockets};
 
-use raftq_harness::clock::{now, since, wait_for};
+use raftq_common::clock::{now, since, wait_for};
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};
 use raftq_testkit::probe::What;
 use raftq_testkit::sockets::{Pair, RESET, counters, errno, pair, pair_at};

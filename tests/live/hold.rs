@@ -1,7 +1,7 @@
 //! Packets that a rule holds until an event: nothing arrives before it, everything after it, in the
 //! specified order.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::api::call;
 use raftq_testkit::bulk;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more};

@@ -18,7 +18,7 @@ fn at_the_end_of_a_run() {
     lock.lock().expect("nobody else has it");
     let ending = std::thread::scope(|scope| {
         scope.spawn(|| {
-            raftq_harness::clock::pause(HELD);
+            raftq_common::clock::pause(HELD);
             drop(lock);
         });
         raftq.interrupt()

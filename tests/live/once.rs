@@ -1,7 +1,7 @@
 //! Every peer packet is queued exactly once, in every shape, and no other packet is. Compares
 //! raftq's totals with known numbers of datagrams, and with separate counting rules.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Namespace;
 use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, now_us};
 use raftq_testkit::probe::{Probe, What};

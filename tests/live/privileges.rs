@@ -1,7 +1,7 @@
 //! Privileges of an attached raftq: each thread keeps only the capabilities that it still needs,
 //! and everything works with them.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::measure::await_matched;
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, STEP, Shape, await_more};
 use raftq_testkit::probe::What;

@@ -3,8 +3,8 @@
 
 use raftq_testkit::{api, network, switching};
 
-use raftq::kernel::control_socket::client::{Question, ask};
-use raftq_harness::clock::{now_ns, pause, wait_for};
+use raftq_common::clock::{now_ns, pause, wait_for};
+use raftq_kernel::control_socket::client::{Question, ask};
 use raftq_testkit::network::{Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape};
 use raftq_testkit::switching::socket;
 use serde_json::Value;
@@ -82,7 +82,7 @@ fn sockets(net: &Net, nodes: usize, family: Family) -> Vec<UdpSocket> {
         let socket = net.node(node).inside(bind).expect("inside").expect("the port is free");
         socket.set_read_timeout(Some(Duration::from_millis(100))).expect("a time");
         // A stalled receiver must not lose packets in a full buffer.
-        raftq::kernel::net::netlink::enlarge_receive_buffer(&socket, 64 << 20).expect("root may");
+        raftq_kernel::net::netlink::enlarge_receive_buffer(&socket, 64 << 20).expect("root may");
         socket
     };
     (0..nodes).map(bind).collect()

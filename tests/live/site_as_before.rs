@@ -1,10 +1,10 @@
 //! Installing and removing rules leaves the firewall as before, whatever rules other programs have
 //! there or change meanwhile: saves and the nft ruleset are equal, with both flavours.
 
-use raftq::kernel::firewall::chains::Spec;
-use raftq::kernel::firewall::iptables::{self, Flavour, Installed, Removal};
-use raftq::kernel::net::topology::{self, Family};
-use raftq::rules::table::{Node, Place};
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::iptables::{self, Flavour, Installed, Removal};
+use raftq_kernel::net::topology::{self, Family};
 use raftq_testkit::sites::{FLAVOURS, Lab, node, tables};
 
 /// Installs rules for both families in a namespace with two nodes.

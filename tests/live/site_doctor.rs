@@ -1,11 +1,11 @@
 //! The findings of doctor on a machine that can run these tests, and without privileges; and its
 //! findings about other programs' rules.
 
-use raftq::kernel::doctor::{self, Finding, State};
-use raftq::kernel::firewall::chains::Spec;
-use raftq::kernel::firewall::{foreign_rules, iptables};
-use raftq::kernel::net::topology;
-use raftq::rules::table::Place;
+use raftq_core::rules::table::Place;
+use raftq_kernel::doctor::{self, Finding, State};
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::{foreign_rules, iptables};
+use raftq_kernel::net::topology;
 use raftq_testkit::sites::{FLAVOURS, Lab, need_root, node};
 use std::process::{Command, Stdio};
 

@@ -1,11 +1,11 @@
 //! Finding nodes: if packets would pass no hook, or the path to a node is ambiguous, attaching is
 //! refused with the reason and a solution.
 
-use raftq::kernel::net::links;
-use raftq::kernel::net::netns::{NetNs, free_queue};
-use raftq::kernel::net::topology::{self, Family, Hook, Plan, Topology};
-use raftq::rules::table::{Node, Place};
 use raftq_common::Error;
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::net::links;
+use raftq_kernel::net::netns::{NetNs, free_queue};
+use raftq_kernel::net::topology::{self, Family, Hook, Plan, Topology};
 use raftq_testkit::sites::{Lab, Star, at, need_root, node, run, until};
 use std::process::{Child, Command, Stdio};
 

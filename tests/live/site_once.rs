@@ -2,10 +2,10 @@
 //! with both flavours and both families. No process reads the queues, so packets pass by
 //! `--queue-bypass`, and only the rules' counters show them.
 
-use raftq::kernel::firewall::chains::Spec;
-use raftq::kernel::firewall::iptables::{self, Flavour, Installed};
-use raftq::kernel::net::topology::{self, Family, Plan, Topology};
-use raftq::rules::table::{Node, Place};
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::iptables::{self, Flavour, Installed};
+use raftq_kernel::net::topology::{self, Family, Plan, Topology};
 use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, node, send, send_to};
 
 const CHAIN: &str = "RAFTQ-test";

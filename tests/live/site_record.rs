@@ -5,12 +5,12 @@
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use raftq::kernel::firewall::chains::Spec;
-use raftq::kernel::firewall::iptables::{self, Flavour};
-use raftq::kernel::net::topology::{self, Family};
-use raftq::kernel::recovery::clean::{Report, clean};
-use raftq::kernel::recovery::record::{self, Record};
-use raftq::rules::table::{Node, Place};
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::iptables::{self, Flavour};
+use raftq_kernel::net::topology::{self, Family};
+use raftq_kernel::recovery::clean::{Report, clean};
+use raftq_kernel::recovery::record::{self, Record};
 use raftq_testkit::sites::{FLAVOURS, Lab, Star, at, need_root, node, until};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};

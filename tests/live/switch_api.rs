@@ -2,7 +2,7 @@
 //! call at the last moment.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, since, wait_for};
+use raftq_common::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::api::{call, must_be_described};
 use raftq_testkit::network::{Before, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};

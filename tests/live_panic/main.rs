@@ -4,10 +4,10 @@
 //! as its guardian, this file is that program, the guardian and the test in one.
 
 use nix::sys::signal::Signal;
-use raftq::attach::guardian;
-use raftq::attach::{Options, QueueKind, attach};
-use raftq::rules::Inputs;
-use raftq_harness::clock::wait_for;
+use raftq_attach::guardian;
+use raftq_attach::{Options, QueueKind, attach};
+use raftq_common::clock::wait_for;
+use raftq_core::rules::Inputs;
 use raftq_harness::process::{Launch, Process, running};
 use raftq_testkit::shutdown::{DELAY, Lab, SOON, STEP};
 use std::path::Path;

@@ -1,10 +1,10 @@
 //! What a run has shown from outside: at the nodes, to the clients of the API, and in its result.
 
 use crate::script::{Input, Ms};
-use raftq::nemesis::Happened;
-use raftq::results::gap::Gap;
-use raftq::time::Nanos;
-use raftq::wire::Kind;
+use raftq_common::time::Nanos;
+use raftq_core::wire::Kind;
+use raftq_nemesis::Happened;
+use raftq_results::gap::Gap;
 use std::fmt;
 
 /// Later than everything, with room for sums.

@@ -18,8 +18,8 @@ mod world;
 
 use history::History;
 use model::{Property, Violation};
-use raftq::kernel::process::capabilities;
 use raftq_common::clock::Deadline;
+use raftq_kernel::process::capabilities;
 use script::Script;
 use std::fmt::Write as _;
 use std::time::Duration;

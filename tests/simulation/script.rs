@@ -9,8 +9,8 @@
 //! ```
 
 use crate::flow;
-use raftq::control::api::To;
-use raftq::rules::{Compiled, Inputs, Report, Source};
+use raftq_control::api::To;
+use raftq_core::rules::{Compiled, Inputs, Report, Source};
 use serde_json::Value;
 use std::fmt;
 

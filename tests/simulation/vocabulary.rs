@@ -1,7 +1,7 @@
 //! The actions and conditions that scripts use, and what the manual says of each.
 
 use crate::script::{Mode, Ms};
-use raftq::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// What an action does to a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! no election. `RAFTQ_ATTACHES=50` does it fifty times.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::now;
+use raftq_common::clock::now;
 use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::load::Load;
 use raftq_testkit::shutdown::{Lab, Raftq, SOON};

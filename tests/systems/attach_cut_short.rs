@@ -4,7 +4,7 @@
 //! and the programs that install the rules have been started but have not done it yet.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{pause, wait_for};
+use raftq_common::clock::{pause, wait_for};
 use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::{DELAY, Gate, Lab, Raftq, SOON, STEP};
 use std::path::Path;

@@ -1,12 +1,12 @@
 //! `--read-tls` on an etcd cluster that raftq did not start.
 
 use nix::sys::signal::Signal;
-use raftq::kernel::process::go_probe::key_log_function;
+use raftq_common::clock::wait_for;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process, inside_namespace};
+use raftq_kernel::process::go_probe::key_log_function;
 use raftq_testkit::experiment::{LIMIT, STEP};
 use serde_json::Value;
 use std::fs::{self, File};

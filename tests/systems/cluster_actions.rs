@@ -1,7 +1,7 @@
 //! Actions of rules on nodes and on the cluster's members are carried out and reported.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, since};
+use raftq_common::clock::{now, since};
 use raftq_testkit::experiment::{run, run_lightly, run_text, start_text};
 use std::fs;
 use std::time::Duration;

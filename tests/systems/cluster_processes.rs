@@ -2,8 +2,8 @@
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use raftq_common::clock::{now, since, wait_for};
 use raftq_harness::adapter::Adapter;
-use raftq_harness::clock::{now, since, wait_for};
 use raftq_harness::cluster::{Cluster, NodeState, Options, Topology};
 use raftq_harness::owner::{Scratch, unique};
 use raftq_harness::process::{Launch, Process};

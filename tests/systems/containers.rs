@@ -1,7 +1,7 @@
 //! A cluster in three podman containers: found by name and by id, cut, delayed, paused, killed and
 //! restarted.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::process::running;
 use raftq_testkit::containers::{Attached, CONTAINERS, LIMIT, Pod, STEP, cluster};
 use serde_json::Value;

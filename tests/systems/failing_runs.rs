@@ -2,7 +2,7 @@
 //! nothing left behind.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, since, wait_for};
+use raftq_common::clock::{now, since, wait_for};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
 use raftq_testkit::experiment::{RAFTQ, STEP, no_orphans, root};

@@ -2,7 +2,7 @@
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, marked, root};
 use serde_json::Value;
 use std::fs;
@@ -68,7 +68,7 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path();
     let adapter = root().join("examples/own-raft/adapter.yaml:described");
-    let all = raftq::hunt::fault_names();
+    let all = raftq_hunt::fault_names();
     let others = all
         .iter()
         .map(clap::builder::PossibleValue::get_name)

@@ -3,7 +3,7 @@
 
 use raftq_testkit::etcd::{Etcd, QUICK, name};
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::cluster::Topology;
 use raftq_testkit::network::{LIMIT, NOTHING, Raftq, STEP};
 use std::io::{Read as _, Write as _};

@@ -29,7 +29,6 @@ mod prometheus;
 mod proof;
 mod repeat;
 mod report;
-mod report_page;
 mod run;
 mod running;
 mod shipped;

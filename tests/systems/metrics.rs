@@ -2,7 +2,7 @@
 //! exposition with which the dashboard is checked.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::api::call;
 use raftq_testkit::experiment;
 use raftq_testkit::experiment::{LIMIT, STEP, start_text};
@@ -232,10 +232,10 @@ fn shows(prometheus: &Prometheus) {
     scraped.expect("it is scraped");
 }
 
-/// Checks that `tests/metrics/run.prom` has the same metrics and labels; with `UPDATE_GOLDEN`,
+/// Checks that `tests/data/metrics/run.prom` has the same metrics and labels; with `UPDATE_GOLDEN`,
 /// replaces it.
 fn is_as_stored(all: &Exposition) {
-    let path = experiment::root().join("tests/metrics/run.prom");
+    let path = experiment::root().join("tests/data/metrics/run.prom");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&path, &all.text).expect("it can be written");
     }

@@ -2,7 +2,7 @@
 //! the result is undecided if a node may have escaped a rule.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Namespace;
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::{Ending, Family, LIMIT, Net, Raftq, STEP, Shape};

@@ -1,7 +1,7 @@
 //! Metrics as documents, and the dashboard for them.
 
-use raftq::control::api::metrics::{Format, Metrics};
-use raftq::engine::lateness::BOUNDS;
+use raftq_control::api::metrics::{Format, Metrics};
+use raftq_core::engine::lateness::BOUNDS;
 use raftq_testkit::metrics::{Exposition, dashboard, must_please_promtool, queries, read};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -102,7 +102,7 @@ fn asked((query, legend): &(String, String)) -> Vec<(String, BTreeSet<String>)> 
 
 #[test]
 fn the_dashboard_asks_for_what_there_is_and_for_all_of_it() {
-    let stored = Exposition::read(&read("tests/metrics/run.prom"));
+    let stored = Exposition::read(&read("tests/data/metrics/run.prom"));
     let there = stored.families();
     let mut shown = BTreeSet::new();
     let queries = queries();

@@ -2,8 +2,8 @@
 //! run is independent, runs are compared, and an interrupted repetition gives the results so far.
 
 use nix::sys::signal::Signal;
-use raftq::experiment::repeat::{self, Repeat};
-use raftq::results::verdicts::RunVerdict;
+use raftq_experiment::repeat::{self, Repeat};
+use raftq_results::verdicts::RunVerdict;
 use raftq_testkit::experiment::{RAFTQ, Ran, SHORT, run_text, start_text};
 use raftq_testkit::summary::stored;
 use serde_json::Value;

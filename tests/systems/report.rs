@@ -4,10 +4,10 @@
 use raftq_testkit::etcd::{Etcd, name};
 
 use nix::sys::signal::Signal;
-use raftq::report::REPORT;
 use raftq_harness::cluster::Topology;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
+use raftq_report::REPORT;
 use raftq_testkit::experiment::{LIMIT, RAFTQ, Ran, run_text};
 use serde_json::{Value, json};
 use std::fs;

@@ -3,7 +3,7 @@
 
 use crate::verdict::detail;
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{
     LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_lightly, run_text,

@@ -6,7 +6,7 @@
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::pty::openpty;
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{pause, wait_for};
+use raftq_common::clock::{pause, wait_for};
 use raftq_testkit::shutdown::{DELAY, Gate, Lab, Raftq, SOON, STEP, exe, kill, state, stop};
 use std::fs::File;
 use std::io::Read;

@@ -1,7 +1,7 @@
 //! SIGHUP and Ctrl-Z, as in the table of `docs/results.md`.
 
 use nix::sys::signal::Signal::{self, SIGCONT, SIGHUP, SIGINT, SIGTSTP};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};
 use raftq_testkit::experiment::{RAFTQ, STEP, root};

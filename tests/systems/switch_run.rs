@@ -1,8 +1,8 @@
 //! Rules that are switched by name in a run: rules that depend on roles, and actions on nodes.
 
-use raftq::kernel::control_socket::listener;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
+use raftq_kernel::control_socket::listener;
 use raftq_testkit::api::call;
 use raftq_testkit::experiment::{LIMIT, Run, STEP};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 //! network. `tools/clients.sh` installs what they need. `test_code/` has further tests in the
 //! language of each client.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::api::must_be_described;
 use raftq_testkit::experiment::root;
 use raftq_testkit::network::{LIMIT, STEP};

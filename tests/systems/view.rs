@@ -6,7 +6,7 @@ use raftq_testkit::{etcd_wire, switching};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::{Scratch, runs};
 use raftq_testkit::api::call;
 use raftq_testkit::etcd_wire::{LIMIT, STEP, others};

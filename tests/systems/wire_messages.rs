@@ -2,7 +2,7 @@
 
 use raftq_testkit::etcd::{Etcd, name};
 
-use raftq_harness::clock::{now, since, wait_for};
+use raftq_common::clock::{now, since, wait_for};
 use raftq_testkit::etcd_wire::{CALL, LIMIT, Left, Line, STEP, Wired, etcd, others};
 use std::time::Duration;
 

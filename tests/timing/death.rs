@@ -6,7 +6,7 @@
 
 use crate::stall::watched;
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, wait_for};
+use raftq_common::clock::{now, wait_for};
 use raftq_testkit::shutdown;
 use raftq_testkit::shutdown::load::Load;
 use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP, end, state};

@@ -3,7 +3,7 @@
 //! undisturbed links of the same run. It is that of the shortest round trip, since waiting for a
 //! CPU only adds time; `make bench` measures how late packets are.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::network::{
     Family, LIMIT, NOTHING, Net, Raftq, STEP, Shape, await_more, between, now_us,
 };

@@ -1,6 +1,6 @@
 //! Measures how long the machine stands still, so that this time is not charged to raftq.
 
-use raftq_harness::clock::now;
+use raftq_common::clock::now;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 

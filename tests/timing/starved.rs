@@ -2,7 +2,7 @@
 //! cluster wait: raftq ends within 5 s, leaves the firewall as before, and reports the cause.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, wait_for};
+use raftq_common::clock::{now, wait_for};
 use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP};
 use std::process::{Child, Command};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Measures the CPU time that a client of raftq needs for one read of etcd, by HTTP and by gRPC.
 
 use nix::time::{ClockId, clock_gettime};
-use raftq_harness::Result;
+use raftq_common::Result;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;

@@ -6,9 +6,9 @@
 use crate::Fault;
 use crate::clock::cpu_ns;
 use crate::stats::median;
-use raftq::wire::tls::key_log::KeyLog;
-use raftq::wire::{Protocol, Reader};
-use raftq_traffic::{Framing, Write, ends, script, segments, tls};
+use raftq_core::wire::tls::key_log::KeyLog;
+use raftq_core::wire::{Protocol, Reader};
+use raftq_testkit_traffic::{Framing, Write, ends, script, segments, tls};
 use std::sync::Arc;
 
 /// So many that the start of the connection does not count.

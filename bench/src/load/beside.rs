@@ -6,14 +6,14 @@
 
 use crate::Fault;
 use clap::Args;
-use raftq::attach::{Options as Attach, QueueKind};
-use raftq::control::{self, Run};
-use raftq::kernel::process::signals::Signals;
-use raftq::rules::Inputs;
+use raftq_attach::{Options as Attach, QueueKind};
+use raftq_common::clock::{now, pause, since};
+use raftq_control::Run;
+use raftq_core::rules::Inputs;
 use raftq_harness::clients::{Gate, HistoryWriter, Load, Plan, Sessions};
-use raftq_harness::clock::{now, pause, since};
 use raftq_harness::history::{Header, VERSION};
 use raftq_harness::system::{Failure, Request, Response, Session};
+use raftq_kernel::process::signals::Signals;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
             observes: false,
             secrets: None,
         },
-        lasts: Some(raftq::time::Nanos::from_secs(60)),
+        lasts: Some(raftq_common::time::Nanos::from_secs(60)),
         quiet: false,
         reload: Box::new(inputs),
         load: Box::new(|_| inputs()),
@@ -71,7 +71,7 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
         attach: None,
         controller: None,
     };
-    let outcome = control::run(table, &run).map_err(|error| error.to_string())?;
+    let outcome = raftq_control::run(table, &run).map_err(|error| error.to_string())?;
     let mut answered = 0.0;
     if let Some((load, writer, start)) = clients {
         answered = load.answered() as f64 / since(start).as_secs_f64();

@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::sys::socket::{
     MsgFlags, MultiHeaders, SockaddrIn, recvmmsg, sendmmsg, setsockopt, sockopt::RcvBufForce,
 };
-use raftq_harness::number::to_u64;
+use raftq_common::number::to_u64;
 use std::fs::{self, File};
 use std::io::{IoSlice, IoSliceMut, Write};
 use std::net::{SocketAddr, UdpSocket};

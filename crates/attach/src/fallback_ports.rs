@@ -5,11 +5,11 @@
 
 use super::attached::Attached;
 use super::peer_sockets::{Connection, at_other_ports};
-use crate::kernel::poll;
-use crate::packet::LinkId;
-use crate::results::gap::{Gap, Missing};
-use crate::rules::table::NodeBits;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::packet::LinkId;
+use raftq_core::rules::table::NodeBits;
+use raftq_kernel::poll;
+use raftq_results::gap::{Gap, Missing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 

@@ -1,8 +1,8 @@
 //! Gaps that counters show, and when these counters grew.
 
-use crate::datapath::arrived::Arrived;
-use crate::engine::counters::Counters;
-use crate::kernel::queue::losses::Losses;
+use raftq_core::engine::counters::Counters;
+use raftq_datapath::arrived::Arrived;
+use raftq_kernel::queue::losses::Losses;
 
 /// A counter of packets or reports that raftq missed.
 #[derive(Clone, Copy, Debug)]

@@ -9,17 +9,17 @@
 //! Which of the two removes the rules is decided by one compare-and-swap on the shared page: either
 //! raftq has left the attached phase, or the guardian has.
 
-use crate::kernel::control_socket::listener;
-use crate::kernel::firewall::iptables::{self, Installed};
-use crate::kernel::poll::Poller;
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::kernel::process::heartbeat::priority::RaisedPriority;
-use crate::kernel::process::heartbeat::{Heartbeat, Phase};
-use crate::kernel::recovery::{paused, record};
-use crate::time::Nanos;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_kernel::control_socket::listener;
+use raftq_kernel::firewall::iptables::{self, Installed};
+use raftq_kernel::poll::Poller;
+use raftq_kernel::process::capabilities::{self, limit_thread};
+use raftq_kernel::process::heartbeat::priority::RaisedPriority;
+use raftq_kernel::process::heartbeat::{Heartbeat, Phase};
+use raftq_kernel::recovery::{paused, record};
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, Write};
 use std::os::fd::AsFd;

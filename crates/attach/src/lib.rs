@@ -1,6 +1,8 @@
 //! Attaching: opens the queues, starts the guardian and the verdict loop, and puts the rules in
 //! last. All of it is undone in the reverse order, however raftq ends (`attached/`).
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod attached;
 pub(crate) mod fallback_ports;
 pub mod gaps;
@@ -17,39 +19,39 @@ pub mod selecting;
 pub mod tls;
 pub(crate) mod unlisted_members;
 
-use crate::attach::attached::Attached;
-use crate::datapath::capture::{self, Names, Pcap};
-use crate::datapath::monitor::{self, MessageReader, Watcher};
-use crate::datapath::verdict_loop::VerdictLoop;
-use crate::datapath::wiring::Wiring;
-use crate::datapath::{copies, mailbox, socket_lookup};
-use crate::engine::{Engine, Limits, Prepared};
-use crate::kernel::doctor;
-use crate::kernel::firewall::bypass_check::BypassCheck;
-use crate::kernel::firewall::chains::Spec;
-use crate::kernel::firewall::iptables;
-use crate::kernel::firewall::restore::Flavour;
-use crate::kernel::net::links;
-use crate::kernel::net::topology::{self, Hook, Plan};
-use crate::kernel::net::translations::{self, Translations};
-use crate::kernel::packets::inject::Injectors;
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::kernel::process::heartbeat::Heartbeat;
-use crate::kernel::process::sched::Urgency;
-use crate::kernel::queue::PacketQueue;
-use crate::kernel::queue::losses::Losses;
-use crate::kernel::queue::nfq_crate::NfqCrateQueue;
-use crate::kernel::queue::nfqueue::NfQueue;
-use crate::kernel::recovery::paused::Paused;
-use crate::kernel::recovery::record::{self, Record};
-use crate::kernel::recovery::{clean, orphans};
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::time::Nanos;
-use crate::wire::tls::Secrets;
+use crate::attached::Attached;
 use attached::address_changes::Following;
 use queues::{Opened, Opening, open_queues};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_core::engine::{Engine, Limits, Prepared};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::wire::tls::Secrets;
+use raftq_datapath::capture::{self, Names, Pcap};
+use raftq_datapath::monitor::{self, MessageReader, Watcher};
+use raftq_datapath::verdict_loop::VerdictLoop;
+use raftq_datapath::wiring::Wiring;
+use raftq_datapath::{copies, mailbox, socket_lookup};
+use raftq_kernel::doctor;
+use raftq_kernel::firewall::bypass_check::BypassCheck;
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::iptables;
+use raftq_kernel::firewall::restore::Flavour;
+use raftq_kernel::net::links;
+use raftq_kernel::net::topology::{self, Hook, Plan};
+use raftq_kernel::net::translations::{self, Translations};
+use raftq_kernel::packets::inject::Injectors;
+use raftq_kernel::process::capabilities::{self, limit_thread};
+use raftq_kernel::process::heartbeat::Heartbeat;
+use raftq_kernel::process::sched::Urgency;
+use raftq_kernel::queue::PacketQueue;
+use raftq_kernel::queue::losses::Losses;
+use raftq_kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq_kernel::queue::nfqueue::NfQueue;
+use raftq_kernel::recovery::paused::Paused;
+use raftq_kernel::recovery::record::{self, Record};
+use raftq_kernel::recovery::{clean, orphans};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
 //! Rejects nodes inside one process whose packets cannot be distinguished.
 
-use crate::kernel::net::owners::Owners;
-use crate::kernel::net::topology::Plan;
-use crate::kernel::poll;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::table::{CLIENTS, Node};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::{CLIENTS, Node};
+use raftq_kernel::net::owners::Owners;
+use raftq_kernel::net::topology::Plan;
+use raftq_kernel::poll;
 
 /// How long a process that is ending may take to close its sockets.
 const ENDING: Nanos = Nanos::from_millis(200);
@@ -30,7 +30,7 @@ pub(crate) fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
             poll::pause(ENDING);
             look()
         });
-        let found = found.map_err(|e| crate::datapath::socket_lookup::unasked(site, &e))?;
+        let found = found.map_err(|e| raftq_datapath::socket_lookup::unasked(site, &e))?;
         let names: Vec<&str> = found.iter().map(|id| node(id).name.as_str()).collect();
         if !names.is_empty() {
             return Err(Error::with_hint(

@@ -1,24 +1,24 @@
 //! The result of an attached raftq: adds up the counters of its threads, and derives the exit code.
 
-use crate::attach::attached::{Attached, Detached};
-use crate::attach::gaps::{Counter, Growth};
-use crate::attach::peer_sockets::PeerSockets;
-use crate::attach::peer_traffic::PeerTraffic;
-use crate::datapath::arrived::{Arrived, Traffic};
-use crate::engine::counters::{Count, Counters};
-use crate::engine::lateness::Lateness;
-use crate::kernel::net::topology::Topology;
-use crate::packet::LinkId;
-use crate::results::capture::{Captured, Traced};
-use crate::results::failover::Failovers;
-use crate::results::gap::{Gap, Missing};
-use crate::results::obligations::{Declared, Obligations};
-use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome, Totals};
-use crate::results::run_record::RunRecord;
-use crate::results::wire_outcome::WireOutcome;
-use crate::rules::Table;
-use crate::time::Nanos;
+use crate::attached::{Attached, Detached};
+use crate::gaps::{Counter, Growth};
+use crate::peer_sockets::PeerSockets;
+use crate::peer_traffic::PeerTraffic;
 use hdrhistogram::Histogram;
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::{Count, Counters};
+use raftq_core::engine::lateness::Lateness;
+use raftq_core::packet::LinkId;
+use raftq_core::rules::Table;
+use raftq_datapath::arrived::{Arrived, Traffic};
+use raftq_kernel::net::topology::Topology;
+use raftq_results::capture::{Captured, Traced};
+use raftq_results::failover::Failovers;
+use raftq_results::gap::{Gap, Missing};
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome, Totals};
+use raftq_results::run_record::RunRecord;
+use raftq_results::wire_outcome::WireOutcome;
 use std::sync::Arc;
 
 const LOST: &str = "packets were lost before raftq saw them: the kernel's queue was full";
@@ -113,112 +113,112 @@ pub(crate) fn stuck(attached: &Attached) -> Option<String> {
     attached.was_taken_away().then(why)
 }
 
-impl Outcome {
-    /// Adds up all counters.
-    #[must_use]
-    pub fn new(mut run: Circumstances, detached: &Detached) -> Self {
-        let elsewhere = &detached.ended.elsewhere;
-        run.gaps.extend(elsewhere.gaps.iter().cloned());
-        run.growth.read(run.attached_s.1, &run.counters, detached.losses, run.arrived.as_deref());
-        run.warnings.extend(elsewhere.warnings.iter().cloned());
-        let counters = &run.counters;
-        let lateness = detached.ended.engine.lateness();
-        let lost = Lost::of(detached, counters);
-        let count = &counters.totals;
-        let totals = Totals {
-            packets: run.arrived.as_ref().map_or(0, |all| all.packets()).max(count.packets.get()),
-            judged: run.arrived.as_ref().map(|_| count.packets.get()),
-            not_copied: run.arrived.as_ref().map(|all| all.missed()),
-            unidentified: run.arrived.as_ref().map(|all| all.unidentified()).filter(|n| *n > 0),
-            held_most: count.held_most.get(),
-            overflow: count.overflow.get(),
-            lost: lost.unseen + lost.flushed,
-            foreign: run.arrived.as_ref().map_or(0, |all| all.foreign()).max(count.foreign.get()),
-            unreadable: count.unreadable.get(),
-            unattributed: count.unattributed.get(),
-            silenced: count.silenced.get(),
-            silence_leaked: count.silence_leaked.get(),
-            resets: count.resets.get(),
-            stalled: count.stalled.get(),
-            asked: count.asked.get(),
-            injected: detached.ended.injected.sent,
-            not_injected: detached.ended.injected.failed,
-            copies_lost: count.copies_lost.get(),
-            undamaged: count.undamaged.get(),
-            unhealed: count.unhealed.get(),
-            flows_evicted: count.flows_evicted.get(),
-            refused: detached.ended.faults.refused,
-            garbled: detached.ended.faults.garbled,
-            lateness: lateness_of(&lateness.all()),
-        };
-        let rules = rules(&run.table, counters);
-        let links = links(&run, lateness);
-        run.warnings.extend(detached.errors.iter().cloned());
-        if detached.rules_removed && run.gaps.iter().all(|gap| gap.missing != Missing::Packets) {
-            run.gaps.push(Gap::new(Missing::Packets, REMOVED, run.attached_s));
-            run.warnings.push(REMOVED.to_owned());
-        }
-        run.warnings.extend(run.stuck.clone());
-        if run.copies_need_devices && detached.device_gone {
-            run.gaps.push(Gap::new(Missing::Messages, UNOBSERVED, run.attached_s));
-            run.warnings.push(UNOBSERVED.to_owned());
-        }
-        let unreported = run.counters.totals.unreported.get();
-        run.warnings.extend((unreported > 0).then(|| format!("{unreported} {UNREPORTED}")));
-        run.warnings.extend(warnings(&totals, count.closed.get(), lost, &rules, detached.traced));
-        run.warnings.extend(detached.captured.iter().flat_map(uncaptured));
-        let names: Vec<String> = run.table.nodes.iter().map(|node| node.name.clone()).collect();
-        let mut wire = detached.watched.as_ref().map(|ended| ended.outcome(&names));
-        if let Some(wire) = &mut wire {
-            let optional = run.table.names(run.table.optional_nodes);
-            let is_excused = |node: &str| optional.contains(&node) || was_cut_off(node, &links);
-            wire.coverage.silent_nodes.retain(|node| !is_excused(node));
-        }
-        run.warnings.extend(wire.iter().filter_map(|wire| wire.unwritten.clone()));
-        let mut gaps = gaps(&run, &totals, lost, &rules, wire.as_ref(), detached);
-        let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, run.seconds));
-        gaps.extend(open.inspect(|gap| run.warnings.push(gap.cause.clone())));
-        let record = RunRecord { gaps, ..RunRecord::default() };
-        let decided = record.decide();
-        Self {
-            seconds: run.seconds,
-            topology: run.topology,
-            scheduling: run.scheduling.into(),
-            seed: run.table.seed,
-            failovers: Failovers::default(),
-            rules,
-            links,
-            totals,
-            hosts: elsewhere.hosts.clone(),
-            trace: detached.traced,
-            capture: detached.captured.clone(),
-            wire,
-            gaps: record.gaps,
-            findings: Vec::new(),
-            warnings: run.warnings,
-            printed: run.printed,
-            exit_code: decided.verdict.exit_code(),
-            why: decided.why,
-            interrupted: run.interrupted,
-        }
+/// Adds up all counters.
+#[must_use]
+pub fn of(mut run: Circumstances, detached: &Detached) -> Outcome {
+    let elsewhere = &detached.ended.elsewhere;
+    run.gaps.extend(elsewhere.gaps.iter().cloned());
+    run.growth.read(run.attached_s.1, &run.counters, detached.losses, run.arrived.as_deref());
+    run.warnings.extend(elsewhere.warnings.iter().cloned());
+    let counters = &run.counters;
+    let lateness = detached.ended.engine.lateness();
+    let lost = Lost::of(detached, counters);
+    let count = &counters.totals;
+    let totals = Totals {
+        packets: run.arrived.as_ref().map_or(0, |all| all.packets()).max(count.packets.get()),
+        judged: run.arrived.as_ref().map(|_| count.packets.get()),
+        not_copied: run.arrived.as_ref().map(|all| all.missed()),
+        unidentified: run.arrived.as_ref().map(|all| all.unidentified()).filter(|n| *n > 0),
+        held_most: count.held_most.get(),
+        overflow: count.overflow.get(),
+        lost: lost.unseen + lost.flushed,
+        foreign: run.arrived.as_ref().map_or(0, |all| all.foreign()).max(count.foreign.get()),
+        unreadable: count.unreadable.get(),
+        unattributed: count.unattributed.get(),
+        silenced: count.silenced.get(),
+        silence_leaked: count.silence_leaked.get(),
+        resets: count.resets.get(),
+        stalled: count.stalled.get(),
+        asked: count.asked.get(),
+        injected: detached.ended.injected.sent,
+        not_injected: detached.ended.injected.failed,
+        copies_lost: count.copies_lost.get(),
+        undamaged: count.undamaged.get(),
+        unhealed: count.unhealed.get(),
+        flows_evicted: count.flows_evicted.get(),
+        refused: detached.ended.faults.refused,
+        garbled: detached.ended.faults.garbled,
+        lateness: lateness_of(&lateness.all()),
+    };
+    let rules = rules(&run.table, counters);
+    let links = links(&run, lateness);
+    run.warnings.extend(detached.errors.iter().cloned());
+    if detached.rules_removed && run.gaps.iter().all(|gap| gap.missing != Missing::Packets) {
+        run.gaps.push(Gap::new(Missing::Packets, REMOVED, run.attached_s));
+        run.warnings.push(REMOVED.to_owned());
+    }
+    run.warnings.extend(run.stuck.clone());
+    if run.copies_need_devices && detached.device_gone {
+        run.gaps.push(Gap::new(Missing::Messages, UNOBSERVED, run.attached_s));
+        run.warnings.push(UNOBSERVED.to_owned());
+    }
+    let unreported = run.counters.totals.unreported.get();
+    run.warnings.extend((unreported > 0).then(|| format!("{unreported} {UNREPORTED}")));
+    run.warnings.extend(warnings(&totals, count.closed.get(), lost, &rules, detached.traced));
+    run.warnings.extend(detached.captured.iter().flat_map(uncaptured));
+    let names: Vec<String> = run.table.nodes.iter().map(|node| node.name.clone()).collect();
+    let mut wire = detached.watched.as_ref().map(|ended| ended.outcome(&names));
+    if let Some(wire) = &mut wire {
+        let optional = run.table.names(run.table.optional_nodes);
+        let is_excused = |node: &str| optional.contains(&node) || was_cut_off(node, &links);
+        wire.coverage.silent_nodes.retain(|node| !is_excused(node));
+    }
+    run.warnings.extend(wire.iter().filter_map(|wire| wire.unwritten.clone()));
+    let mut gaps = gaps(&run, &totals, lost, &rules, wire.as_ref(), detached);
+    let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, run.seconds));
+    gaps.extend(open.inspect(|gap| run.warnings.push(gap.cause.clone())));
+    let record = RunRecord { gaps, ..RunRecord::default() };
+    let decided = record.decide();
+    Outcome {
+        seconds: run.seconds,
+        topology: run.topology,
+        scheduling: run.scheduling.into(),
+        seed: run.table.seed,
+        failovers: Failovers::default(),
+        rules,
+        links,
+        totals,
+        hosts: elsewhere.hosts.clone(),
+        trace: detached.traced,
+        capture: detached.captured.clone(),
+        wire,
+        gaps: record.gaps,
+        findings: Vec::new(),
+        warnings: run.warnings,
+        printed: run.printed,
+        exit_code: decided.verdict.exit_code(),
+        why: decided.why,
+        interrupted: run.interrupted,
     }
 }
 
 pub(crate) fn rules(table: &Table, counters: &Counters) -> Vec<RuleOutcome> {
-    let outcome =
-        |(rule, counts): (&crate::rules::table::Rule, &crate::engine::counters::RuleCounts)| {
-            let span = counts.span();
-            RuleOutcome {
-                name: rule.name.clone(),
-                activations: counts.activations.get(),
-                matched: counts.matched.get(),
-                acted: counts.acted.get(),
-                first_s: span.map(|(first, _)| first.as_secs_f64()),
-                last_s: span.map(|(_, last)| last.as_secs_f64()),
-                leaked: counts.leaked.get(),
-                optional: rule.optional,
-            }
-        };
+    let outcome = |(rule, counts): (
+        &raftq_core::rules::table::Rule,
+        &raftq_core::engine::counters::RuleCounts,
+    )| {
+        let span = counts.span();
+        RuleOutcome {
+            name: rule.name.clone(),
+            activations: counts.activations.get(),
+            matched: counts.matched.get(),
+            acted: counts.acted.get(),
+            first_s: span.map(|(first, _)| first.as_secs_f64()),
+            last_s: span.map(|(_, last)| last.as_secs_f64()),
+            leaked: counts.leaked.get(),
+            optional: rule.optional,
+        }
+    };
     table
         .rules
         .iter()
@@ -231,8 +231,8 @@ pub(crate) fn rules(table: &Table, counters: &Counters) -> Vec<RuleOutcome> {
 fn links(run: &Circumstances, lateness: &Lateness) -> Vec<LinkOutcome> {
     let Circumstances { table, counters, arrived, .. } = run;
     let nodes = table.nodes.len();
-    let name = |node: crate::packet::NodeId| table.nodes[usize::from(node.0)].name.clone();
-    let outcome = |(i, counts): (usize, &crate::engine::counters::LinkCounts)| {
+    let name = |node: raftq_core::packet::NodeId| table.nodes[usize::from(node.0)].name.clone();
+    let outcome = |(i, counts): (usize, &raftq_core::engine::counters::LinkCounts)| {
         let link = LinkId::at(i);
         let (from, to) = link.ends(nodes);
         let get = Count::get;
@@ -331,29 +331,15 @@ fn warnings(
         "answers to held packets are missing in the trace: they came faster than they could be \
          written",
     );
-    warnings.extend(rules.iter().filter_map(RuleOutcome::leaky));
+    warnings.extend(rules.iter().filter_map(leaky));
     warnings
 }
 
-impl RuleOutcome {
-    /// A cut that may have let packets through.
-    fn leaky(&self) -> Option<String> {
-        let Self { name, leaked, .. } = self;
-        (*leaked > 0).then(|| {
-            format!("the cut `{name}` leaked: {leaked} packets of unknown senders passed it")
-        })
-    }
-
-    /// Whether it has acted on a packet, or why not.
-    pub(crate) fn has_acted(&self) -> Result<(), String> {
-        let Self { name, activations, matched, acted, .. } = self;
-        match (activations, matched, acted) {
-            (0, 0, _) => Err(format!("rule `{name}` never matched: it never became active")),
-            (_, 0, _) => Err(format!("rule `{name}` never matched")),
-            (_, _, 0) => Err(format!("rule `{name}` matched {matched} packets, and acted on none")),
-            _ => Ok(()),
-        }
-    }
+/// A cut that may have let packets through.
+fn leaky(rule: &RuleOutcome) -> Option<String> {
+    let RuleOutcome { name, leaked, .. } = rule;
+    (*leaked > 0)
+        .then(|| format!("the cut `{name}` leaked: {leaked} packets of unknown senders passed it"))
 }
 
 /// A gap for each rule that had to act in so many seconds, and did not.
@@ -427,7 +413,7 @@ fn gaps(
     gaps.extend(counted(Counter::Overflow, Missing::Packets, totals.overflow, OVERFLOW));
     let leaked = totals.silence_leaked;
     gaps.extend(counted(Counter::SilenceLeaked, Missing::Packets, leaked, SILENCE_LEAKED));
-    let leaky = rules.iter().filter_map(RuleOutcome::leaky);
+    let leaky = rules.iter().filter_map(leaky);
     gaps.extend(leaky.map(|it| Gap::new(Missing::Packets, it, run.growth.span(Counter::Leaked))));
     gaps.extend(run.gaps.iter().cloned());
     let unreported = run.counters.totals.unreported.get();

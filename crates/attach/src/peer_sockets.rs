@@ -4,10 +4,10 @@
 //! is wrong if nothing listens there, or if the peers connect to another one.
 
 use super::attached::Attached;
-use crate::datapath::socket_lookup;
-use crate::kernel::net::listeners::Sockets;
-use crate::kernel::net::netns::NetNs;
-use crate::packet::{Endpoint, NodeId};
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_datapath::socket_lookup;
+use raftq_kernel::net::listeners::Sockets;
+use raftq_kernel::net::netns::NetNs;
 use std::collections::BTreeMap;
 use std::io;
 

@@ -2,13 +2,13 @@
 
 use super::attached::Attached;
 use super::peer_sockets::{PeerSockets, PortState};
-use crate::datapath::arrived::Arrived;
-use crate::engine::counters::Counters;
-use crate::engine::port_use::{PortUse, port_bit};
-use crate::packet::{LinkId, NodeId};
-use crate::results::obligations::{Declared, Obligations};
-use crate::rules::Table;
-use crate::rules::table::Node;
+use raftq_core::engine::counters::Counters;
+use raftq_core::engine::port_use::{PortUse, port_bit};
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Node;
+use raftq_datapath::arrived::Arrived;
+use raftq_results::obligations::{Declared, Obligations};
 use std::collections::BTreeSet;
 
 /// So many delivered segments get a response. Fewer may be the last ones of a connection.

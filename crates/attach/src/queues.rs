@@ -2,14 +2,14 @@
 //! starts in another namespace (`attached/address_changes.rs`).
 
 use super::attached::address_changes::{Reopen, Reopened, may_move};
-use crate::datapath::verdict_loop::Lane;
-use crate::kernel::net::topology::{Plan, Site, ips};
-use crate::kernel::net::{links, netns};
-use crate::kernel::queue::losses::LossReader;
-use crate::kernel::queue::movable::{Movable, Place};
-use crate::kernel::queue::{PacketQueue, QueueOptions};
-use crate::rules::Table;
 use raftq_common::Error;
+use raftq_core::rules::Table;
+use raftq_datapath::verdict_loop::Lane;
+use raftq_kernel::net::topology::{Plan, Site, ips};
+use raftq_kernel::net::{links, netns};
+use raftq_kernel::queue::losses::LossReader;
+use raftq_kernel::queue::movable::{Movable, Place};
+use raftq_kernel::queue::{PacketQueue, QueueOptions};
 use std::io;
 use std::sync::Arc;
 

@@ -7,23 +7,23 @@
 
 use super::attached::Attached;
 use super::{Options, QueueKind};
-use crate::datapath::arrived::{Arrived, Traffic};
-use crate::datapath::copies::Place;
-use crate::datapath::mailbox::Order;
-use crate::datapath::monitor::MessageReader;
-use crate::datapath::monitor::counts::Tally;
-use crate::engine::counters::Count;
-use crate::kernel::firewall::chains::Spec;
-use crate::kernel::firewall::iptables::{self, Prepared};
-use crate::kernel::net::links;
-use crate::kernel::net::topology::{Plan, Site, Topology, ips};
-use crate::kernel::packets::tap;
-use crate::packet::{LinkId, NodeId};
-use crate::rules::Table;
-use crate::rules::table::affected::{Always, Links};
-use crate::rules::table::{Node, Unattributed};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::Count;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::affected::{Always, Links};
+use raftq_core::rules::table::{Node, Unattributed};
+use raftq_datapath::arrived::{Arrived, Traffic};
+use raftq_datapath::copies::Place;
+use raftq_datapath::mailbox::Order;
+use raftq_datapath::monitor::MessageReader;
+use raftq_datapath::monitor::counts::Tally;
+use raftq_kernel::firewall::chains::Spec;
+use raftq_kernel::firewall::iptables::{self, Prepared};
+use raftq_kernel::net::links;
+use raftq_kernel::net::topology::{Plan, Site, Topology, ips};
+use raftq_kernel::packets::tap;
 use std::sync::Arc;
 
 /// How long before a rule begins its links are selected. Changing the firewall takes some

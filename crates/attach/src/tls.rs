@@ -3,13 +3,13 @@
 //! The verdict loop announces a session when its `ClientHello` passes, which is before its secrets
 //! exist. Only secrets of announced sessions are kept, and only until their keys are derived.
 
-use crate::kernel::process::go_probe::{Function, GoSecrets, Probe, key_log_function};
-use crate::wire::tls::{Label, Random, Secret, Secrets, key_log};
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use raftq_common::Error;
 use raftq_common::error::Context as _;
 use raftq_common::process::Stat;
+use raftq_core::wire::tls::{Label, Random, Secret, Secrets, key_log};
+use raftq_kernel::process::go_probe::{Function, GoSecrets, Probe, key_log_function};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -189,8 +189,8 @@ impl Secrets for PeerSecrets {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Nanos;
-    use crate::wire::{Reader, protocols};
+    use raftq_common::time::Nanos;
+    use raftq_core::wire::{Reader, protocols};
     use std::sync::Arc;
 
     #[test]

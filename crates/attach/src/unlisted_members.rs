@@ -3,11 +3,11 @@
 //! No rule applies to such a member, so a node that is cut off from `rest` may keep its majority.
 
 use super::attached::Attached;
-use crate::datapath::socket_lookup;
-use crate::kernel::net::listeners::Sockets;
-use crate::packet::{Endpoint, NodeId};
-use crate::results::gap::{Gap, Missing};
-use crate::rules::table::NodeBits;
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_core::rules::table::NodeBits;
+use raftq_datapath::socket_lookup;
+use raftq_kernel::net::listeners::Sockets;
+use raftq_results::gap::{Gap, Missing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 

@@ -1,17 +1,17 @@
 //! How a run's exit code is determined, and that each reason is reported.
 
-use raftq::attach::attached::Detached;
-use raftq::attach::gaps::Growth;
-use raftq::attach::outcome::Circumstances;
-use raftq::attach::peer_sockets::PeerSockets;
-use raftq::datapath::remote_reports::RemoteReports;
-use raftq::datapath::verdict_loop::LoopResults;
-use raftq::engine::{Engine, Limits, Prepared};
-use raftq::kernel::packets::inject::Injected;
-use raftq::kernel::queue::Faults;
-use raftq::kernel::queue::losses::Losses;
-use raftq::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED};
-use raftq::rules::{Table, compile};
+use raftq_attach::attached::Detached;
+use raftq_attach::gaps::Growth;
+use raftq_attach::outcome::Circumstances;
+use raftq_attach::peer_sockets::PeerSockets;
+use raftq_core::engine::{Engine, Limits, Prepared};
+use raftq_core::rules::{Table, compile};
+use raftq_datapath::remote_reports::RemoteReports;
+use raftq_datapath::verdict_loop::LoopResults;
+use raftq_kernel::packets::inject::Injected;
+use raftq_kernel::queue::Faults;
+use raftq_kernel::queue::losses::Losses;
+use raftq_results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, Outcome, UNDECIDED};
 use std::sync::Arc;
 
 fn table(more: &str) -> Arc<Table> {
@@ -70,7 +70,7 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
         released: None,
     };
     change(&mut run, &mut detached);
-    Outcome::new(run, &detached)
+    raftq_attach::outcome::of(run, &detached)
 }
 
 #[track_caller]

@@ -3,15 +3,15 @@
 
 use super::context::Context;
 use super::selecting::{Needs, Selecting};
-use crate::attach::attached::Pending;
-use crate::controller::{Confirmation, Controller, Effect, Input, Leader, Observed, Refusal};
-use crate::datapath::mailbox::Order;
-use crate::engine::{Edge, Prepared};
-use crate::nemesis::Nemesis;
-use crate::rules::Table;
-use crate::rules::table::Rule;
-use crate::time::Nanos;
+use raftq_attach::attached::Pending;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_controller::{Confirmation, Controller, Effect, Input, Leader, Observed, Refusal};
+use raftq_core::engine::{Edge, Prepared};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Rule;
+use raftq_datapath::mailbox::Order;
+use raftq_nemesis::Nemesis;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 

@@ -2,16 +2,16 @@
 
 use super::evidence::{await_evidence, may_bring_evidence};
 use super::remote::Controller;
-use crate::attach::attached::address_changes::Moved;
-use crate::attach::attached::{Attached, Detached};
-use crate::attach::outcome::{Circumstances, stuck};
-use crate::controller::Healing;
-use crate::datapath::mailbox::Report;
-use crate::nemesis::host::Host;
-use crate::results::gap::{Gap, Missing};
-use crate::results::outcome::Outcome;
-use crate::time::Nanos;
+use raftq_attach::attached::address_changes::Moved;
+use raftq_attach::attached::{Attached, Detached};
+use raftq_attach::outcome::{Circumstances, stuck};
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_controller::Healing;
+use raftq_datapath::mailbox::Report;
+use raftq_nemesis::host::Host;
+use raftq_results::gap::{Gap, Missing};
+use raftq_results::outcome::Outcome;
 
 const BYPASSED: &str = "another program changed the firewall after the last rule had ended: Raft \
                         messages may have passed unread";
@@ -51,7 +51,7 @@ impl RulesEnded {
         if let Some(controller) = controller {
             controller.ended(&self.circumstances, &detached);
         }
-        Outcome::new(self.circumstances, &detached)
+        raftq_attach::outcome::of(self.circumstances, &detached)
     }
 
     /// Lets all packets pass from now on, and goes on reading their messages.
@@ -116,6 +116,6 @@ impl Observing {
             attached.detach()
         });
         let (Ok(detached) | Err(detached)) = detached;
-        Outcome::new(run, &detached)
+        raftq_attach::outcome::of(run, &detached)
     }
 }

@@ -1,15 +1,15 @@
 //! Raises `leader_elected` and `term_change` from what the nodes report, if there is no protocol.
 
 use super::context::Context;
-use crate::datapath::mailbox::Order;
-use crate::engine::SeenTransition;
-use crate::nemesis::Happened;
-use crate::nemesis::host::RoleReport;
-use crate::observe::{Leaders, NodeState, ReportedRole, Transition};
-use crate::packet::NodeId;
-use crate::results::recorder::ASKED;
-use crate::wire::Group;
 use raftq_common::Error;
+use raftq_core::engine::SeenTransition;
+use raftq_core::observe::{Leaders, NodeState, ReportedRole, Transition};
+use raftq_core::packet::NodeId;
+use raftq_core::wire::Group;
+use raftq_datapath::mailbox::Order;
+use raftq_nemesis::Happened;
+use raftq_nemesis::host::RoleReport;
+use raftq_results::recorder::ASKED;
 
 /// What the nodes have reported so far.
 #[derive(Debug, Default)]

@@ -5,15 +5,15 @@ use super::environment::Environment;
 use super::event_log::{EventLog, of_raftq};
 use super::status::Status;
 use super::{CHECK_EVERY, Run};
-use crate::attach::attached::Attached;
-use crate::attach::outcome::Circumstances;
-use crate::datapath::monitor::counts::Tally;
-use crate::nemesis::Happened;
-use crate::nemesis::host::Judge;
-use crate::packet::NodeId;
-use crate::results::gap::{Gap, Missing};
-use crate::time::Nanos;
+use raftq_attach::attached::Attached;
+use raftq_attach::outcome::Circumstances;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_datapath::monitor::counts::Tally;
+use raftq_nemesis::Happened;
+use raftq_nemesis::host::Judge;
+use raftq_results::gap::{Gap, Missing};
 use std::sync::Arc;
 
 /// The most gaps that regular checks record. One is enough for the verdict.

@@ -7,12 +7,12 @@ use super::Run;
 use super::api::serve::Server;
 use super::signal_requests::SignalRequests;
 use super::status::Status;
-use crate::attach::attached::Attached;
-use crate::kernel::control_socket::listener::ControlListener;
-use crate::kernel::process::capabilities::{self, Capability, limit_thread};
-use crate::kernel::recovery::record;
-use crate::results::ownership;
+use raftq_attach::attached::Attached;
 use raftq_common::Error;
+use raftq_kernel::control_socket::listener::ControlListener;
+use raftq_kernel::process::capabilities::{self, Capability, limit_thread};
+use raftq_kernel::recovery::record;
+use raftq_results::ownership;
 use std::io;
 
 /// The surroundings of the main thread.

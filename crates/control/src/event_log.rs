@@ -1,10 +1,10 @@
 //! The latest events, kept for the clients of the API.
 
-use crate::nemesis::Happened;
-use crate::observe::Invariant;
-use crate::results::facts::Fact;
-use crate::time::Nanos;
 use raftq_api::snapshot::{self, EventSeen};
+use raftq_common::time::Nanos;
+use raftq_core::observe::Invariant;
+use raftq_nemesis::Happened;
+use raftq_results::facts::Fact;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 

@@ -1,12 +1,12 @@
 //! Waits for what a short run has not seen yet: an idle cluster sends only heartbeats.
 
-use crate::attach::attached::Attached;
-use crate::attach::outcome::Circumstances;
-use crate::attach::peer_traffic::PeerTraffic;
-use crate::controller::EVIDENCE_MAX;
-use crate::kernel::poll;
-use crate::time::Nanos;
+use raftq_attach::attached::Attached;
+use raftq_attach::outcome::Circumstances;
+use raftq_attach::peer_traffic::PeerTraffic;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_controller::EVIDENCE_MAX;
+use raftq_kernel::poll;
 
 /// How often the counters are read meanwhile.
 const EVIDENCE_POLL: Nanos = Nanos::from_millis(5);

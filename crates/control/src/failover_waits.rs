@@ -4,8 +4,8 @@
 use super::active_rules::ActiveRules;
 use super::context::Context;
 use super::failover::{Cut, FailoverWatch, WAIT_MAX};
-use crate::controller::Input;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_controller::Input;
 
 /// How long raftq waits without saying so.
 const BRIEFLY: Nanos = Nanos::from_secs(1);

@@ -10,6 +10,8 @@
 //! Context         the attached cluster, and the events, warnings and gaps that all parts report
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod active_rules;
 pub mod after_rules;
 pub mod api;
@@ -32,23 +34,23 @@ pub mod status;
 mod suspend;
 mod views;
 
-use crate::attach::attached::Attached;
-use crate::attach::{self, Options};
-use crate::controller::{self, Mode, Reach, Setup, end_of};
-use crate::kernel::control_socket::listener::{ControlListener, Listen};
-use crate::kernel::terminal::color::Line;
-use crate::nemesis::{Happened, Hosted, Nemesis};
-use crate::results::outcome::Outcome;
-use crate::results::recorder::Recorder;
-use crate::rules::{Compiled, Report as RuleReport, Source, Table};
-use crate::time::Nanos;
 use active_rules::ActiveRules;
 use after_rules::RulesEnded;
 use context::Context;
 use environment::{Environment, Process};
 use failover::FailoverWatch;
 use main_loop::Control;
+use raftq_attach::Options;
+use raftq_attach::attached::Attached;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_controller::{Mode, Reach, Setup, end_of};
+use raftq_core::rules::{Compiled, Report as RuleReport, Source, Table};
+use raftq_kernel::control_socket::listener::{ControlListener, Listen};
+use raftq_kernel::terminal::color::Line;
+use raftq_nemesis::{Happened, Hosted, Nemesis};
+use raftq_results::outcome::Outcome;
+use raftq_results::recorder::Recorder;
 use remote::Controller;
 use requests::Requests;
 use selecting::how_queued;
@@ -159,14 +161,14 @@ pub fn apply_in<T>(
     let idle = run.controller.map(|_| Table { rules, faults, steps, ..table.clone() });
     let scheduled = idle.as_ref().unwrap_or(&table);
     let nemesis = Nemesis::new(scheduled, run.host.as_ref())?;
-    let rules = controller::Controller::new(scheduled, run.setup(&nemesis));
+    let rules = raftq_controller::Controller::new(scheduled, run.setup(&nemesis));
     // Opened before any rule starts, because the user may rely on it.
     let loopback = run.listen.map(ControlListener::loopback).transpose()?;
     let whole = end_of(scheduled, None);
     let table = if idle.is_some() { Arc::new(table) } else { Arc::clone(rules.table_in_force()) };
     let mut attached = match run.attach {
         Some(attach) => attach(table, &run.options)?,
-        None => attach::attach(table, &run.options)?,
+        None => raftq_attach::attach(table, &run.options)?,
     };
     if let Some(hosted) = &run.host {
         hosted.host.attached(&attached);

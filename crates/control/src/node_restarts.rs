@@ -7,13 +7,13 @@
 
 use super::active_rules::ActiveRules;
 use super::context::Context;
-use crate::attach::attached::address_changes::Moved;
-use crate::attach::node_locations::Absence;
-use crate::controller::Reach;
-use crate::packet::NodeId;
-use crate::rules::table::Rule;
-use crate::time::Nanos;
+use raftq_attach::attached::address_changes::Moved;
+use raftq_attach::node_locations::Absence;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_controller::Reach;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Rule;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 

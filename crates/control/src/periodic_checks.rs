@@ -4,15 +4,15 @@
 use super::CHECK_EVERY;
 use super::active_rules::ActiveRules;
 use super::context::Context;
-use crate::attach::fallback_ports::FallbackPorts;
-use crate::attach::gaps::Growth;
-use crate::attach::outcome::Circumstances;
-use crate::attach::peer_sockets::PeerSockets;
-use crate::attach::peer_traffic::PeerTraffic;
-use crate::attach::unlisted_members::UnlistedMembers;
-use crate::kernel::firewall::bypass_check::Gap;
-use crate::time::Nanos;
+use raftq_attach::fallback_ports::FallbackPorts;
+use raftq_attach::gaps::Growth;
+use raftq_attach::outcome::Circumstances;
+use raftq_attach::peer_sockets::PeerSockets;
+use raftq_attach::peer_traffic::PeerTraffic;
+use raftq_attach::unlisted_members::UnlistedMembers;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_kernel::firewall::bypass_check::Gap;
 
 /// After this long a message was read from any cluster that is up: heartbeats come every second at
 /// least.

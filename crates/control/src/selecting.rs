@@ -5,15 +5,15 @@
 //! cannot be changed in one step with emptying the queue. So a link stays selected until it pauses.
 
 use super::context::Context;
-use crate::attach::attached::Attached;
-use crate::attach::selecting::AHEAD;
-use crate::datapath::mailbox::Order;
-use crate::packet::LinkId;
-use crate::rules::Table;
-use crate::rules::table::Rule;
-use crate::rules::table::affected::{Always, Links};
-use crate::time::Nanos;
+use raftq_attach::attached::Attached;
+use raftq_attach::selecting::AHEAD;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::packet::LinkId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Rule;
+use raftq_core::rules::table::affected::{Always, Links};
+use raftq_datapath::mailbox::Order;
 use std::fmt::Write as _;
 use std::sync::Arc;
 

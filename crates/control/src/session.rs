@@ -2,17 +2,17 @@
 //!
 //! It is like the directory of a run, but without clients' histories.
 
-use crate::nemesis::discovered::Found;
-use crate::nemesis::foreign::logs::NodeLogs;
-use crate::results::directory::{EVENTS, LOGS, PCAP, RunDirectory, WIRE};
-use crate::results::junit::{self, Made};
-use crate::results::outcome::Outcome;
-use crate::results::recorder::Recorder;
-use crate::results::sampler::{Sampler, Watched};
-use crate::results::session_summary::SessionSummary;
-use crate::results::timeline::Timeline;
-use crate::rules::{Inputs, Table};
 use raftq_common::clock;
+use raftq_core::rules::{Inputs, Table};
+use raftq_nemesis::discovered::Found;
+use raftq_nemesis::foreign::logs::NodeLogs;
+use raftq_results::directory::{EVENTS, LOGS, PCAP, RunDirectory, WIRE};
+use raftq_results::junit::{self, Made};
+use raftq_results::outcome::Outcome;
+use raftq_results::recorder::Recorder;
+use raftq_results::sampler::{Sampler, Watched};
+use raftq_results::session_summary::SessionSummary;
+use raftq_results::timeline::Timeline;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

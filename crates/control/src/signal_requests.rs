@@ -2,9 +2,9 @@
 //! or through a channel from the part of this process that uses the terminal and reads signals
 //! itself.
 
-use crate::datapath::mailbox::Inbox;
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use raftq_common::Error;
+use raftq_datapath::mailbox::Inbox;
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 

@@ -1,18 +1,16 @@
 //! What raftq prints while it runs: on a terminal one line that is kept up to date, elsewhere plain
 //! lines.
 
-use crate::attach::attached::Attached;
-use crate::kernel::terminal::color::{Line, TextStyle, paint};
-use crate::results::event::Happened;
-use crate::time::Nanos;
-use raftq_harness::text::on_terminal;
+use raftq_attach::attached::Attached;
+use raftq_common::text::on_terminal;
+use raftq_common::time::Nanos;
+use raftq_kernel::terminal::color::{Line, TextStyle, paint};
+use raftq_results::event::Happened;
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::kernel::terminal::write;
-pub use crate::kernel::terminal::{
-    color, print, print_json, print_result, put, put_painted, width,
-};
+use raftq_kernel::terminal::write;
+pub use raftq_kernel::terminal::{color, print, print_json, print_result, put, put_painted, width};
 
 /// How often the line on a terminal is updated.
 const RENEW: Nanos = Nanos::from_millis(200);

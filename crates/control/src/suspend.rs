@@ -4,8 +4,8 @@ use super::active_rules::ActiveRules;
 use super::context::Context;
 use super::selecting::Selecting;
 use super::signal_requests::SignalRequests;
-use crate::controller::Input;
 use raftq_common::Error;
+use raftq_controller::Input;
 
 /// Lets the controller undo all faults.
 pub(super) fn begin(cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {

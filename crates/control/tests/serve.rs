@@ -1,11 +1,11 @@
 //! The thread that accepts clients: slow, silent or invalid clients delay neither others nor the
 //! end of raftq.
 
-use raftq::control::api::Command;
-use raftq::control::api::serve::{PLACES, Server};
-use raftq::kernel::control_socket::http::Response;
-use raftq::kernel::control_socket::listener::{ControlListener, Listen};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
+use raftq_control::api::Command;
+use raftq_control::api::serve::{PLACES, Server};
+use raftq_kernel::control_socket::http::Response;
+use raftq_kernel::control_socket::listener::{ControlListener, Listen};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -75,7 +75,7 @@ fn answer(server: &Server, wanted: usize) {
         n += answer_all(server);
         let took = raftq_common::clock::now_ns().saturating_sub(start);
         assert!(took.0 < SOON.as_nanos() as u64, "{n} of {wanted} calls came");
-        raftq::kernel::poll::pause(raftq::time::Nanos::from_millis(1));
+        raftq_kernel::poll::pause(raftq_common::time::Nanos::from_millis(1));
     }
 }
 
@@ -166,7 +166,7 @@ fn a_waiting_client_gets_an_answer_when_raftq_ends_or_is_late() {
     let waits = get(at, "/v1/status");
     // Wait until the call has been passed to the main thread.
     while !server.calls.may_have() {
-        raftq::kernel::poll::pause(raftq::time::Nanos::from_millis(1));
+        raftq_kernel::poll::pause(raftq_common::time::Nanos::from_millis(1));
     }
     is_quick(|| drop(server));
     let answer = read(&waits);

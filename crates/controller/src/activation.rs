@@ -9,10 +9,10 @@
 //! has activations of both kinds: one on packets waits, and its first packet starts one on nodes.
 
 use super::{LATE_MAX, Leader};
-use crate::engine::counters::RuleTally;
-use crate::rules::table::binding::Bound;
-use crate::rules::table::{Event, NodeBits};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::RuleTally;
+use raftq_core::rules::table::binding::Bound;
+use raftq_core::rules::table::{Event, NodeBits};
 
 /// An activation may end this much too early, but by no more than a tenth of its length.
 const SLACK: Nanos = Nanos::from_millis(50);

@@ -3,17 +3,11 @@
 use super::activation::Binding;
 use super::record::RuleId;
 use super::{Controller, Leader, Mode, Refusal};
-use crate::packet::{LinkId, NodeId};
-use crate::results::facts::Fact;
-use crate::rules::table::binding::{Bound, links};
-use crate::rules::table::{NodeBits, ResolvedSides};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// The number that selects among nodes when a rule becomes active for the `n`-th time.
-#[must_use]
-pub fn choice(rule: &str, seed: u64, n: u64) -> u64 {
-    xxh3_64_with_seed(rule.as_bytes(), seed ^ n)
-}
+use raftq_core::packet::{LinkId, NodeId};
+pub(super) use raftq_core::rules::table::binding::choice;
+use raftq_core::rules::table::binding::{Bound, links};
+use raftq_core::rules::table::{NodeBits, ResolvedSides};
+use raftq_results::facts::Fact;
 
 /// The indices of these nodes.
 pub(super) fn each(nodes: NodeBits) -> impl Iterator<Item = usize> {

@@ -3,9 +3,9 @@
 use super::activation::{Activation, Cause, State, Target};
 use super::record::{Origin, Record};
 use super::{Controller, LATE_MAX, Mode, WAITING_MAX};
-use crate::rules::Table;
-use crate::rules::table::Window;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Window;
 
 /// The longest wait for a first packet. Usual systems send a heartbeat at least once a second.
 pub const EVIDENCE_MAX: Nanos = Nanos::from_millis(2_500);

@@ -1,15 +1,15 @@
 //! Describes a rule on packets that has become active, for `events.jsonl`.
 
-use crate::results::facts::{Effect, Fact, LeaderLinks};
-use crate::rules::table::{Action, Dropped, Filter, OpenSet, OpenSides, RoleWord, Rule};
-use crate::rules::{Table, deeds, open_sides};
+use raftq_core::rules::table::{Action, Dropped, Filter, OpenSet, OpenSides, RoleWord, Rule};
+use raftq_core::rules::{Table, deeds, open_sides};
+use raftq_results::facts::{Effect, Fact, LeaderLinks};
 
 /// The most links of a rule that are listed.
 const LINKS_MAX: usize = 900;
 
 pub(super) fn begun(table: &Table, rule: &Rule) -> Fact {
     let nodes = table.nodes.len();
-    let name = |node: crate::packet::NodeId| table.nodes[usize::from(node.0)].name.clone();
+    let name = |node: raftq_core::packet::NodeId| table.nodes[usize::from(node.0)].name.clone();
     let sides = open_sides(table, rule);
     // With `sides`, `links` are all links that the rule may ever apply to.
     let known = if sides.is_some() { &[][..] } else { &rule.links };
@@ -62,7 +62,7 @@ mod tests {
                 "cluster: {{ protocol: etcd, nodes: {{ a: 10.0.0.1:1, b: 10.0.0.2:1 }} }}\n\
                  rules: [{{ {rule}, on: leader_elected, for: 1s }}]\n"
             );
-            let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
+            let table = raftq_core::rules::compile("rules", &text, &[]).expect("it is right").table;
             let Fact::Active { effect, leader, .. } = begun(&table, &table.rules[0]) else {
                 panic!("it is active")
             };

@@ -11,12 +11,12 @@ use super::job::may_end_node;
 use super::record::{Record, RuleId};
 use super::schedule::fault_length;
 use super::{Controller, Effect, Mode, Reach, Setup};
-use crate::engine::Silenced;
-use crate::packet::{LinkId, NodeId};
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::rules::table::{NodeBits, ProcessAction};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::Silenced;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::table::{NodeBits, ProcessAction};
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
 
 impl Setup {
     /// Whether the action lasts until raftq undoes it.

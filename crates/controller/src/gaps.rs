@@ -3,8 +3,8 @@
 use super::activation::{Activation, End, Shortfall, Target};
 use super::record::{Origin, Presence, Record, Switch};
 use super::{Controller, Ending};
-use crate::results::gap::{Gap, Missing};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_results::gap::{Gap, Missing};
 
 /// The next step that fits every shortfall.
 const OPTIONAL: &str = "`optional: true` allows that";

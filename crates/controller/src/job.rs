@@ -1,7 +1,7 @@
 //! One action of a rule on one node, and its result.
 
-use crate::rules::host_faults::{Activation, HostAction, HostFault};
-use crate::rules::table::{Fault, ProcessAction};
+use raftq_core::rules::host_faults::{Activation, HostAction, HostFault};
+use raftq_core::rules::table::{Fault, ProcessAction};
 
 /// Why a job has not done what its rule says.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use super::faults::stops_process;
 use super::job::{Failure, Job, JobResult, ends_node};
 use super::record::RuleId;
 use super::{Controller, Effect, Reach};
-use crate::results::facts::Fact;
-use crate::results::gap::{Gap, Missing};
-use crate::rules::host_faults::{self, HostAction};
-use crate::rules::table::{Fault, NodeBits, ProcessAction};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::host_faults::{self, HostAction};
+use raftq_core::rules::table::{Fault, NodeBits, ProcessAction};
+use raftq_results::facts::Fact;
+use raftq_results::gap::{Gap, Missing};
 
 /// Two faults that end within this time end together.
 const TOGETHER: Nanos = Nanos::from_millis(100);

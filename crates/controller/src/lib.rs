@@ -28,6 +28,8 @@
 //! | `gaps.rs` | what was planned and not done |
 //! | `view.rs` | the state of each rule, for people |
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod activation;
 pub mod binding;
 mod deadline;
@@ -58,13 +60,13 @@ pub use messages::{
 pub use record::Record;
 pub use view::{Healing, RuleState};
 
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::results::gap::Gap;
-use crate::rules::Table;
-use crate::rules::table::binding::Draws;
-use crate::time::Nanos;
 use job::Job;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::binding::Draws;
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
+use raftq_results::gap::Gap;
 use record::{Records, RuleId};
 use std::sync::Arc;
 use winding_down::Phase;

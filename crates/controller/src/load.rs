@@ -6,9 +6,9 @@ use super::record::{Agenda, Origin, Presence, Record, RuleId, Switch};
 use super::schedule::{fault_length, next_start, plan_of, rejoin, skip_current};
 use super::spec::{self, Spec};
 use super::{Controller, Effect, Refusal, table};
-use crate::rules::Table;
-use crate::rules::table::RULES_MAX;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::RULES_MAX;
 use std::collections::HashSet;
 use std::sync::Arc;
 

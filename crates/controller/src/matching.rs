@@ -2,7 +2,7 @@
 
 use super::record::{Origin, Presence, Record, Records, RuleId, Switch};
 use super::spec::{Behaviour, Spec, Times};
-use crate::rules::table::ProcessAction;
+use raftq_core::rules::table::ProcessAction;
 use std::collections::{HashMap, HashSet};
 
 /// How a loaded rule relates to the records.

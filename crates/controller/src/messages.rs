@@ -1,14 +1,14 @@
 //! What goes into the controller, and what comes out.
 
 use super::job::{Job, JobResult};
-use crate::engine::counters::Counters;
-use crate::engine::{Edge, Reached, Silenced};
-use crate::packet::NodeId;
-use crate::results::event::Happened;
-use crate::rules::Table;
-use crate::rules::table::NodeBits;
-use crate::time::Nanos;
 use raftq_api::To;
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::Counters;
+use raftq_core::engine::{Edge, Reached, Silenced};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::NodeBits;
+use raftq_results::event::Happened;
 use std::sync::Arc;
 
 /// What does not change during a run.

@@ -1,9 +1,9 @@
 //! Reports when the phases of a table begin and end. Pure, and without effect on packets.
 
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::rules::Table;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
 
 /// The phases that began or ended after `from`, or since the start, and until `to`, in order of
 /// time. At the same moment, ends come first.
@@ -30,7 +30,7 @@ mod tests {
     fn each_edge_is_reported_once_and_ends_come_first() {
         let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n\
                     phases: [{ name: one, for: 1s }, { name: two, for: 2s }]\n";
-        let table = crate::rules::compile("rules", text, &[]).expect("it is right").table;
+        let table = raftq_core::rules::compile("rules", text, &[]).expect("it is right").table;
         let mut reported = Vec::new();
         let mut from = None;
         for ms in [0, 500, 1_000, 1_100, 9_000] {

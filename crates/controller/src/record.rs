@@ -3,11 +3,11 @@
 
 use super::activation::{Activation, Cause, End, State, Target};
 use super::spec::Spec;
-use crate::engine::counters::RuleTally;
-use crate::results::gap::Gap;
-use crate::rules::table::{self, Continuity, Fault, Window};
-use crate::time::Nanos;
 use raftq_common::number::{to_u16, to_u32};
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::RuleTally;
+use raftq_core::rules::table::{self, Continuity, Fault, Window};
+use raftq_results::gap::Gap;
 use std::mem::discriminant;
 use std::ops::{Index, IndexMut};
 

@@ -4,7 +4,7 @@ use super::activation::{Cause, State};
 use super::record::RuleId;
 use super::table::Tables;
 use super::{Confirmation, Controller, Effect, Refusal};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 
 /// How long the reply to a switch or a load waits for jobs. Their clients give up after 5 s.
 const JOBS_MAX: Nanos = Nanos::from_secs(3);

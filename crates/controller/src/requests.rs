@@ -6,10 +6,10 @@ use super::deadline::EVIDENCE_MAX;
 use super::record::{Agenda, Origin, Presence, Record, RuleId, Switch};
 use super::schedule::rejoin;
 use super::{Controller, Effect, Refusal, Request, spec};
-use crate::rules::Table;
-use crate::rules::table::{NodeBits, PATTERNS_MAX, RANDOM_RULES_MAX};
-use crate::time::Nanos;
 use raftq_api::To;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::{NodeBits, PATTERNS_MAX, RANDOM_RULES_MAX};
 
 impl Controller {
     /// Whether the next request may come. It waits until the last one is in the engine, so that all

@@ -4,9 +4,9 @@
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
 use super::record::{Record, RuleId};
 use super::{Controller, Mode};
-use crate::rules::table;
-use crate::time::Nanos;
 use raftq_common::number::to_u32;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table;
 
 /// How often a start that has to wait is tried again.
 const AGAIN: Nanos = Nanos::from_millis(20);

@@ -1,13 +1,13 @@
 //! What a file says about one rule, apart from the rule's place in its table.
 
-use crate::packet::{LinkId, NodeId};
-use crate::rules::Table;
-use crate::rules::host_faults::HostFault;
-use crate::rules::table::{
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::HostFault;
+use raftq_core::rules::table::{
     Action, DistTable, Distribution, Draws, Event, Fault, Filter, Hold, On, OpenSet, OpenSides,
     Pattern, ProcessAction, Rule, Until, Window,
 };
-use crate::time::Nanos;
 use std::hash::{Hash, Hasher};
 
 /// One entry of `rules`, or a part of a step.

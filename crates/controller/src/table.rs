@@ -7,9 +7,9 @@
 use super::activation::Activation;
 use super::record::{Presence, Record, Records, RuleId};
 use super::{Controller, Effect};
-use crate::rules::Table;
-use crate::rules::table::{Action, Fault, On, OpenSet, OpenSides, Rule, Window};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::{Action, Fault, On, OpenSet, OpenSides, Rule, Window};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

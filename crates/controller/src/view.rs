@@ -4,9 +4,9 @@ use super::Controller;
 use super::activation::{Activation, Cause, End, State};
 use super::binding::each;
 use super::record::{Presence, Record, Switch};
-use crate::rules::table::{Event, NodeBits};
-use crate::time::Nanos;
 use raftq_api::To;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::{Event, NodeBits};
 
 /// The state of a rule, as it is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use super::activation::{Activation, End, State};
 use super::record::{Record, RuleId};
 use super::schedule::{rejoin, skip_current};
 use super::{Controller, Ending};
-use crate::results::gap::{Gap, Missing};
-use crate::rules::table::ProcessAction;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::ProcessAction;
+use raftq_results::gap::{Gap, Missing};
 
 /// The longest that the end of a run waits for jobs.
 const JOBS_MAX: Nanos = Nanos::from_secs(10);

@@ -5,13 +5,13 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use raftq::packet::Endpoint;
-use raftq::time::Nanos;
-use raftq::wire::decoder::KEPT_MAX;
-use raftq::wire::{Connection, Decoder, Protocol, Reader, Shared, Step, Way, protocols};
-use raftq_testkit::allocator::{Counting, most};
-use raftq_testkit::captures::recut::Dice;
-use raftq_testkit::captures::{Capture, Captured, all_names, capture};
+use raftq_common::time::Nanos;
+use raftq_core::packet::Endpoint;
+use raftq_core::wire::decoder::KEPT_MAX;
+use raftq_core::wire::{Connection, Decoder, Protocol, Reader, Shared, Step, Way, protocols};
+use raftq_testkit_core::allocator::{Counting, most};
+use raftq_testkit_core::captures::recut::Dice;
+use raftq_testkit_core::captures::{Capture, Captured, all_names, capture};
 use std::sync::OnceLock;
 
 #[global_allocator]
@@ -144,7 +144,7 @@ proptest! {
         let seeds = seeds();
         let dice = &mut Dice(seed);
         let end = Endpoint { addr: 1, port: 1 };
-        let described = raftq_traffic::Framing::ALL.map(|(_, framing)| framing.protocol());
+        let described = raftq_testkit_traffic::Framing::ALL.map(|(_, framing)| framing.protocol());
         for &protocol in protocols::ALL.iter().chain(&described) {
             let connection = Connection { ends: [end, end], dialler, whole: seed % 2 == 0 };
             let own: Vec<_> = seeds.iter().filter(|(own, _)| *own == protocol).collect();

@@ -1,10 +1,10 @@
 //! The counts of all peer packets, including those that were not queued.
 
 use super::senders::Between;
-use crate::engine::counters::Count;
-use crate::engine::port_use::PortUse;
-use crate::packet::{LinkId, PacketView, Proto};
-use crate::rules::table::Node;
+use raftq_core::engine::counters::Count;
+use raftq_core::engine::port_use::PortUse;
+use raftq_core::packet::{LinkId, PacketView, Proto};
+use raftq_core::rules::table::Node;
 
 /// The traffic of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,18 +1,18 @@
 //! Runs the decoder program of a description, without root. It gets one line of JSON with bytes,
 //! and responds with one line (`docs/protocols.md`). Once it has failed, nothing more is read.
 
-use crate::kernel::process::unprivileged::drop_root;
-use crate::results::ownership::calling_ids;
-use crate::wire::Protocol;
-use crate::wire::described::frames::program::{Decoded, Offer, Program};
-use crate::wire::described::with_program;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use raftq_common::Error;
+use raftq_common::clock::{now, since};
 use raftq_common::text::shown;
-use raftq_harness::clock::{now, since};
+use raftq_core::wire::Protocol;
+use raftq_core::wire::described::frames::program::{Decoded, Offer, Program};
+use raftq_core::wire::described::with_program;
 use raftq_harness::process::leave_signals_to_others;
+use raftq_kernel::process::unprivileged::drop_root;
+use raftq_results::ownership::calling_ids;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;

@@ -6,8 +6,8 @@
 //! Therefore, getting one queue of a lane flushes the answers of the other. Queues are numbered as
 //! in tokens: all first queues, then the second ones in the same order.
 
-use crate::kernel::queue::PacketQueue;
-use raftq_harness::number::to_u16;
+use raftq_common::number::to_u16;
+use raftq_kernel::queue::PacketQueue;
 use std::io;
 
 /// The queues of one network stack.

@@ -18,6 +18,8 @@
 //! monitor/        reads Raft messages on a thread of its own
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod arrived;
 pub mod capture;
 pub mod copies;
@@ -31,7 +33,6 @@ pub mod remote_reports;
 mod senders;
 pub mod socket_lookup;
 pub mod spin;
-pub mod stored_packets;
 pub mod verdict_loop;
 pub mod wall_clock;
 pub mod wiring;

@@ -6,16 +6,18 @@
 //! a row cost one system call.
 
 use super::monitor::MessageReader;
-use crate::engine::identity::Identity;
-use crate::engine::{Edge, Prepared, Question, Reached, SeenTransition, Silenced, SocketOwner};
-use crate::kernel::net::translations::Translations;
-use crate::observe::Leaders;
-use crate::packet::{Endpoint, NodeId};
-use crate::rules::table::Event;
-use crate::rules::table::NodeBits;
-use crate::time::Nanos;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use nix::sys::eventfd::{EfdFlags, EventFd};
+use raftq_common::time::Nanos;
+use raftq_core::engine::identity::Identity;
+use raftq_core::engine::{
+    Edge, Prepared, Question, Reached, SeenTransition, Silenced, SocketOwner,
+};
+use raftq_core::observe::Leaders;
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_core::rules::table::Event;
+use raftq_core::rules::table::NodeBits;
+use raftq_kernel::net::translations::Translations;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -246,7 +248,7 @@ mod tests {
     fn no_message_waits_unread_while_others_are_posted_and_read() {
         const LETTERS: u32 = 200_000;
         let (post, inbox) = post(1_024).expect("a bell");
-        let mut poller = crate::kernel::poll::Poller::new().expect("polling works");
+        let mut poller = raftq_kernel::poll::Poller::new().expect("polling works");
         poller.add(inbox.bell.as_fd()).expect("polling works");
         let writer = std::thread::spawn(move || {
             for mut letter in 0..LETTERS {

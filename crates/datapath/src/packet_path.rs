@@ -8,23 +8,23 @@
 
 use super::lanes::{Info, Lanes};
 use super::monitor::{MessageReader, Passage};
-use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
-use crate::datapath::capture::{Fate, Own, PacketOutcome, Tracer};
-use crate::engine::held::COPIES;
-use crate::engine::mangle::{self, COMPOSED_MAX};
-use crate::engine::{
+use crate::capture::{Fate, Own, PacketOutcome, Tracer};
+use raftq_common::clock;
+use raftq_common::number::to_u16;
+use raftq_common::time::Nanos;
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::mangle::{self, COMPOSED_MAX};
+use raftq_core::engine::stored_packets::StoredPackets;
+use raftq_core::engine::{
     Changes, Content, Copies, Decision, Engine, Facts, HalfKnown, Keep, Outlet, Question, Release,
     Rst, Token, Verdict,
 };
-use crate::kernel::packets::inject::Injectors;
-use crate::kernel::process::heartbeat::Heartbeat;
-use crate::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketQueue, PacketVerdict};
-use crate::packet::{LinkId, PacketView};
-use crate::rules::table::Mark;
-use crate::time::Nanos;
-use raftq_common::clock;
-use raftq_harness::number::to_u16;
+use raftq_core::packet::{LinkId, PacketView};
+use raftq_core::rules::table::Mark;
+use raftq_kernel::packets::inject::Injectors;
+use raftq_kernel::process::heartbeat::Heartbeat;
+use raftq_kernel::queue::{LateVerdict, Packet, PacketHandler, PacketQueue, PacketVerdict};
 use std::io;
 
 /// Handles the packets of one queue.

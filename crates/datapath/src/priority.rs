@@ -6,7 +6,7 @@
 //! applies depends on the machine, so the loop tries it now and then, while many packets come and
 //! none is held. It stops trying at once if fewer packets pass.
 
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 
 /// How long packets are counted at a time.
 const PERIOD: Nanos = Nanos::from_millis(20);

@@ -1,10 +1,10 @@
 //! What verdict loops on other hosts report.
 
-use crate::kernel::net::round_trips::RoundTrip;
-use crate::kernel::queue::losses::Losses;
-use crate::results::gap::Gap;
-use crate::results::hosts::HostOutcome;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_kernel::net::round_trips::RoundTrip;
+use raftq_kernel::queue::losses::Losses;
+use raftq_results::gap::Gap;
+use raftq_results::hosts::HostOutcome;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The present state of other hosts, shared between threads.

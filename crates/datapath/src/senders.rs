@@ -5,12 +5,12 @@
 //! closed by then, the sender stays unknown, and the packet counts for no link.
 
 use super::socket_lookup::{self, Stacks};
-use crate::engine::Question;
-use crate::engine::flows::{Dialler, FLOWS_MAX, FlowKey, Flows};
-use crate::engine::identity::{Ends, Identity};
-use crate::packet::{Endpoint, LinkId, NodeId, PacketView, Proto};
-use crate::rules::Table;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::Question;
+use raftq_core::engine::flows::{Dialler, FLOWS_MAX, FlowKey, Flows};
+use raftq_core::engine::identity::{Ends, Identity};
+use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView, Proto};
+use raftq_core::rules::Table;
 use rustc_hash::FxHashSet;
 
 /// The ends of a copied packet.

@@ -1,17 +1,17 @@
 //! The thread that finds out which process holds a socket, while the packet in question waits.
 
 use super::mailbox::{Inbox, Order, Post};
-use crate::engine::{Question, SocketOwner};
-use crate::kernel::net::owners::{Connection, Owner, Owners};
-use crate::kernel::net::topology::{Plan, Site};
-use crate::kernel::poll::{self, Poller};
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::kernel::process::sched;
-use crate::packet::{Endpoint, NodeId, Proto};
-use crate::rules::Table;
-use crate::time::Nanos;
 use raftq_common::Error;
-use raftq_harness::number::to_u16;
+use raftq_common::number::to_u16;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Question, SocketOwner};
+use raftq_core::packet::{Endpoint, NodeId, Proto};
+use raftq_core::rules::Table;
+use raftq_kernel::net::owners::{Connection, Owner, Owners};
+use raftq_kernel::net::topology::{Plan, Site};
+use raftq_kernel::poll::{self, Poller};
+use raftq_kernel::process::capabilities::{self, limit_thread};
+use raftq_kernel::process::sched;
 use std::io;
 use std::os::fd::AsFd;
 use std::thread::JoinHandle;

@@ -5,8 +5,8 @@
 //! time. But a loop that spins all the time takes a core from the cluster it watches, and
 //! real-time throttling then takes it away from the loop.
 
-use crate::time::Nanos;
-use raftq_harness::number::to_usize;
+use raftq_common::number::to_usize;
+use raftq_common::time::Nanos;
 
 /// The last stretch before a due time.
 pub const STRETCH: Nanos = Nanos::from_micros(60);

@@ -21,20 +21,20 @@ use super::packet_path::{PacketPath, Releaser, send_rst};
 use super::priority::{Change, Priority};
 use super::remote_reports::RemoteReports;
 use super::spin::{STRETCH, SpinBudget};
-use super::stored_packets::StoredPackets;
 use super::wiring::Wiring;
-use crate::datapath::capture::Tracer;
-use crate::engine::flows::FlowKey;
-use crate::engine::held::HELD_MAX;
-use crate::engine::{Engine, Question, Token};
-use crate::kernel::packets::inject::Injected;
-use crate::kernel::poll::{self, Poller, Pulse};
-use crate::kernel::process::sched::{self, Urgency};
-use crate::kernel::queue::{Faults, Packet, PacketQueue, PacketVerdict};
-use crate::packet::{LinkId, Proto};
-use crate::time::Nanos;
+use crate::capture::Tracer;
 use raftq_common::clock;
-use raftq_harness::number::to_u16;
+use raftq_common::number::to_u16;
+use raftq_common::time::Nanos;
+use raftq_core::engine::flows::FlowKey;
+use raftq_core::engine::held::HELD_MAX;
+use raftq_core::engine::stored_packets::StoredPackets;
+use raftq_core::engine::{Engine, Question, Token};
+use raftq_core::packet::{LinkId, Proto};
+use raftq_kernel::packets::inject::Injected;
+use raftq_kernel::poll::{self, Poller, Pulse};
+use raftq_kernel::process::sched::{self, Urgency};
+use raftq_kernel::queue::{Faults, Packet, PacketQueue, PacketVerdict};
 use std::io;
 use std::os::fd::AsFd;
 
@@ -138,7 +138,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
     /// with the scheduling that the loop got.
     pub fn run(mut self, urgent: bool, granted: impl FnOnce(Urgency)) -> io::Result<LoopResults> {
         // The decoder of a new connection is allocated on this thread.
-        crate::kernel::process::heap::reserve_for_this_thread();
+        raftq_kernel::process::heap::reserve_for_this_thread();
         self.wiring.heartbeat.belongs_here();
         let urgency = if urgent {
             sched::become_urgent()
@@ -235,7 +235,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         let mut more = false;
         for i in 0..self.lanes.len() {
             if self.poller.is_ready(QUEUES + i) {
-                more |= self.process_queue(i)? == crate::kernel::queue::nfqueue::BATCH;
+                more |= self.process_queue(i)? == raftq_kernel::queue::nfqueue::BATCH;
             }
         }
         if self.engine.has_diverted() {
@@ -471,7 +471,7 @@ impl<Q: PacketQueue> VerdictLoop<Q> {
         }
     }
 
-    fn adopt(&mut self, plan: Box<crate::engine::Prepared>, now: Nanos) {
+    fn adopt(&mut self, plan: Box<raftq_core::engine::Prepared>, now: Nanos) {
         let former = self.engine.adopt(plan, now);
         let injects = self.engine.needs().injects;
         self.lanes.report_neighbours(self.wiring.injectors.learns() && injects);

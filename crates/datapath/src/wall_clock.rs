@@ -1,8 +1,8 @@
 //! Converts the times of copies to the monotonic clock. The kernel stamps them with the wall clock,
 //! which may be stepped while they wait in the ring. Pure.
 
-use crate::kernel::packets::tap::LATEST;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_kernel::packets::tap::LATEST;
 
 /// How long copies from before a step are expected after it was noticed.
 const EXPECTED: Nanos = Nanos::from_secs(1);

@@ -3,10 +3,10 @@
 use super::capture::Tracer;
 use super::mailbox::{Inbox, Order, Post, Report};
 use super::monitor::MessageReader;
-use crate::engine::Question;
-use crate::kernel::net::translations::Translations;
-use crate::kernel::packets::inject::Injectors;
-use crate::kernel::process::heartbeat::Heartbeat;
+use raftq_core::engine::Question;
+use raftq_kernel::net::translations::Translations;
+use raftq_kernel::packets::inject::Injectors;
+use raftq_kernel::process::heartbeat::Heartbeat;
 use std::sync::Arc;
 
 /// The loop's connections to other threads and to the network.

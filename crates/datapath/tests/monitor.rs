@@ -1,18 +1,18 @@
 //! Both ends that read a cluster's messages, and the ring between them: the watcher gets the same
 //! result as an observer alone, and messages that do not fit are counted.
 
-use raftq::wire::protocols;
+use raftq_core::wire::protocols;
 
-use raftq::datapath::monitor::{self, MessageReader, Restarted, Watcher, WatcherResults};
-use raftq::observe::file::{self, Header};
-use raftq::observe::{Event, Invariant, InvariantState, Observer, Seen};
-use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
-use raftq::rules::{Table, compile};
-use raftq::time::Nanos;
-use raftq::wire::{Protocol, Reader};
-use raftq_harness::clock::wait_for;
-use raftq_testkit::captures::{Captured, capture, names};
-use raftq_testkit::engine::packet::{Build, at, end, flags};
+use raftq_common::clock::wait_for;
+use raftq_common::time::Nanos;
+use raftq_core::observe::file::{self, Header};
+use raftq_core::observe::{Event, Invariant, InvariantState, Observer, Seen};
+use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
+use raftq_core::rules::{Table, compile};
+use raftq_core::wire::{Protocol, Reader};
+use raftq_datapath::monitor::{self, MessageReader, Restarted, Watcher, WatcherResults};
+use raftq_testkit_core::captures::{Captured, capture, names};
+use raftq_testkit_core::engine::packet::{Build, at, end, flags};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
@@ -86,7 +86,7 @@ impl Both {
         let view = PacketView::parse(&bytes, len, 0).expect("a packet");
         let link = link(peers, one.src, one.dst);
         message_reader.listen(*now, &view, &bytes);
-        message_reader.pass_on(*now, link, raftq::datapath::monitor::Passage::Passes);
+        message_reader.pass_on(*now, link, raftq_datapath::monitor::Passage::Passes);
         let ends = link.map(|link| link.ends(peers.len()));
         let (from, to) = (ends.map(|(from, _)| from), ends.map(|(_, to)| to));
         reader.take(&one.segment(), &mut |origin, message, entries| {

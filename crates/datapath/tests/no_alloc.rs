@@ -3,16 +3,16 @@
 //! Only the calls of the measuring thread are counted, not those of the test harness. Each test
 //! also checks that the code paths it claims to test were used.
 
-use raftq::datapath::mailbox::{Order, post};
-use raftq::engine::{Limits, Question, Release, SocketOwner};
-use raftq::packet::{LinkId, NodeId, PacketView, Proto};
-use raftq::time::Nanos;
-use raftq::wire::{Entry, Kind, Message, Position, Reader};
-use raftq_testkit::allocator::{Counting, calls};
-use raftq_testkit::captures;
-use raftq_testkit::engine::driver::{Bench, prepared};
-use raftq_testkit::engine::packet::{Build, at, flags};
-use raftq_testkit::engine::words::TableLines;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Limits, Question, Release, SocketOwner};
+use raftq_core::packet::{LinkId, NodeId, PacketView, Proto};
+use raftq_core::wire::{Entry, Kind, Message, Position, Reader};
+use raftq_datapath::mailbox::{Order, post};
+use raftq_testkit_core::allocator::{Counting, calls};
+use raftq_testkit_core::captures;
+use raftq_testkit_core::engine::driver::{Bench, prepared};
+use raftq_testkit_core::engine::packet::{Build, at, flags};
+use raftq_testkit_core::engine::words::TableLines;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -76,7 +76,7 @@ fn address(node: usize, port: usize) -> String {
 }
 
 /// Every action that has a state, uses random draws or creates packets.
-const IMPAIRMENTS: &str = include_str!("kit/engine/impairments.txt");
+const IMPAIRMENTS: &str = include_str!("../../testkit-core/src/engine/impairments.txt");
 
 #[test]
 fn impairing_allocates_nothing() {
@@ -348,8 +348,8 @@ fn long_lists_allocate_nothing() {
 
 #[test]
 fn letters_to_and_from_the_loop_allocate_nothing() {
-    let end = raftq_testkit::engine::packet::end("127.0.0.1:2381");
-    let flow = raftq::engine::flows::FlowId(0);
+    let end = raftq_testkit_core::engine::packet::end("127.0.0.1:2381");
+    let flow = raftq_core::engine::flows::FlowId(0);
     let question =
         Question { flow, generation: 0, proto: Proto::Tcp, local: end, remote: end, queue: 0 };
     let (questions, asked) = post::<Question>(256).expect("a bell");
@@ -385,7 +385,7 @@ fn reading_messages_allocates_nothing() {
                 let mut take = |from: usize, to: usize| {
                     let seq = segment.seq.wrapping_add(from as u32);
                     let part = &segment.payload[from..to];
-                    let new = raftq::wire::Segment { seq, payload: part, ..segment.segment() };
+                    let new = raftq_core::wire::Segment { seq, payload: part, ..segment.segment() };
                     reader.take(&new, &mut |_, _, hashes| {
                         messages += 1;
                         entries += hashes.len();
@@ -416,7 +416,7 @@ fn reading_messages_allocates_nothing() {
 
 #[test]
 fn described_protocols_and_tls_allocate_nothing() {
-    use raftq_traffic::{Framing, script, segments, tls};
+    use raftq_testkit_traffic::{Framing, script, segments, tls};
     let sent = script(1_000, true);
     let suite = tls::suites().last().expect("one of TLS 1.2, which has no key update");
     for (name, framing) in Framing::ALL {
@@ -424,10 +424,10 @@ fn described_protocols_and_tls_allocate_nothing() {
         let (encrypted, secrets) = tls::encrypt(&plain, suite);
         let secrets = std::sync::Arc::new(secrets);
         for writes in [plain, encrypted] {
-            let mut reader = Reader::new(framing.protocol(), &raftq_traffic::ends()[1..]);
+            let mut reader = Reader::new(framing.protocol(), &raftq_testkit_traffic::ends()[1..]);
             reader.decrypt(secrets.clone());
             let (all, mut messages): (Vec<_>, _) = (segments(&writes).collect(), 0);
-            let mut read = |part: &[raftq::wire::Segment<'_>]| {
+            let mut read = |part: &[raftq_core::wire::Segment<'_>]| {
                 for segment in part {
                     reader.take(segment, &mut |_, _, _| messages += 1);
                 }
@@ -444,12 +444,12 @@ fn described_protocols_and_tls_allocate_nothing() {
 fn reading_and_reporting_allocate_nothing() {
     let text = "cluster: { protocol: embedded, nodes: { n1: 10.77.0.1:7000, n2: 10.77.0.2:7000, \
                 n3: 10.77.0.3:7000 } }\nrules: []\n";
-    let table = raftq::rules::compile("test", text, &[]).expect("a table").table;
+    let table = raftq_core::rules::compile("test", text, &[]).expect("a table").table;
     let capture = captures::capture("raftrs-2-writes");
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("wire");
-    let copy = raftq::datapath::monitor::Copy::File(&file, None);
-    let opened = raftq::datapath::monitor::open(&table, Some(copy)).expect("it opens");
+    let copy = raftq_datapath::monitor::Copy::File(&file, None);
+    let opened = raftq_datapath::monitor::open(&table, Some(copy)).expect("it opens");
     let (mut message_reader, watcher) = opened.expect("a protocol");
     message_reader.start(Nanos(1));
     let packets = |round| {
@@ -472,7 +472,7 @@ fn reading_and_reporting_allocate_nothing() {
             message_reader.pass_on(
                 *now,
                 Some(LinkId::new(NodeId(0), NodeId(1), 3)),
-                raftq::datapath::monitor::Passage::Passes,
+                raftq_datapath::monitor::Passage::Passes,
             );
         }
     };

@@ -1,8 +1,8 @@
 //! The times of copies when the wall clock is stepped. The clocks are numbers here.
 
-use raftq::datapath::wall_clock::WallClock;
-use raftq::kernel::packets::tap::LATEST;
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_datapath::wall_clock::WallClock;
+use raftq_kernel::packets::tap::LATEST;
 
 const OFFSET: Nanos = Nanos::from_secs(1_700_000_000);
 const HOUR: Nanos = Nanos::from_secs(3_600);

@@ -1,11 +1,11 @@
 //! Prints a capture as Raft messages, with what was not understood and why.
 
 use super::recording::Recording;
-use crate::observe::{Doubts, adopted_term, member_text};
-use crate::packet::Endpoint;
-use crate::time::Nanos;
-use crate::wire::{Coverage, Entry, Group, Kind, Member, Message, Protocol};
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::observe::{Doubts, adopted_term, member_text};
+use raftq_core::packet::Endpoint;
+use raftq_core::wire::{Coverage, Entry, Group, Kind, Member, Message, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 

@@ -4,7 +4,7 @@ use super::roles::{self, Fields};
 use super::samples::{Leaf, Sample};
 use super::shapes::{Selector, Shape};
 use super::terms;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 

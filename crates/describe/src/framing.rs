@@ -1,10 +1,10 @@
 //! Recognizes the framing of a capture, and the format of its bodies.
 
 use super::recording::Recording;
-use crate::wire::described::value::Format;
-use crate::wire::{Connection, Decoder, Emit, Protocol, Shared, Step, Way};
 use raftq_common::Error;
 use raftq_common::number::to_usize;
+use raftq_core::wire::described::value::Format;
+use raftq_core::wire::{Connection, Decoder, Emit, Protocol, Shared, Step, Way};
 use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -13,6 +13,8 @@
 //! proposal.rs   chooses a protocol that passes that
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod decode;
 mod draft;
 mod framing;

@@ -1,6 +1,6 @@
 //! What the name of a call, a type or a key says about the kind of its messages.
 
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// Lower case letters and digits.
 pub(super) fn plain(name: &str) -> String {

@@ -4,7 +4,7 @@
 //! Senders are known by their addresses, so on one address only the values are compared.
 
 use super::decode::Read;
-use crate::wire::{Group, Kind, Message};
+use raftq_core::wire::{Group, Kind, Message};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Proof = Result<(), String>;

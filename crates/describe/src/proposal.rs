@@ -6,11 +6,11 @@ use super::framing::HINT;
 use super::names::{is_named, kind_of};
 use super::recording::Recording;
 use super::{framing, proof, samples, shapes};
-use crate::wire::described::value::Format;
-use crate::wire::described::{self, PROPOSAL};
-use crate::wire::{Kind, protocols};
 use raftq_common::Error;
 use raftq_common::text::on_terminal;
+use raftq_core::wire::described::value::Format;
+use raftq_core::wire::described::{self, PROPOSAL};
+use raftq_core::wire::{Kind, protocols};
 use raftq_harness::adapter::Protos;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -34,7 +34,7 @@ impl Proposal {
     #[must_use]
     pub fn file(&self, pcap: &Path, file: &Path) -> String {
         let [pcap, file] = [pcap, file].map(Path::to_string_lossy);
-        let command = crate::results::commands::raftq(&["decode", &pcap, "--protocol", &file]);
+        let command = raftq_results::commands::raftq(&["decode", &pcap, "--protocol", &file]);
         format!(
             "# A proposal. Compare it with the source, and add what the capture did not show, such \
              as\n# snapshots (docs/protocols.md). Then append it to the adapter.\n#   {}\n\

@@ -1,13 +1,13 @@
 //! The segments and datagrams of a capture, to be read with any protocol.
 
-use crate::packet::tcp_flags::{ACK, SYN};
-use crate::packet::{Endpoint, PacketView, Proto};
-use crate::simulate::capture::Capture;
-use crate::time::Nanos;
-use crate::wire::tls::Secrets;
-use crate::wire::tls::key_log::KeyLog;
-use crate::wire::{Protocol, Reader, Segment};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, input, text};
+use raftq_core::packet::tcp_flags::{ACK, SYN};
+use raftq_core::packet::{Endpoint, PacketView, Proto};
+use raftq_core::wire::tls::Secrets;
+use raftq_core::wire::tls::key_log::KeyLog;
+use raftq_core::wire::{Protocol, Reader, Segment};
+use raftq_pcap::Capture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 use super::names::plain;
 use super::samples::{ITEM, Leaf, Sample};
 use super::shapes::Shape;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fields of a kind as they are written in a description, in order. A key that comes twice

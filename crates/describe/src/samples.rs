@@ -3,11 +3,11 @@
 use super::framing::format_of;
 use super::names::is_named;
 use super::recording::Recording;
-use crate::packet::Endpoint;
-use crate::wire::described::frames::{Frame, Interpreter};
-use crate::wire::described::value::{Format, Value};
-use crate::wire::{Connection, Emit, Shared, described};
 use raftq_common::Error;
+use raftq_core::packet::Endpoint;
+use raftq_core::wire::described::frames::{Frame, Interpreter};
+use raftq_core::wire::described::value::{Format, Value};
+use raftq_core::wire::{Connection, Emit, Shared, described};
 use raftq_harness::adapter::Protos;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -2,7 +2,7 @@
 
 use super::names::{is_named, kind_of, plain};
 use super::samples::{Leaf, Sample};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Limit of the values of a field that has the kind.

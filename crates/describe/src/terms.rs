@@ -3,7 +3,7 @@
 
 use super::samples::Sample;
 use super::shapes::Shape;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

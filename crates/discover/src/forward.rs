@@ -1,16 +1,16 @@
 //! `kubectl port-forward`, which is started again whenever it ends, as it does with its pod, or
 //! hangs, as it may if it has connected while the pod's container was down.
 
-use crate::kernel::net::listeners::abandoned_at;
-use crate::kernel::poll;
-use crate::time::Nanos;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use nix::sys::signal::Signal;
 use raftq_common::Error;
 use raftq_common::clock::Deadline;
 use raftq_common::error::Context as _;
+use raftq_common::time::Nanos;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process, leave_signals_to_others};
+use raftq_kernel::net::listeners::abandoned_at;
+use raftq_kernel::poll;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::thread::JoinHandle;
@@ -69,7 +69,7 @@ impl Forward {
             (Process::spawn(launch.clone())?, Deadline::after(READY_WITHIN));
         while !process.stdout().contains("Forwarding from") {
             if process.ended().is_some() || deadline.passed() {
-                let why = raftq_harness::text::shown(process.stderr().trim()).into_owned();
+                let why = raftq_common::text::shown(process.stderr().trim()).into_owned();
                 return Err(Error::new(format!(
                     "kubectl cannot forward a port of {object}: {why}"
                 )));
@@ -112,7 +112,7 @@ impl Drop for Forward {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_harness::clock::wait_for;
+    use raftq_common::clock::wait_for;
     use std::io::{Read, Write};
     use std::net::TcpStream;
 

@@ -2,12 +2,12 @@
 //! account.
 
 use super::pinned::{self, Context};
-use crate::kernel::net::container;
-use crate::rules::locator::Deployment;
-use crate::time::Nanos;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_common::Error;
 use raftq_common::error::Context as _;
+use raftq_common::time::Nanos;
+use raftq_core::rules::locator::Deployment;
+use raftq_kernel::net::container;
 use serde_json::Value;
 use std::fs;
 use std::net::IpAddr;

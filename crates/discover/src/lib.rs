@@ -13,6 +13,8 @@
 //! member_states.rs  how the members are when raftq ends
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod forward;
 pub mod kubernetes;
 pub mod logs;

@@ -1,9 +1,9 @@
 //! Asks a runtime what a container, a pod or a systemd service has logged, with the times.
 
 use super::kubernetes;
-use crate::kernel::net::container;
-use crate::time::Nanos;
 use raftq_common::clock::{self, Deadline};
+use raftq_common::time::Nanos;
+use raftq_kernel::net::container;
 use serde_json::Value;
 use std::collections::HashSet;
 use std::io::{self, Read as _};

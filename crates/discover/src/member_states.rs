@@ -1,10 +1,10 @@
 //! The state of each member of a running cluster, which raftq prints whenever it ends.
 
-use crate::kernel::net::container;
-use crate::rules::table::Node;
 use raftq_common::clock::{Deadline, now, pause};
+use raftq_common::text::shown;
+use raftq_core::rules::table::Node;
 use raftq_harness::cluster::View;
-use raftq_harness::text::shown;
+use raftq_kernel::net::container;
 use std::time::Duration;
 
 /// How long the members may take to agree on a leader.

@@ -3,13 +3,13 @@
 use super::forward::Forward;
 use super::kubernetes::{self, Pod};
 use super::pinned;
-use crate::kernel::net::container::{self, Container, Proxy};
-use crate::kernel::net::owners::Owners;
-use crate::kernel::net::{links, topology, translations};
-use crate::packet::{Endpoint, NodeId};
-use crate::rules::locator::{Deployment, Located, Locator, Wanted};
-use crate::rules::table::{Node, Place};
 use raftq_common::Error;
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_core::rules::locator::{Deployment, Located, Locator, Wanted};
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::net::container::{self, Container, Proxy};
+use raftq_kernel::net::owners::Owners;
+use raftq_kernel::net::{links, topology, translations};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -197,7 +197,7 @@ pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
 /// A hint, after the one that an ordinary user needs first.
 pub(super) fn as_root(hint: &str) -> String {
     let is_root = nix::unistd::geteuid().is_root();
-    if let Err(denial) = crate::kernel::process::apparmor::sees_host() {
+    if let Err(denial) = raftq_kernel::process::apparmor::sees_host() {
         denial.to_string()
     } else if is_root {
         hint.to_owned()

@@ -1,9 +1,9 @@
 //! Assumes the nodes of a file, so that `raftq lint` runs no binary and sends no request.
 
 use super::names::Names;
-use crate::rules::locator::{Deployment, Located, Locator, Wanted};
-use crate::rules::table::Place;
 use raftq_common::Error;
+use raftq_core::rules::locator::{Deployment, Located, Locator, Wanted};
+use raftq_core::rules::table::Place;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::OnceLock;

@@ -2,10 +2,10 @@
 //! another cluster at the same URL cannot redirect a raftq that is under way. The runs of a hunt
 //! get it in an environment variable, and the removal of keys after a SIGKILL in its record.
 
-use crate::rules::Table;
-use crate::time::Nanos;
 use raftq_common::Error;
-use raftq_harness::text::shown;
+use raftq_common::text::shown;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};

@@ -4,12 +4,12 @@
 use super::kubernetes::Pod;
 use super::names;
 use super::peer_ports::{self, Sockets};
-use crate::kernel::net::container::{self, Container, Runtime};
-use crate::packet::Endpoint;
-use crate::rules::locator::{Deployment, Located};
-use crate::rules::table::{Node, Place};
 use raftq_common::Error;
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::locator::{Deployment, Located};
+use raftq_core::rules::table::{Node, Place};
 use raftq_harness::adapter::{self, Adapter};
+use raftq_kernel::net::container::{self, Container, Runtime};
 use serde_json::{Map, Value, json};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +74,7 @@ pub fn all() -> Vec<Seen> {
 /// Outside of a project: where a program of this host listens at etcd's port for clients.
 #[must_use]
 pub fn etcd() -> Option<std::net::SocketAddr> {
-    crate::kernel::net::listeners::at_port(2379).filter(|_| !is_in_project())
+    raftq_kernel::net::listeners::at_port(2379).filter(|_| !is_in_project())
 }
 
 fn among(containers: Vec<Container>) -> Vec<Seen> {
@@ -172,7 +172,7 @@ impl Seen {
             log::warn!(
                 "no node is connected to the container {}, so no fault or check includes it; if it \
                  is a member, wait until it has joined, or list it in `cluster.nodes`",
-                raftq_harness::text::shown(name)
+                raftq_common::text::shown(name)
             );
         }
         let key =
@@ -222,6 +222,6 @@ impl std::fmt::Display for Seen {
         let (adapter, count) = (self.adapter, self.containers.len());
         let place = self.deployment.as_ref().map_or("containers".into(), ToString::to_string);
         let text = format!("{count} nodes of {adapter} in {place}");
-        f.write_str(&raftq_harness::text::shown(&text))
+        f.write_str(&raftq_common::text::shown(&text))
     }
 }

@@ -1,10 +1,10 @@
 //! Finds nodes that are services of systemd.
 
-use crate::kernel::systemd::Unit;
-use crate::packet::Endpoint;
-use crate::rules::locator::Located;
-use crate::rules::table::{Node, Place};
 use raftq_common::Error;
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::locator::Located;
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::systemd::Unit;
 use std::net::SocketAddr;
 
 /// The service of this host with this name, and the addresses at which it has this port.

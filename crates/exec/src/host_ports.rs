@@ -3,16 +3,16 @@
 //! A process that stays in the host's network listens in the other one wherever a program of the
 //! host listens, and copies the bytes of each connection. It connects only to the host's loopback.
 
-use crate::kernel::net::listeners::Sockets;
-use crate::kernel::net::netns::NetNs;
-use crate::kernel::net::owners::Owners;
-use crate::kernel::poll::Poller;
-use crate::packet::NodeId;
-use crate::rules::table::Node;
-use crate::time::Nanos;
 use nix::sched::{CloneFlags, setns};
 use raftq_common::Error;
 use raftq_common::error::Context as _;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Node;
+use raftq_kernel::net::listeners::Sockets;
+use raftq_kernel::net::netns::NetNs;
+use raftq_kernel::net::owners::Owners;
+use raftq_kernel::poll::Poller;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};

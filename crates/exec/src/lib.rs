@@ -4,34 +4,36 @@
 //! Tests may run in parallel, so each cluster gets an ordinary attached raftq of its own, with its
 //! own API and report (`cluster.rs`). This process only starts and ends those, and sums up.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod cluster;
 pub mod host_ports;
 mod test_outcome;
 
-use crate::control::api::serve::{Call, Server};
-use crate::control::api::{Command, Created};
-use crate::control::signal_requests::print_refusal;
-use crate::control::status;
-use crate::kernel::control_socket::http::Response;
-use crate::kernel::control_socket::listener::ControlListener;
-use crate::kernel::net::{links, netns};
-use crate::kernel::poll::Poller;
-use crate::kernel::process::rootless;
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
-use crate::packet::Endpoint;
-use crate::results::directory::is_free;
-use crate::results::outcome::{HOLDS, UNDECIDED, VIOLATED};
-use crate::results::ownership;
-use crate::results::verdicts::RunVerdict;
-use crate::rules::Clients;
-use crate::rules::table::{CLIENTS, Node, Place};
-use crate::time::Nanos;
 use cluster::{Cluster, Judged};
 use host_ports::Relay;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getegid, geteuid};
 use raftq_common::error::Context as _;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock, process};
+use raftq_control::api::serve::{Call, Server};
+use raftq_control::api::{Command, Created};
+use raftq_control::signal_requests::print_refusal;
+use raftq_control::status;
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::Clients;
+use raftq_core::rules::table::{CLIENTS, Node, Place};
+use raftq_kernel::control_socket::http::Response;
+use raftq_kernel::control_socket::listener::ControlListener;
+use raftq_kernel::net::{links, netns};
+use raftq_kernel::poll::Poller;
+use raftq_kernel::process::rootless;
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
+use raftq_results::directory::is_free;
+use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
+use raftq_results::ownership;
+use raftq_results::verdicts::RunVerdict;
 use serde_json::{Map, Value, json};
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};

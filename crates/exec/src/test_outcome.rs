@@ -2,16 +2,16 @@
 //!
 //! A failed test gets the faults and leaders of its time, and becomes a finding in the report.
 
-use crate::control::status;
-use crate::report::{self, REPORT};
-use crate::results::event::ON_WIRE;
-use crate::results::facts::{Fact, ReportedRole};
-use crate::results::session_summary::SessionSummary;
-use crate::results::stored_run::{Recorded, StoredRun};
-use crate::results::verdict_stored::Finding;
-use crate::results::verdicts::{CheckVerdict, RunVerdict};
-use crate::time::Nanos;
-use raftq_harness::text::shown;
+use raftq_common::text::shown;
+use raftq_common::time::Nanos;
+use raftq_control::status;
+use raftq_report::REPORT;
+use raftq_results::event::ON_WIRE;
+use raftq_results::facts::{Fact, ReportedRole};
+use raftq_results::session_summary::SessionSummary;
+use raftq_results::stored_run::{Recorded, StoredRun};
+use raftq_results::verdict_stored::Finding;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -137,8 +137,8 @@ impl Tests {
             (summary.verdict, summary.exit_code) = (of_run, of_run.exit_code());
         }
         let page = |()| {
-            let story = report::read_story(&self.directory).map_err(|e| e.to_string())?;
-            report::write(&story, &self.directory, None).map_err(|e| e.to_string())
+            let story = raftq_report::read_story(&self.directory).map_err(|e| e.to_string())?;
+            raftq_report::write(&story, &self.directory, None).map_err(|e| e.to_string())
         };
         if let Err(why) = summary.write(&self.directory).map_err(|e| e.to_string()).and_then(page) {
             let _ = fs::remove_file(self.directory.join(REPORT));

@@ -2,19 +2,19 @@
 //! connection from its first byte.
 
 use super::{Experiment, RunState};
-use crate::attach::attached::Attached;
-use crate::attach::node_starts::NodeStarts;
-use crate::attach::tls::PeerSecrets;
-use crate::attach::{self, Options, QueueKind};
-use crate::controller::first_table;
-use crate::datapath::monitor;
-use crate::fleet::controller::Fleet;
-use crate::packet::LinkId;
-use crate::results::directory::{PCAP, TRACE, WIRE};
-use crate::rules::{Report, Table};
-use crate::scenario::{Scenario, TopologyWord};
+use raftq_attach::attached::Attached;
+use raftq_attach::node_starts::NodeStarts;
+use raftq_attach::tls::PeerSecrets;
+use raftq_attach::{Options, QueueKind};
 use raftq_common::Error;
+use raftq_controller::first_table;
+use raftq_core::packet::LinkId;
+use raftq_core::rules::{Report, Table};
+use raftq_datapath::monitor;
+use raftq_fleet::controller::Fleet;
 use raftq_harness::cluster::Cluster;
+use raftq_results::directory::{PCAP, TRACE, WIRE};
+use raftq_scenario::{Scenario, TopologyWord};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -139,7 +139,7 @@ impl RunState<'_> {
         let first = first_table(&table);
         let mut attached = match fleet {
             Some(fleet) => fleet.attach(first, &options),
-            None => attach::attach(first, &options),
+            None => raftq_attach::attach(first, &options),
         }?;
         attached.warnings.append(&mut left_out);
         Ok(Attachment { attached, table, scenario, cluster_yaml })

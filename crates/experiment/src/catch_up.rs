@@ -4,9 +4,9 @@
 //! entries at a time. The wire shows both. The member's own data shows how it applies them, since
 //! the values that the probe writes only rise.
 
-use crate::datapath::monitor::counts::Lagging;
+use raftq_common::clock::{now, since};
+use raftq_datapath::monitor::counts::Lagging;
 use raftq_harness::clients::{Probe, Sessions};
-use raftq_harness::clock::{now, since};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Request, Response};
 use std::collections::BTreeMap;

@@ -3,9 +3,9 @@
 //! The first write of a run with own disks is a marker, which nothing changes later. A log that has
 //! lost its first entry has lost everything that came before the fault.
 
-use raftq_harness::Result;
+use raftq_common::Result;
+use raftq_common::clock::wait_for;
 use raftq_harness::clients::Sessions;
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Operation, Promise, Request, Response};
 use std::time::Duration;

@@ -2,16 +2,16 @@
 //! either of them may be wrong, so the run goes on and its messages accuse no node.
 
 use super::verdict::{Findings, claims};
-use crate::attach::attached::Attached;
-use crate::datapath::monitor::Watcher;
-use crate::datapath::monitor::counts::Tally;
-use crate::observe::Role;
-use crate::packet::NodeId;
-use crate::results::outcome::Outcome;
+use raftq_attach::attached::Attached;
 use raftq_common::Error;
+use raftq_common::clock::wait_for;
+use raftq_core::observe::Role;
+use raftq_core::packet::NodeId;
+use raftq_datapath::monitor::Watcher;
+use raftq_datapath::monitor::counts::Tally;
 use raftq_harness::adapter::LeaderSource;
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::Cluster;
+use raftq_results::outcome::Outcome;
 use std::time::Duration;
 
 /// How long the messages may take to show the leader. Heartbeats are more frequent than this.

@@ -5,16 +5,16 @@
 
 use super::catch_up::{CatchUp, EXTENSION};
 use super::{Experiment, loads, replicas};
-use crate::nemesis::host::Judge;
-use crate::time::Nanos;
 use raftq_common::Error;
 use raftq_common::check::CheckName;
+use raftq_common::clock::{now, pause, since};
+use raftq_common::time::Nanos;
 use raftq_harness::check::{Budget, Verdict};
 use raftq_harness::clients::{Gate, Sessions, Successes};
-use raftq_harness::clock::{now, pause, since};
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Request, Response};
 use raftq_harness::workloads::judge_watched;
+use raftq_nemesis::host::Judge;
 use serde_json::Value;
 use std::cell::Cell;
 use std::ops::ControlFlow;

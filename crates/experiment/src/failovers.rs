@@ -3,13 +3,13 @@
 use super::RunState;
 use super::recovery::STEP;
 use super::verdict::Findings;
-use crate::control::failover::{FailoverWatch, Writes};
-use crate::kernel::poll;
-use crate::results::failover::{Failovers, Outage};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::failover::{FailoverWatch, Writes};
 use raftq_harness::clients::Window;
 use raftq_harness::cluster::Cluster;
+use raftq_kernel::poll;
+use raftq_results::failover::{Failovers, Outage};
 
 impl RunState<'_> {
     /// Starts the user's probe where the clients are.

@@ -1,13 +1,13 @@
 //! When raftq made the monotonic clock of a node run fast: from the events of a run. Leases end
 //! early then, also in a correct system. Pure.
 
-use crate::nemesis::Happened;
-use crate::results::facts::Fact;
-use crate::rules::Table;
-use crate::rules::host_faults::{HostAction, HostFault};
-use crate::rules::table::ProcessAction;
-use crate::time::Nanos;
 use raftq_common::host_fault::Skew;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::{HostAction, HostFault};
+use raftq_core::rules::table::ProcessAction;
+use raftq_nemesis::Happened;
+use raftq_results::facts::Fact;
 
 /// Follows the events.
 #[derive(Debug, Default)]

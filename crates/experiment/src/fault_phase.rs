@@ -9,25 +9,23 @@ use super::partitions::{Partition, Reachability};
 use super::progress::ProgressLine;
 use super::running::Running;
 use super::verdict::Expected;
-use crate::attach::Options;
-use crate::control::after_rules::{Observing, RulesEnded};
-use crate::control::failover::FailoverWatch;
-use crate::control::{self, Progress, Run};
-use crate::controller::Reach;
-use crate::datapath::monitor::counts::Tally;
-use crate::nemesis::cluster_host::check_offered;
-use crate::nemesis::host::Host;
-use crate::nemesis::{Happened, Hosted};
-use crate::results::facts::Fact;
-use crate::rules::table::ProcessAction;
-use crate::rules::{Diagnostic, Report, Table};
-use crate::time::Nanos;
+use raftq_attach::Options;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::after_rules::{Observing, RulesEnded};
+use raftq_control::failover::FailoverWatch;
+use raftq_control::{Progress, Run};
+use raftq_controller::Reach;
+use raftq_core::rules::table::ProcessAction;
+use raftq_core::rules::{Diagnostic, Report, Table};
+use raftq_datapath::monitor::counts::Tally;
+use raftq_nemesis::cluster_host::check_offered;
+use raftq_nemesis::host::Host;
+use raftq_nemesis::{Happened, Hosted};
+use raftq_results::facts::Fact;
+use raftq_results::verdict_stored::HAPPENED_MAX;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-
-/// The most actions on nodes that the summary lists; `events.jsonl` has them all.
-pub const HAPPENED_MAX: usize = 200;
 
 /// The result of the fault phase, and what was done to nodes in it.
 pub(super) struct Disturbed {
@@ -184,7 +182,7 @@ impl RunState<'_> {
             attach: Some(&start),
             controller: None,
         };
-        let observing = control::apply(table, &run, RulesEnded::observe)?;
+        let observing = raftq_control::apply(table, &run, RulesEnded::observe)?;
         if recorder.has_failed() {
             let path = recorder.path().display();
             return Err(Error::new(format!("{path} could not be written")));

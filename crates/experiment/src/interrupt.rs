@@ -1,8 +1,8 @@
 //! Ends a run quickly after Ctrl-C.
 
-use crate::experiment::judge::NotJudged;
+use crate::judge::NotJudged;
 use raftq_common::Error;
-use raftq_harness::clock::interrupted;
+use raftq_common::clock::interrupted;
 use raftq_harness::cluster::Cluster;
 use std::sync::Arc;
 

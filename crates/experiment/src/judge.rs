@@ -1,10 +1,10 @@
 //! Judges a history on a separate thread, so that progress is shown and Ctrl-C ends it at once.
 
-use crate::control::status::Status;
-use crate::kernel::terminal::color::{Line, TextStyle};
-use crate::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_control::status::Status;
 use raftq_harness::check::{Judgement, Progress, Watch};
+use raftq_kernel::terminal::color::{Line, TextStyle};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ const ENDS_WITHIN: Nanos = Nanos::from_millis(500);
 #[derive(Debug)]
 pub enum NotJudged {
     /// The history cannot be judged.
-    Input(raftq_harness::Error),
+    Input(raftq_common::Error),
     /// It was interrupted before there was any result.
     Interrupted,
     /// No thread could be started, or the checker panicked.
@@ -38,7 +38,7 @@ pub fn judge(
     path: &Path,
     status: &mut Status,
     mut interrupted: impl FnMut() -> bool,
-    work: impl FnOnce(Watch<'_>) -> raftq_harness::Result<Judgement> + Send + 'static,
+    work: impl FnOnce(Watch<'_>) -> raftq_common::Result<Judgement> + Send + 'static,
 ) -> Result<Judgement, NotJudged> {
     let (progress, end) = (Arc::new(Mutex::new(None)), Arc::new(AtomicBool::new(false)));
     let (results, result) = mpsc::channel();
@@ -105,7 +105,7 @@ fn line(path: &Path, progress: Option<&Progress>) -> Line {
 #[cfg(test)]
 mod tests {
     use super::{NotJudged, judge, line};
-    use crate::control::status::Status;
+    use raftq_control::status::Status;
     use raftq_harness::check::{Budget, Progress, Verdict, Watch};
     use raftq_harness::workloads::judge_watched;
     use std::fmt::Write as _;

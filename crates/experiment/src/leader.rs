@@ -1,14 +1,14 @@
 //! How an experiment knows the leader, and what stands for a write if the adapter has none.
 
-use crate::attach::attached::Attached;
-use crate::observe::Role;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::table::steps::Step;
-use crate::rules::table::{OpenSet, OpenSides};
+use raftq_attach::attached::Attached;
+use raftq_common::clock::{now, wait_for};
+use raftq_core::observe::Role;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::steps::Step;
+use raftq_core::rules::table::{OpenSet, OpenSides};
 use raftq_harness::adapter::LeaderSource;
 use raftq_harness::clients::Sessions;
-use raftq_harness::clock::{now, wait_for};
 use raftq_harness::cluster::{Cluster, OnWire};
 use raftq_harness::system::{Failure, Request, Response, Session};
 use std::sync::{Arc, Weak};

@@ -4,6 +4,8 @@
 //! from before the first until the last. Each phase has its guards, so that nothing is left running
 //! after an error or Ctrl-C. What happened until then is in the run's directory.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod attaching;
 mod catch_up;
 mod data_loss;
@@ -33,41 +35,41 @@ mod starved_host;
 pub mod verdict;
 pub mod verdict_text;
 
-use crate::attach::tls::PeerSecrets;
-use crate::control::after_rules::Observing;
-use crate::control::status::Status;
-use crate::datapath::capture::{CaptureWord, Pcap};
-use crate::experiment::judge::judge;
-use crate::experiment::loads::{LoadResults, Loads};
-use crate::experiment::progress::ProgressLine;
-use crate::experiment::replay::Recipe;
-use crate::experiment::verdict::{Findings, Judged, Summary};
-use crate::fleet::Pace;
-use crate::fleet::controller::{Fleet, Settings};
-use crate::kernel::control_socket::listener::{ControlListener, Listen};
-use crate::kernel::firewall::restore::Flavour;
-use crate::kernel::poll;
-use crate::kernel::process::sched;
-use crate::kernel::process::signals::{SignalPhase, Signals};
-use crate::nemesis::cluster_host::check_offered;
-use crate::nemesis::host::Host;
-use crate::results::commands;
-use crate::results::directory::{NODES, RunDirectory, TLS_KEYS};
-use crate::results::recorder::Recorder;
-use crate::rules::Report;
-use crate::scenario::Scenario;
-use crate::time::Nanos;
+use crate::judge::judge;
+use crate::loads::{LoadResults, Loads};
+use crate::progress::ProgressLine;
+use crate::replay::Recipe;
+use crate::verdict::{Findings, Judged, Summary};
 use episodes::{Episodes, StepFindings};
 use fault_phase::Disturbed;
 use interrupt::AbortCallsOnDrop;
+use raftq_attach::tls::PeerSecrets;
 use raftq_common::check::CheckName;
+use raftq_common::clock::interrupted;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::after_rules::Observing;
+use raftq_control::status::Status;
+use raftq_core::rules::Report;
+use raftq_datapath::capture::{CaptureWord, Pcap};
+use raftq_fleet::Pace;
+use raftq_fleet::controller::{Fleet, Settings};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::{Budget, Watch};
 use raftq_harness::clients::{Gate, Probe, Sessions};
-use raftq_harness::clock::interrupted;
 use raftq_harness::cluster::{Cluster, Death};
 use raftq_harness::workloads::judge_watched;
+use raftq_kernel::control_socket::listener::{ControlListener, Listen};
+use raftq_kernel::firewall::restore::Flavour;
+use raftq_kernel::poll;
+use raftq_kernel::process::sched;
+use raftq_kernel::process::signals::{SignalPhase, Signals};
+use raftq_nemesis::cluster_host::check_offered;
+use raftq_nemesis::host::Host;
+use raftq_results::commands;
+use raftq_results::directory::{NODES, RunDirectory, TLS_KEYS};
+use raftq_results::recorder::Recorder;
+use raftq_scenario::Scenario;
 use rejoins::Rejoined;
 use running::Running;
 use running::keys::Keys;
@@ -98,7 +100,6 @@ const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 /// The phase in which the directory is made and the nodes are started.
 const STARTING: &str = "starting";
 
-pub use fault_phase::HAPPENED_MAX;
 
 /// An experiment, and its options.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
@@ -134,7 +135,7 @@ pub struct Experiment {
     /// The cluster, if it runs already.
     pub running: Option<Running>,
     /// What shows whether the user's application works.
-    pub probe: Option<crate::rules::Probe>,
+    pub probe: Option<raftq_core::rules::Probe>,
 }
 
 impl Experiment {
@@ -183,7 +184,7 @@ impl Experiment {
             run: self,
             // Without iptables, nothing is started. Other hosts have their own.
             flavour: if self.fleet.is_some() { None } else { Some(Flavour::found()?) },
-            epoch: raftq_harness::clock::now(),
+            epoch: raftq_common::clock::now(),
             directory: OnceCell::new(),
             recorder: OnceCell::new(),
             status: RefCell::new(Status::new(self.quiet)),
@@ -374,7 +375,7 @@ impl RunState<'_> {
         self.judge_histories(ended, &mut findings)?;
         drop(listening);
         outcome.warnings.extend(recorder.missing());
-        Ok(Summary::new(run, outcome, findings, timeline))
+        Ok(verdict::summarize(run, outcome, findings, timeline))
     }
 
     /// Judges the history of each load.
@@ -561,7 +562,7 @@ impl RunState<'_> {
 }
 
 fn since(epoch: Duration) -> u64 {
-    u64::try_from(raftq_harness::clock::since(epoch).as_nanos()).unwrap_or(u64::MAX)
+    u64::try_from(raftq_common::clock::since(epoch).as_nanos()).unwrap_or(u64::MAX)
 }
 
 fn nanos_since(epoch: Duration, at: Nanos) -> u64 {

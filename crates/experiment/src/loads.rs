@@ -1,11 +1,9 @@
 //! The clients of an experiment: starts them, measures their rate, and collects their histories.
 
-use crate::experiment::Experiment;
-use crate::results::directory::{HISTORY, HISTORY_ONCE, numbered_history};
-use crate::scenario::Load as Spec;
-use crate::time::Nanos;
+use crate::Experiment;
 use raftq_common::Error;
 use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
 use raftq_harness::adapter::{Adapter, Preflight};
 use raftq_harness::clients::{
     self, Barrier, Counts, Gate, HistoryWriter, Load, Plan, Sessions, Sticky,
@@ -15,6 +13,8 @@ use raftq_harness::history::{Function, Header, VERSION};
 use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_harness::workloads::register::WrittenOnce;
 use raftq_harness::workloads::{Keys, Workload};
+use raftq_results::directory::{HISTORY, HISTORY_ONCE, numbered_history};
+use raftq_scenario::Load as Spec;
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;

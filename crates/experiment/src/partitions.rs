@@ -1,11 +1,11 @@
 //! Which members could reach a majority, and when: from the events of a run. Pure.
 
-use crate::nemesis::Happened;
-use crate::results::facts::Fact;
-use crate::rules::Table;
-use crate::rules::host_faults::Impact;
-use crate::rules::table::{Action, Fault, Filter, ProcessAction};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::Impact;
+use raftq_core::rules::table::{Action, Fault, Filter, ProcessAction};
+use raftq_nemesis::Happened;
+use raftq_results::facts::Fact;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A time in which the same links were cut and the same nodes were out, in nanoseconds of the run's
@@ -243,8 +243,9 @@ mod tests {
     fn a_node_needs_links_in_both_directions_to_running_nodes() {
         let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1, c: 10.0.0.3:1 } }\nrules:\n\
                     - { name: keep, from: a, to: b, do: accept }\n- { name: cut, do: drop }\n";
-        let mut reach =
-            Reachability::new(&crate::rules::compile("rules", text, &[]).expect("right").table);
+        let mut reach = Reachability::new(
+            &raftq_core::rules::compile("rules", text, &[]).expect("right").table,
+        );
         let active = |to: &[&str], sides| {
             let links = to.iter().map(|to| ("a".to_owned(), (*to).to_owned())).collect();
             Fact::Active { does: vec![], links, sides, links_more: 0, effect: None, leader: None }
@@ -275,7 +276,7 @@ mod tests {
     fn partitions(rules: &str, events: &[(&str, &str, Fact)]) -> Vec<String> {
         let nodes = "{ a: 1.0.0.1:1, b: 1.0.0.2:1, c: 1.0.0.3:1, d: 1.0.0.4:1, e: 1.0.0.5:1 }";
         let text = format!("cluster: {{ nodes: {nodes} }}\nrules: {rules}\n");
-        let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
+        let table = raftq_core::rules::compile("rules", &text, &[]).expect("it is right").table;
         let mut reach = Reachability::new(&table);
         for (t, (rule, node, fact)) in (0..).zip(events) {
             let event = Happened::rule(Nanos(t), rule, "").with(Some(fact.clone()));

@@ -1,8 +1,8 @@
 //! The state of an experiment in one line: its phase, the leader, the operation rate, and what is
 //! being done to the cluster.
 
-use crate::kernel::terminal::color::{Line, TextStyle, bar};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_kernel::terminal::color::{Line, TextStyle, bar};
 
 /// Width of the progress bar, columns.
 const BAR: usize = 12;
@@ -52,7 +52,7 @@ impl ProgressLine<'_> {
 #[cfg(test)]
 mod tests {
     use super::ProgressLine;
-    use crate::time::Nanos;
+    use raftq_common::time::Nanos;
 
     #[test]
     fn what_matters_least_gives_way_on_a_narrow_terminal() {

@@ -1,16 +1,16 @@
 //! The files that a run writes in addition to its histories.
 
 use super::Experiment;
-use crate::experiment::verdict::Summary;
-use crate::nemesis::foreign::logs::NodeLogs;
-use crate::results::directory::EVENTS;
-use crate::results::directory::{NODES, RECIPE, RunDirectory, SEED};
-use crate::results::outcome::Outcome;
-use crate::results::recorder::Recorder;
-use crate::results::sampler::{Sampler, Watched};
-use crate::rules::Table;
+use crate::verdict::Summary;
 use raftq_common::Error;
+use raftq_core::rules::Table;
 use raftq_harness::cluster::{Cluster, Panic};
+use raftq_nemesis::foreign::logs::NodeLogs;
+use raftq_results::directory::EVENTS;
+use raftq_results::directory::{NODES, RECIPE, RunDirectory, SEED};
+use raftq_results::outcome::Outcome;
+use raftq_results::recorder::Recorder;
+use raftq_results::sampler::{Sampler, Watched};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use super::loads::Loads;
 use super::{RunState, since};
-use crate::results::verdict_stored::Recovery;
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
 use raftq_harness::clients::Probe;
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::starvation::Starved;
+use raftq_results::verdict_stored::Recovery;
 use std::time::Duration;
 
 /// On a starved host, raftq waits up to this many times a limit.
@@ -31,7 +31,7 @@ impl RunState<'_> {
 
     /// How starved the host was from a time of the run's clock until now.
     pub(super) fn starved_since(&self, cluster: &Cluster, from: u64) -> Starved {
-        cluster.host().within(self.epoch + Duration::from_nanos(from), raftq_harness::clock::now())
+        cluster.host().within(self.epoch + Duration::from_nanos(from), raftq_common::clock::now())
     }
 
     /// Whether a limit has passed since `from`, and a starved host is no reason to wait longer.

@@ -5,17 +5,17 @@ use super::episodes::StepFindings;
 use super::recovery::STEP;
 use super::starved_host::weigh;
 use super::{RunState, replicas, since};
-use crate::kernel::poll;
-use crate::results::run_record::Checked;
-use crate::results::verdicts::CheckVerdict;
-use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::clock::{interrupted, since as elapsed};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
 use raftq_harness::adapter::LeaderSource;
 use raftq_harness::clients::Sessions;
-use raftq_harness::clock::{interrupted, since as elapsed};
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Operation, Promise, Request, Response};
+use raftq_kernel::poll;
+use raftq_results::run_record::Checked;
+use raftq_results::verdicts::CheckVerdict;
 use std::time::Duration;
 
 /// The key that is written last, and that each node has to have.

@@ -2,8 +2,6 @@
 
 use super::Experiment;
 use super::loads::LoadResults;
-use crate::results::run_record::Checked;
-use crate::results::verdicts::CheckVerdict;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::shortened;
@@ -13,6 +11,8 @@ use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::history::{self, Function, shape};
 use raftq_harness::system::{Extra, Request};
 use raftq_harness::workloads::{self, Workload};
+use raftq_results::run_record::Checked;
+use raftq_results::verdicts::CheckVerdict;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub(super) fn check(
     sessions: &Sessions,
     loads: &[LoadResults],
     is_decided: bool,
-) -> raftq_harness::Result<Option<Checked>> {
+) -> raftq_common::Result<Option<Checked>> {
     let (adapter, is_asked) = (&run.adapter, run.scenario.checks.contains(&CheckName::Replicas));
     let has_digest = adapter.has(Extra::Digest);
     let is_local = |workload: &dyn Workload| {

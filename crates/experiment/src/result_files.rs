@@ -2,10 +2,10 @@
 //! run that failed.
 
 use super::verdict::{SUMMARY, Summary};
-use crate::experiment::Experiment;
-use crate::results::junit::{self, JUNIT, Made, Unjudged};
+use crate::Experiment;
 use raftq_common::exit_codes::{BAD_INPUT, UNDECIDED};
 use raftq_common::{Error, clock};
+use raftq_results::junit::{self, JUNIT, Made, Unjudged};
 use std::time::Duration;
 
 impl Experiment {
@@ -16,7 +16,7 @@ impl Experiment {
         result: Result<Summary, Error>,
         epoch: Duration,
     ) -> Result<Summary, Error> {
-        let took = raftq_harness::clock::since(epoch);
+        let took = raftq_common::clock::since(epoch);
         let made = Made { began: clock::day_at(epoch.into()), took };
         match result {
             Ok(mut summary) => {

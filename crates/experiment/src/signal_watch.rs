@@ -1,10 +1,10 @@
 //! Watches for Ctrl-C while the main thread waits for something else.
 
-use crate::control::signal_requests::print_refusal;
-use crate::kernel::poll;
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_control::signal_requests::print_refusal;
+use raftq_kernel::poll;
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,7 +22,7 @@ impl Listening {
         let listen = move || {
             while !stopped.load(Ordering::Relaxed) {
                 if signals.next(phase, print_refusal) == Some(SignalRequest::End) {
-                    raftq_harness::clock::interrupt_waits();
+                    raftq_common::clock::interrupt_waits();
                 }
                 poll::pause(Nanos::from_millis(20));
             }

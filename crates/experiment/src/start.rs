@@ -3,23 +3,24 @@
 use super::running::Running;
 use super::running::keys::Keys;
 use super::{Experiment, RunState, description, leader};
-use crate::attach::attached::Attached;
-use crate::attach::tls::PeerSecrets;
-use crate::discover::pinned;
-use crate::fleet::controller::Fleet;
-use crate::nemesis::cluster_host::leave_out;
-use crate::nemesis::host::Host;
-use crate::results::gap::{Gap, Missing};
-use crate::results::obligations::{Declared, Obligations};
-use crate::results::outcome::Outcome;
-use crate::results::recorder::Recorder;
-use crate::rules::{Report, Table};
-use crate::scenario::TopologyWord;
-use crate::wire::Protocol;
+use raftq_attach::attached::Attached;
+use raftq_attach::tls::PeerSecrets;
 use raftq_common::Error;
+use raftq_core::rules::{Report, Table};
+use raftq_core::wire::Protocol;
+use raftq_discover::pinned;
+use raftq_fleet::controller::Fleet;
 use raftq_harness::adapter::Program;
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, Topology};
+use raftq_nemesis::allowed_faults::check_reach;
+use raftq_nemesis::cluster_host::leave_out;
+use raftq_nemesis::host::Host;
+use raftq_results::gap::{Gap, Missing};
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::outcome::Outcome;
+use raftq_results::recorder::Recorder;
+use raftq_scenario::TopologyWord;
 use std::sync::Arc;
 
 impl Experiment {
@@ -78,7 +79,7 @@ impl Experiment {
             return Err(self.scenario.refuse_rule(&why, "let raftq start the cluster"));
         }
         for fault in &table.faults {
-            running.reach().check(std::slice::from_ref(fault)).map_err(|e| {
+            check_reach(running.reach(), std::slice::from_ref(fault)).map_err(|e| {
                 let hint = "pass --allow-process-faults to allow it";
                 self.scenario.refuse_fault(Some(fault), &e.message, hint)
             })?;

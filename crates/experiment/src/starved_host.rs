@@ -1,7 +1,7 @@
 //! Whether a cluster or its host is to blame for a time over a limit. Pure.
 
-use crate::results::verdicts::CheckVerdict;
 use raftq_harness::starvation::Starved;
+use raftq_results::verdicts::CheckVerdict;
 
 /// A time over the limit is a violation, unless a starved host can explain it.
 pub(super) fn weigh(

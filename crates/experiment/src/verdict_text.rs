@@ -2,14 +2,14 @@
 //! checked, and where to look next.
 
 use super::verdict::Summary;
-use crate::kernel::terminal::color::{TextStyle, paint};
-use crate::results::commands;
-use crate::results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::verdicts::CheckVerdict;
 use raftq_common::keyword::Keyword;
+use raftq_common::text::on_terminal;
 use raftq_harness::clients::{Counts, Window};
 use raftq_harness::starvation::Starved;
-use raftq_harness::text::on_terminal;
+use raftq_kernel::terminal::color::{TextStyle, paint};
+use raftq_results::commands;
+use raftq_results::outcome::{HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
+use raftq_results::verdicts::CheckVerdict;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -25,9 +25,9 @@ const OPTIONAL_MAX: usize = 12;
 /// The whole text; its last lines are the verdict.
 #[must_use]
 pub fn text(summary: &Summary, color: bool) -> String {
-    let mut text = crate::results::failover_text::text(&summary.network.failovers);
+    let mut text = raftq_results::failover_text::text(&summary.network.failovers);
     disturbed(&mut text, summary);
-    text += &crate::results::hosts::text(&summary.network.hosts);
+    text += &raftq_results::hosts::text(&summary.network.hosts);
     felt(&mut text, summary);
     if let Some(wire) = &summary.network.wire {
         let _ = write!(text, "\nSeen on the wire:\n{}", wire.text());

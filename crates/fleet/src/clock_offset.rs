@@ -7,7 +7,7 @@
 //!
 //! The controller measures twice a second, and the error grows by 0.5 ms for each second of age.
 
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use std::collections::VecDeque;
 
 /// How much two clocks may drift apart, per second. Computers' clocks are within 50 us of the right

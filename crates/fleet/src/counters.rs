@@ -1,9 +1,9 @@
 //! The counters of a host as numbers, and those of several hosts added up.
 
-use crate::datapath::arrived::Arrived;
-use crate::engine::counters::{Count, Counters};
-use crate::engine::lateness::BOUNDS;
-use crate::packet::LinkId;
+use raftq_core::engine::counters::{Count, Counters};
+use raftq_core::engine::lateness::BOUNDS;
+use raftq_core::packet::LinkId;
+use raftq_datapath::arrived::Arrived;
 use serde::{Deserialize, Serialize};
 
 /// What a host has counted since the start. Links without packets are left out.
@@ -39,7 +39,7 @@ impl Counted {
     }
 
     pub(super) fn of(counters: &Counters, arrived: Option<&Arrived>) -> Self {
-        let link = |(i, counts): (usize, &crate::engine::counters::LinkCounts)| {
+        let link = |(i, counts): (usize, &raftq_core::engine::counters::LinkCounts)| {
             let link = LinkId::at(i);
             let copied = arrived.map_or([0; 2], |all| all.link(link).map(Count::get));
             let mut all = [0; 7];
@@ -120,14 +120,14 @@ fn set(to: &[&Count], from: &[u64]) {
 
 /// A time as counters have it: 0 means never.
 #[cfg(test)]
-fn at(t: crate::time::Nanos) -> u64 {
+fn at(t: raftq_common::time::Nanos) -> u64 {
     t.0 + 1
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Nanos;
+    use raftq_common::time::Nanos;
 
     #[test]
     fn hosts_are_added_up_and_times_are_the_first_and_the_last() {

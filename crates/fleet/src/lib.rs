@@ -24,6 +24,8 @@
 //! setup/           `raftq fleet up`, `down` and `keys`
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod agent;
 mod clock_offset;
 pub mod controller;

@@ -12,24 +12,24 @@
 //! What goes to `agent`, `run` and `work` is signed (`signed.rs`).
 
 use super::counters::Counted;
-use crate::engine::{Edge, Reached, SeenTransition, Silenced};
-use crate::kernel::firewall::restore::Flavour;
-use crate::kernel::net::round_trips::RoundTrip;
-use crate::kernel::net::topology::Nearness;
-use crate::kernel::queue::losses::Losses;
-use crate::nemesis::foreign::NodeRequest;
-use crate::packet::NodeId;
-use crate::results::capture::Captured;
-use crate::results::gap::Gap;
-use crate::rules::Table;
-use crate::rules::table::{Event, Node, NodeBits};
-use crate::time::Nanos;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Edge, Reached, SeenTransition, Silenced};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::{Event, Node, NodeBits};
 use raftq_harness::adapter::{Joining, NodePlace, Portable};
 use raftq_harness::cluster::NodeAction;
 use raftq_harness::system::{self, Failure, Promise, Response};
+use raftq_kernel::firewall::restore::Flavour;
+use raftq_kernel::net::round_trips::RoundTrip;
+use raftq_kernel::net::topology::Nearness;
+use raftq_kernel::queue::losses::Losses;
+use raftq_nemesis::foreign::NodeRequest;
+use raftq_results::capture::Captured;
+use raftq_results::gap::Gap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
@@ -381,11 +381,11 @@ pub(super) fn error(why: impl std::fmt::Display) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::{Inputs, Source};
+    use raftq_core::rules::{Inputs, Source};
 
     #[test]
     fn every_action_and_condition_survives_the_way() {
-        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/rules");
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../rules");
         let mut tables = 0;
         for file in std::fs::read_dir(directory).expect("the examples") {
             let path = file.expect("an entry").path();

@@ -1,9 +1,9 @@
 //! The fleet's own traffic must never be disturbed: refuses clusters whose rules would do so.
 
-use crate::kernel::net::topology::ips;
-use crate::rules::Table;
 use raftq_bus::{Access, ServerAddr};
 use raftq_common::Error;
+use raftq_core::rules::Table;
+use raftq_kernel::net::topology::ips;
 use std::net::{SocketAddr, ToSocketAddrs};
 
 /// The usual port for clients of NATS.
@@ -65,7 +65,7 @@ mod tests {
         let checked = |protocol: &str, url: &str| {
             let nodes = "{ a: 10.0.0.1:6222, b: 10.0.0.2:6222 }";
             let text = format!("cluster: {{ protocol: {protocol}, nodes: {nodes} }}\nrules: []\n");
-            let table = crate::rules::compile("rules", &text, &[]).expect("it is right").table;
+            let table = raftq_core::rules::compile("rules", &text, &[]).expect("it is right").table;
             let access = Access { urls: vec![url.into()], ..Access::default() };
             check(&table, &access, None).map_err(|error| error.to_string())
         };

@@ -12,9 +12,9 @@
 //! An agent accepts the rules in the server's bucket only if a signed order has their SHA-256
 //! digest. Each run of a hunt is signed for that hunt, and an agent runs it at most once.
 
-use crate::time::Nanos;
 use raftq_bus::{PublicKey, SIGNATURE, SigningKey};
 use raftq_common::clock;
+use raftq_common::time::Nanos;
 use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::{self, Read};

@@ -4,19 +4,19 @@
 //! taken for options or lead elsewhere. Each error names the value that is not valid.
 
 use super::messages::{ControllerCommand, HostEvent, RequestBody, Step};
-use crate::engine::SeenTransition;
-use crate::nemesis::foreign::NodeRequest;
-use crate::packet::{LinkId, NODES_MAX, NodeId};
-use crate::rules::host_faults::{HostFault, Needs};
-use crate::rules::table::{
+use raftq_common::text::is_hidden;
+use raftq_common::time::Nanos;
+use raftq_core::engine::SeenTransition;
+use raftq_core::packet::{LinkId, NODES_MAX, NodeId};
+use raftq_core::rules::host_faults::{HostFault, Needs};
+use raftq_core::rules::table::{
     Action, COPIES_MAX, Corrupt, Delay, Distribution, Hold, Node, NodeBits, OpenSet, PATTERN_MAX,
     PATTERNS_MAX, Part, Place, RANDOM_RULES_MAX, RULE_LINKS_MAX, RULES_MAX, Rule, Slot,
     TRIGGERS_MAX, Until, Window,
 };
-use crate::rules::{Table, VALUES_MAX};
-use crate::time::Nanos;
-use raftq_common::text::is_hidden;
+use raftq_core::rules::{Table, VALUES_MAX};
 use raftq_harness::cluster::NodeAction;
+use raftq_nemesis::foreign::NodeRequest;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::path::{Component, Path};
@@ -198,7 +198,7 @@ fn place(place: &Place) -> Valid {
             let is_option = name.trim_start_matches('/').starts_with('-');
             must(is_text(name) && !is_option, "the container")
         }
-        Place::Unit(name) => must(crate::kernel::systemd::is_name(name), "the unit"),
+        Place::Unit(name) => must(raftq_kernel::systemd::is_name(name), "the unit"),
         // Opening a pipe would wait, and opening a device can have effects.
         Place::Netns(name) => {
             let is_special =
@@ -265,14 +265,14 @@ fn node_set(nodes: NodeBits, count: usize) -> Valid {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::Reached;
-    use crate::rules::Inputs;
+    use raftq_core::engine::Reached;
+    use raftq_core::rules::Inputs;
 
     #[test]
     fn what_the_parser_accepts_is_valid() {
         let mut tables = 0;
-        for directory in ["rules", "tests/lint"] {
-            let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
+        for directory in ["rules", "crates/core/tests/lint"] {
+            let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
             for file in std::fs::read_dir(directory).expect("examples") {
                 let path = file.expect("an entry").path();
                 let compiled = Inputs::read(&path, None, &[]).map(Inputs::compile);
@@ -289,7 +289,7 @@ mod tests {
     fn what_the_parser_cannot_produce_is_named() {
         let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\n\
                     rules: [{ from: a, do: { rate: 1mbit } }]\n";
-        let right = crate::rules::compile("rules", text, &[]).expect("it is right").table;
+        let right = raftq_core::rules::compile("rules", text, &[]).expect("it is right").table;
         let refused = |change: fn(&mut Table)| {
             let mut changed = right.clone();
             change(&mut changed);

@@ -4,12 +4,12 @@
 //! are complete. So the order is known up to the earliest of these times.
 
 use super::messages::{compress, expand};
-use crate::observe::Event;
-use crate::observe::file::{Header, Reader};
-use crate::rules::Table;
-use crate::time::Nanos;
-use crate::wire::{Balance, Coverage};
 use crossbeam_channel::{Sender, TrySendError};
+use raftq_common::time::Nanos;
+use raftq_core::observe::Event;
+use raftq_core::observe::file::{Header, Reader};
+use raftq_core::rules::Table;
+use raftq_core::wire::{Balance, Coverage};
 use std::collections::VecDeque;
 
 /// Numbers of connections are below this on each host.
@@ -159,9 +159,9 @@ impl Merged {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::file::line;
-    use crate::packet::NodeId;
     use crossbeam_channel::unbounded;
+    use raftq_core::observe::file::line;
+    use raftq_core::packet::NodeId;
 
     fn part(until: u64, before: u64, times: &[u64]) -> Vec<u8> {
         let event = |at: &u64| Event::Started { at: Nanos(*at), node: NodeId(0) };
@@ -173,7 +173,7 @@ mod tests {
     fn events_wait_for_earlier_ones_of_other_hosts_and_gaps_are_reported() {
         let text =
             "cluster: { protocol: etcd, nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n";
-        let table = crate::rules::compile("rules", text, &[]).expect("it is right").table;
+        let table = raftq_core::rules::compile("rules", text, &[]).expect("it is right").table;
         let (to, heard) = unbounded();
         let mut merged = Merged::new(&table, 2, to).expect("it has a protocol");
         let times = || {
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn what_is_no_part_is_an_error() {
         let text = "cluster: { protocol: etcd, nodes: { a: 10.0.0.1:1 } }\nrules: []\n";
-        let table = crate::rules::compile("rules", text, &[]).expect("it is right").table;
+        let table = raftq_core::rules::compile("rules", text, &[]).expect("it is right").table;
         let mut merged = Merged::new(&table, 1, unbounded().0).expect("it has a protocol");
         assert!(merged.take(0, b"short").is_err());
         assert!(merged.take(0, &[0x78; 40]).expect_err("no zlib").contains("not understood"));

@@ -2,13 +2,13 @@
 //! operations that prove a violation.
 
 use super::runs::violated;
-use crate::observe::Event;
-use crate::report::cause::time_of;
-use crate::results::facts::Fact;
-use crate::results::stored_run::{MessageFile, StoredRun, TimedFact};
-use crate::wire::Kind;
+use raftq_common::text::shown;
+use raftq_core::observe::Event;
+use raftq_core::wire::Kind;
 use raftq_harness::check::Verdict;
-use raftq_harness::text::shown;
+use raftq_report::cause::time_of;
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::{MessageFile, StoredRun, TimedFact};
 use std::collections::HashSet;
 use std::path::Path;
 

@@ -4,11 +4,11 @@
 use super::fault::Fault;
 use super::runs::violated;
 use super::space::Plan;
-use crate::report::cause::time_of;
-use crate::results::verdict_stored::Summary;
 use raftq_common::Error;
 use raftq_harness::check::{Evidence, Verdict};
 use raftq_harness::{input, text};
+use raftq_report::cause::time_of;
+use raftq_results::verdict_stored::Summary;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

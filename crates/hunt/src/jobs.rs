@@ -1,7 +1,7 @@
 //! How many clusters a host runs at a time. Most of a cluster's time is waiting, so that follows
 //! from the CPU time that they use, the memory that is left, and whether runs were starved.
 
-use crate::fleet::agent::hunting::default_jobs;
+use raftq_fleet::agent::hunting::default_jobs;
 use raftq_harness::starvation::Starved;
 use std::collections::VecDeque;
 use std::fs::{self, File};

@@ -24,6 +24,8 @@
 //! yaml.rs             writes scenarios
 //! ```
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod attempts;
 pub mod campaign;
 mod diagram;

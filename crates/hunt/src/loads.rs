@@ -3,7 +3,7 @@
 //! Half of the clients stay with a deposed leader.
 
 use super::yaml::millis;
-use crate::experiment::loads::missing;
+use raftq_experiment::loads::missing;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::register::Register;

@@ -6,7 +6,7 @@ use super::script::{ClusterProfile, Script};
 use super::step::{Nodes, Packets, Step};
 use fastrand::Rng;
 use raftq_common::Error;
-use raftq_harness::text::shown;
+use raftq_common::text::shown;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a move is written with other random choices before it counts as impossible.
@@ -162,7 +162,7 @@ mod tests {
     use super::super::survivable::Harm;
     use super::super::yaml;
     use super::*;
-    use crate::wire::Kind;
+    use raftq_core::wire::Kind;
     use serde_json::json;
 
     fn profile(nodes: u64, has_protocol: bool, faults: &[Fault]) -> ClusterProfile {

@@ -4,11 +4,11 @@ use super::finds::{ViolatingRun, by_bug};
 use super::runs::write;
 use super::situations::GOALS;
 use super::state::State;
-use crate::results::outcome::{HOLDS, VIOLATED};
 use minijinja::context;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_common::Error;
 use raftq_harness::history::shape::text;
+use raftq_results::outcome::{HOLDS, VIOLATED};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -49,7 +49,7 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         unreachable => state.reach.unreachable(),
         states => state.situations.keys().filter(is_state).collect::<Vec<_>>(),
     };
-    write(&out.join("hunt.html"), &crate::report::page::plain(include_str!("page.html"), &view))
+    write(&out.join("hunt.html"), &raftq_report::page::plain(include_str!("page.html"), &view))
 }
 
 fn row(cause: &str, all: &[&ViolatingRun], out: &Path) -> minijinja::Value {
@@ -60,7 +60,7 @@ fn row(cause: &str, all: &[&ViolatingRun], out: &Path) -> minijinja::Value {
     };
     context! {
         cause,
-        detail => crate::report::headline(&all[0].detail),
+        detail => raftq_report::headline(&all[0].detail),
         panics => all[0].panics,
         times => all.len(),
         seconds => format!("{:.0}", all[0].seconds),

@@ -3,7 +3,7 @@
 use super::episodes::{self, Written, outline};
 use super::survivable;
 use super::yaml::{self, millis};
-use crate::rules::{Table, duration};
+use raftq_core::rules::{Table, duration};
 use raftq_harness::history::shape::text;
 use serde_json::{Value, json};
 
@@ -56,7 +56,7 @@ fn table_of(scenario: &Value) -> Option<Table> {
     if scenario.loads.is_empty() || scenario.adapter.contains('/') {
         scenario.check_adapter(&scenario.load_adapter().ok()?).ok()?;
     }
-    Some(scenario.rehearse(Some(crate::wire::protocols::MOST_GENERAL)).ok()?.table)
+    Some(scenario.rehearse(Some(raftq_core::wire::protocols::MOST_GENERAL)).ok()?.table)
 }
 
 struct Reductions<'s> {

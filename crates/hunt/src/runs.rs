@@ -1,34 +1,33 @@
 //! Several runs at a time, each a `raftq run` of its own.
 
 use super::yaml;
-use crate::control::status;
-use crate::controller::end_of;
-use crate::discover::pinned;
-use crate::experiment::running::keys;
-use crate::experiment::signal_watch::Listening;
-use crate::fleet::Pace;
-use crate::fleet::agent::hunting::launch;
-use crate::fleet::controller::Settings;
-use crate::fleet::controller::hunting::{Hunters, Returned};
-use crate::kernel::process::signals::{SignalPhase, Signals};
-use crate::report;
-use crate::results::commands;
-use crate::results::directory::{RECIPE, RunDirectory, SCENARIO};
-use crate::results::facts::Fact;
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT};
-use crate::results::recipe::Recipe;
-use crate::results::stored_run::StoredRun;
-use crate::results::verdict_stored::{Finding, Summary};
-use crate::results::verdicts::CheckVerdict;
-use crate::rules::table::ProcessAction;
-use crate::rules::table::steps::{Step, Wait};
-use crate::scenario::Load;
 use nix::sys::signal::Signal;
 use raftq_common::Error;
-use raftq_harness::clock::{interrupted, now, pause, since};
-use raftq_harness::error::Context;
+use raftq_common::clock::{interrupted, now, pause, since};
+use raftq_common::error::Context;
+use raftq_common::text::shown;
+use raftq_control::status;
+use raftq_controller::end_of;
+use raftq_core::rules::table::ProcessAction;
+use raftq_core::rules::table::steps::{Step, Wait};
+use raftq_discover::pinned;
+use raftq_experiment::running::keys;
+use raftq_experiment::signal_watch::Listening;
+use raftq_fleet::Pace;
+use raftq_fleet::agent::hunting::launch;
+use raftq_fleet::controller::Settings;
+use raftq_fleet::controller::hunting::{Hunters, Returned};
 use raftq_harness::process::Process;
-use raftq_harness::text::shown;
+use raftq_kernel::process::signals::{SignalPhase, Signals};
+use raftq_results::commands;
+use raftq_results::directory::{RECIPE, RunDirectory, SCENARIO};
+use raftq_results::facts::Fact;
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
+use raftq_results::recipe::Recipe;
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdict_stored::{Finding, Summary};
+use raftq_results::verdicts::CheckVerdict;
+use raftq_scenario::Load;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -113,8 +112,7 @@ impl<T> Runs<T> {
         let _ = fs::remove_dir_all(&directory);
         let signals = Signals::block().context(|| "cannot set up signal handling".into())?;
         let listening = Listening::start(&Arc::new(signals), SignalPhase::Hunt);
-        let listening =
-            listening.map_err(|_| raftq_harness::Error::new("cannot start a thread"))?;
+        let listening = listening.map_err(|_| raftq_common::Error::new("cannot start a thread"))?;
         Ok(Self {
             directory,
             running: Vec::new(),
@@ -382,8 +380,8 @@ impl Ended {
 
 /// Writes the report of a run, with the paths of where it is now, and the cause of its violation.
 pub(super) fn write_report(run: &Path) -> Result<(), Error> {
-    let story = report::read_story(run).map_err(|e| Error::new(e.to_string()))?;
-    report::write(&story, run, None).map_err(|e| Error::new(e.to_string()))?;
+    let story = raftq_report::read_story(run).map_err(|e| Error::new(e.to_string()))?;
+    raftq_report::write(&story, run, None).map_err(|e| Error::new(e.to_string()))?;
     let cause = &story.verdict.cause;
     if cause.is_empty() { Ok(()) } else { write(&run.join("cause.txt"), cause) }
 }

@@ -7,9 +7,9 @@ use super::attempts::Stretches;
 use super::fault::Fault;
 use super::step::{Action, Effect, Event, Nodes, Packets, Step, Wait};
 use super::survivable::{Harm, survives};
-use crate::wire::Kind;
 use fastrand::Rng;
 use raftq_common::check::CheckName;
+use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
 /// How many elections a step waits for an effect.

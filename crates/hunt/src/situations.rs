@@ -3,13 +3,13 @@
 //! A situation has no names, times or absolute numbers, so runs that differ only in those reach the
 //! same ones.
 
-use crate::observe::{ClusterState, NodeState, Role, Seen, adopted_term};
-use crate::packet::NodeId;
-use crate::report::cause::{Moment, replay};
-use crate::results::facts::{Effect, Fact};
-use crate::results::stored_run::TimedFact;
-use crate::results::timeline::Timeline;
-use crate::wire::Kind;
+use raftq_core::observe::{ClusterState, NodeState, Role, Seen, adopted_term};
+use raftq_core::packet::NodeId;
+use raftq_core::wire::Kind;
+use raftq_report::cause::{Moment, replay};
+use raftq_results::facts::{Effect, Fact};
+use raftq_results::stored_run::TimedFact;
+use raftq_results::timeline::Timeline;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -9,14 +9,14 @@ use super::script::ClusterProfile;
 use super::step::{self, Effect, Nodes, Step};
 use super::survivable::{Harm, drop_checks_of_calm};
 use super::yaml;
-use crate::experiment::running::{Running, Wanted};
-use crate::rules::table::steps::STEPS_MAX;
-use crate::scenario::Scenario;
-use crate::wire::{Kind, Protocol};
 use fastrand::Rng;
 use raftq_common::Error;
 use raftq_common::host_fault::FileSystem;
+use raftq_core::rules::table::steps::STEPS_MAX;
+use raftq_core::wire::{Kind, Protocol};
+use raftq_experiment::running::{Running, Wanted};
 use raftq_harness::adapter::{Adapter, in_full, shipped};
+use raftq_scenario::Scenario;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

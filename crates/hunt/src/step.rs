@@ -2,7 +2,7 @@
 
 use super::fault::Fault;
 use super::yaml::millis;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use serde_json::{Map, Value, json};
 
 /// Some nodes, by their role or by the names that earlier steps have given them.

@@ -5,10 +5,10 @@
 
 use super::fault::Fault;
 use super::step::{self, Effect, Nodes, Step};
-use crate::packet::NodeId;
-use crate::rules::host_faults::HostAction;
-use crate::rules::table::{self, Action, ProcessAction, Rule, Table, Window};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::host_faults::HostAction;
+use raftq_core::rules::table::{self, Action, ProcessAction, Rule, Table, Window};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

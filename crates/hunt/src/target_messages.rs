@@ -7,7 +7,7 @@ use super::attempts::SNAPSHOT;
 use super::fault::Fault;
 use super::script::{ActiveStep, Script};
 use super::step::{Action, Nodes, Packets, Step};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// A message that a fault aims at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

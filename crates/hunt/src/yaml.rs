@@ -1,7 +1,7 @@
 //! Writes a scenario as people do: one line for each rule, and keys in the usual order.
 
-use crate::rules::{Report, Source};
-use crate::scenario::{Replacements, Scenario};
+use raftq_core::rules::{Report, Source};
+use raftq_scenario::{Replacements, Scenario};
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn shipped_scenarios_mean_the_same_when_written_again() {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/scenarios");
         let files =
             std::fs::read_dir(directory).expect("scenarios").flatten().map(|file| file.path());
         let files: Vec<_> =
@@ -84,8 +84,8 @@ mod tests {
             let (first, _) = Scenario::load(&path, &Replacements::default()).expect("it is right");
             let again = load(&first.tree()).expect("it is still right");
             let table = |it: &Scenario| {
-                crate::rules::table_json(
-                    &it.rehearse(Some(crate::wire::protocols::etcd::PROTOCOL))
+                raftq_core::rules::table_json(
+                    &it.rehearse(Some(raftq_core::wire::protocols::etcd::PROTOCOL))
                         .expect("rules")
                         .table,
                 )

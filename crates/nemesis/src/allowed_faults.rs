@@ -4,21 +4,21 @@ use super::discovered::{Found, restarts};
 use super::foreign::Foreign;
 use super::host::Host;
 use super::permission::FaultFlags;
-use crate::controller::Reach;
-use crate::controller::job::may_end_node;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::host_faults::Needs;
-use crate::rules::table::steps::{Step, Wait};
-use crate::rules::table::{Fault, Node, ProcessAction};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_controller::Reach;
+use raftq_controller::job::may_end_node;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::Needs;
+use raftq_core::rules::table::steps::{Step, Wait};
+use raftq_core::rules::table::{Fault, Node, ProcessAction};
 use std::collections::BTreeSet;
 
 /// Returns an error if a table needs more of the cluster than raftq may do, or can find out.
 pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(), Error> {
     let (host, reach) = hosted.unzip();
-    reach.unwrap_or(Reach::Nothing).check(&table.faults)?;
+    check_reach(reach.unwrap_or(Reach::Nothing), &table.faults)?;
     if let Some(host) = host
         && let Some(foreign) = &host.foreign
     {
@@ -51,29 +51,27 @@ pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(),
     })
 }
 
-impl Reach {
-    /// What `--allow-process-faults` allows for these nodes.
-    #[must_use]
-    pub fn of_foreign(nodes: &[Node]) -> Self {
-        if nodes.iter().all(Node::has_runtime) { Self::Containers } else { Self::Signals }
-    }
+/// What `--allow-process-faults` allows for these nodes.
+#[must_use]
+pub fn foreign_reach(nodes: &[Node]) -> Reach {
+    if nodes.iter().all(Node::has_runtime) { Reach::Containers } else { Reach::Signals }
+}
 
-    /// Returns an error for the first fault that is not allowed.
-    pub fn check(self, faults: &[Fault]) -> Result<(), Error> {
-        let mut faults = faults.iter().filter(|fault| fault.window.lasts != Some(Nanos::ZERO));
-        faults.try_for_each(|fault| match self {
-            Self::Everything => Ok(()),
-            Self::Signals | Self::Containers => by_signal(fault, self == Self::Containers),
-            // If `--allow-process-faults` would not be enough, that error comes first.
-            Self::Nothing => by_signal(fault, true).and_then(|()| {
-                Err(Error::with_hint(
-                    format!("the rule `{}` acts on a process that raftq did not start", fault.name),
-                    "pass --allow-process-faults to allow it; or write a scenario, and let `raftq \
-                     run` start the cluster",
-                ))
-            }),
-        })
-    }
+/// Returns an error for the first fault that is not allowed.
+pub fn check_reach(reach: Reach, faults: &[Fault]) -> Result<(), Error> {
+    let mut faults = faults.iter().filter(|fault| fault.window.lasts != Some(Nanos::ZERO));
+    faults.try_for_each(|fault| match reach {
+        Reach::Everything => Ok(()),
+        Reach::Signals | Reach::Containers => by_signal(fault, reach == Reach::Containers),
+        // If `--allow-process-faults` would not be enough, that error comes first.
+        Reach::Nothing => by_signal(fault, true).and_then(|()| {
+            Err(Error::with_hint(
+                format!("the rule `{}` acts on a process that raftq did not start", fault.name),
+                "pass --allow-process-faults to allow it; or write a scenario, and let `raftq \
+                 run` start the cluster",
+            ))
+        }),
+    })
 }
 
 /// Returns an error for the first fault of a table that may end one of these nodes for good, unless

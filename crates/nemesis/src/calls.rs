@@ -1,8 +1,8 @@
 //! Passes the operations of clients on to the main thread, for rules that follow them.
 
-use crate::datapath::mailbox::{self, Inbox, Post};
-use crate::packet::NodeId;
-use crate::rules::table::Event;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Event;
+use raftq_datapath::mailbox::{self, Inbox, Post};
 use raftq_harness::clients::{Sessions, layered};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};

@@ -1,20 +1,20 @@
 //! The cluster that an experiment started, as rules see it: runs their actions on its nodes, checks
 //! what its system offers for them, and records deaths that no rule ordered.
 
-use crate::attach::attached::Attached;
-use crate::controller::job::{Failure, Job, JobResult};
-use crate::datapath::monitor::Restarted;
-use crate::kernel::terminal;
-use crate::packet::NodeId;
-use crate::results::facts::{Fact, NodeState};
-use crate::results::recorder::{PROCESSES, Recorder};
-use crate::rules::Table;
-use crate::rules::host_faults::HostFault;
-use crate::rules::table::{Fault, ProcessAction, Rule, Window};
-use crate::time::Nanos;
+use raftq_attach::attached::Attached;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::HostFault;
+use raftq_core::rules::table::{Fault, ProcessAction, Rule, Window};
+use raftq_datapath::monitor::Restarted;
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{self, Change, ChangedTo, Cluster};
+use raftq_kernel::terminal;
+use raftq_results::facts::{Fact, NodeState};
+use raftq_results::recorder::{PROCESSES, Recorder};
 use std::sync::Arc;
 
 /// From now on a death is printed on the terminal when it happens. Deaths and all other changes
@@ -125,7 +125,7 @@ pub(super) fn announce_starts(cluster: &Cluster, to: &Attached) {
 }
 
 /// The calls that a fault needs from the system: a removal with an end adds the node again.
-fn needs(fault: &Fault) -> &'static [Admin] {
+pub fn needs(fault: &Fault) -> &'static [Admin] {
     match fault.action {
         ProcessAction::Add => &[Admin::Add],
         ProcessAction::Remove if !fault.window.is_bounded() && !fault.window.by_switch() => {
@@ -192,10 +192,9 @@ pub(crate) fn leave_out_if(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::{Controller, Setup};
-    use crate::packet::NodeId;
-    use crate::rules::table::OpenSet;
-    use crate::scenario::{Replacements, Scenario};
+    use raftq_controller::{Controller, Setup};
+    use raftq_core::packet::NodeId;
+    use raftq_core::rules::table::OpenSet;
     use raftq_harness::system::Operation;
     use std::collections::BTreeSet;
 
@@ -205,7 +204,7 @@ mod tests {
         let (name, words) = ("it".to_owned(), Some(OpenSet::default()));
         let fault = Fault { name, action, host: None, nodes, window, words, optional };
         let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nrules: []\n";
-        let table = crate::rules::compile("one fault", text, &[]).expect("it is valid").table;
+        let table = raftq_core::rules::compile("one fault", text, &[]).expect("it is valid").table;
         Table { faults: vec![fault], ..table }
     }
 
@@ -225,35 +224,6 @@ mod tests {
         let mut offered = table(ProcessAction::Transfer, None, true);
         assert_eq!(leave_out(&mut offered, &etcd), Vec::<String>::new());
         assert_eq!(start(&offered), Some(Nanos::from_secs(5)));
-    }
-
-    #[test]
-    fn the_manual_says_what_each_shipped_scenario_needs() {
-        let documented = crate::scenario::needs::of_shipped_scenarios();
-        let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
-        let mut seen = 0;
-        for path in std::fs::read_dir(directory).expect("scenarios").flatten().map(|one| one.path())
-        {
-            if path.extension().is_none_or(|ending| ending != "yaml") {
-                continue;
-            }
-            let (scenario, _) =
-                Scenario::load(&path, &Replacements::default()).expect("it is right");
-            let loads = scenario.loads.iter();
-            let operations = loads.flat_map(|load| load.workload.operations(&load.mix));
-            // The probe writes all the time, whatever the workload is.
-            let operations = operations.chain([Operation::Write]).map(|one| one.word().to_owned());
-            let table = scenario
-                .rehearse(Some(crate::wire::protocols::embedded::PROTOCOL))
-                .expect("it compiles")
-                .table;
-            let faults = table.faults.iter().filter(|fault| !fault.optional);
-            let calls = faults.flat_map(needs).map(ToString::to_string);
-            let needed: BTreeSet<String> = operations.chain(calls).collect();
-            assert_eq!(documented.get(&scenario.name), Some(&needed), "{}", scenario.name);
-            seen += 1;
-        }
-        assert_eq!(seen, documented.len());
     }
 
     #[test]

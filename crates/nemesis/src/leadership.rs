@@ -1,12 +1,12 @@
 //! Who leads, from the messages on the wire or else from what the nodes report.
 
 use super::host::Host;
-use crate::controller::Leader;
-use crate::controller::job::Job;
-use crate::packet::NodeId;
-use crate::rules::table::ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
-use crate::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_controller::Leader;
+use raftq_controller::job::Job;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
 
 /// After this time, all fresh reports of nodes are newer than a message.
 const REPORTED_WITHIN: Nanos = Nanos::from_secs(2);

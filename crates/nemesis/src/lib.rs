@@ -3,6 +3,8 @@
 //! `allowed_faults.rs` refuses rules that need more than raftq may do. The threads of `worker.rs`
 //! do the jobs, through `host.rs`.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 pub mod allowed_faults;
 pub mod calls;
 pub(crate) mod cluster_host;
@@ -14,19 +16,19 @@ mod leadership;
 pub mod permission;
 mod worker;
 
-use crate::controller::job::Job;
-use crate::controller::{Input, Leader, Reach};
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::host_faults::HostFault;
 use healer::Healer;
 use host::{Host, Jobs};
 use leadership::Leadership;
 use raftq_common::Error;
+use raftq_controller::job::Job;
+use raftq_controller::{Input, Leader, Reach};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::HostFault;
 use std::any::Any;
 use std::sync::Arc;
 
-pub use crate::results::event::{Happened, ON_WIRE};
+pub use raftq_results::event::{Happened, ON_WIRE};
 
 /// A cluster that raftq can ask and act on.
 pub struct Hosted {

@@ -1,7 +1,7 @@
 //! The permission to act on a node that raftq did not start. Only the user's flag creates it.
 //!
 //! ```
-//! # use raftq::nemesis::{foreign::Foreign, permission::FaultFlags};
+//! # use raftq_nemesis::{foreign::Foreign, permission::FaultFlags};
 //! # use raftq_harness::cluster::NodeAction;
 //! fn kill(nodes: &Foreign, flags: FaultFlags) {
 //!     if let Some(permission) = flags.permission() {
@@ -14,7 +14,7 @@
 //! Code cannot make one of its own:
 //!
 //! ```compile_fail,E0451
-//! # use raftq::nemesis::{foreign::Foreign, permission::Permission};
+//! # use raftq_nemesis::{foreign::Foreign, permission::Permission};
 //! # use raftq_harness::cluster::NodeAction;
 //! fn kill(nodes: &Foreign) {
 //!     let _ = nodes.act(Permission { is_disposable: false }, 0, &NodeAction::Kill, true);
@@ -24,13 +24,13 @@
 //! Nor can it set the flag:
 //!
 //! ```compile_fail,E0616
-//! raftq::nemesis::permission::FaultFlags::default().allow_process_faults = true;
+//! raftq_nemesis::permission::FaultFlags::default().allow_process_faults = true;
 //! ```
 //!
 //! Or parse one:
 //!
 //! ```compile_fail,E0277
-//! let _ = serde_json::from_str::<raftq::nemesis::permission::Permission>("{}");
+//! let _ = serde_json::from_str::<raftq_nemesis::permission::Permission>("{}");
 //! ```
 
 use serde::{Deserialize, Serialize};

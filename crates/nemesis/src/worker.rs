@@ -5,11 +5,11 @@
 //! wait for the cluster share another lane: they may wait for a node that has to be resumed.
 
 use super::host::{Host, Jobs};
-use crate::controller::job::{Failure, Job, JobResult};
-use crate::kernel::process::capabilities::limit_thread;
-use crate::kernel::recovery::record;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use raftq_common::Error;
+use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_kernel::process::capabilities::limit_thread;
+use raftq_kernel::recovery::record;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -139,8 +139,10 @@ impl Drop for Worker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::table::ProcessAction::{self, Kill, Pause, Replace, Resume, Start, Transfer};
     use raftq_common::clock::wait_for;
+    use raftq_core::rules::table::ProcessAction::{
+        self, Kill, Pause, Replace, Resume, Start, Transfer,
+    };
     use std::time::Duration;
 
     const LIMIT: Duration = Duration::from_secs(10);

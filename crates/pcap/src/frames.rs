@@ -2,7 +2,7 @@
 //!
 //! Link types have the numbers of the tcpdump group's registry (`LINKTYPE_...`).
 
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
 /// How a link frames packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LinkType {

@@ -6,6 +6,8 @@
 //! interfaces. What cannot be read is an error with the number of the packet. Nothing is guessed,
 //! neither a packet's time nor the bytes that a short snap length has cut off.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod deduplicate;
 mod frames;
 mod ng;
@@ -16,7 +18,7 @@ use frames::LinkType;
 use pcap_file::pcap::PcapReader;
 use pcap_file::{PcapError, TsResolution};
 use raftq_common::Error;
-use raftq_harness::input::{self, Input};
+use raftq_common::input::{self, Input};
 use std::io::{self, BufReader, Chain, Cursor, Read};
 use std::path::Path;
 

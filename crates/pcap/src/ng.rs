@@ -7,7 +7,7 @@
 //!
 //! Tools differ in the options that they write. Only two matter here; all others are skipped.
 
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
 use std::io::{self, ErrorKind, Read};
 
 /// The first four bytes of a file, the same in either byte order.

@@ -3,8 +3,8 @@
 
 use super::events::Event;
 use super::story::{Band, Micros};
-use crate::results::facts::{Effect, Fact, LeaderLinks, NodeState};
-use crate::rules::table::ProcessAction;
+use raftq_core::rules::table::ProcessAction;
+use raftq_results::facts::{Effect, Fact, LeaderLinks, NodeState};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most bands of a page: a rule that becomes active every 10 ms makes thousands.

@@ -16,13 +16,13 @@ use super::summary::{self, AnySummary, Contradiction};
 use super::trace::{self, Places, Trace};
 use super::wire::Wire;
 use super::{bands, lanes, time_points, violations};
-use crate::results::commands;
-use crate::results::directory::{EVENTS, TRACE};
-use crate::results::facts::{Fact, UNKNOWN_COUNT};
-use crate::results::outcome::{UNDECIDED, VIOLATED};
-use crate::results::stored_run::StoredRun;
-use crate::results::wire_outcome::WireOutcome;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
+use raftq_results::commands;
+use raftq_results::directory::{EVENTS, TRACE};
+use raftq_results::facts::{Fact, UNKNOWN_COUNT};
+use raftq_results::outcome::{UNDECIDED, VIOLATED};
+use raftq_results::stored_run::StoredRun;
+use raftq_results::wire_outcome::WireOutcome;
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::Path;
@@ -382,7 +382,7 @@ impl<'a> Builder<'a> {
         let (word, exit_code) = summary.verdict();
         let why = summary.network().why.clone().unwrap_or_default();
         let (findings, cause) = (summary.findings(), String::new());
-        let failovers = crate::results::failover_text::text(&summary.network().failovers);
+        let failovers = raftq_results::failover_text::text(&summary.network().failovers);
         let down_too_long_s = summary.network().failovers.limit_passed_s();
         VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers, down_too_long_s }
     }
@@ -502,7 +502,7 @@ impl<'a> Builder<'a> {
     fn elections(&self) -> Vec<ElectionInfo> {
         let Some(outcome) = self.wire_outcome() else { return Vec::new() };
         let candidates = self.wire.as_ref().map(|wire| &wire.candidates);
-        let election = |one: &crate::results::wire_outcome::ElectionOutcome| {
+        let election = |one: &raftq_results::wire_outcome::ElectionOutcome| {
             let place = |name: &Option<String>| name.as_deref().and_then(|name| self.node(name));
             let stood = candidates.and_then(|all| all.get(&(one.group.clone(), one.term)));
             let stood = stood.map_or_else(
@@ -542,7 +542,7 @@ impl<'a> Builder<'a> {
                 .map(alarm)
                 .collect();
         }
-        let alarm = |one: &crate::results::wire_outcome::AlarmOutcome| AlarmInfo {
+        let alarm = |one: &raftq_results::wire_outcome::AlarmOutcome| AlarmInfo {
             at: self.clocks.of_rules_s(one.at_s),
             invariant: one.invariant.word().to_owned(),
             said: one.said.clone(),

@@ -1,11 +1,11 @@
 //! Checks whether a directory belongs to a run, and lists its files.
 
 use super::story::FileInfo;
-use crate::results::directory::{
+use raftq_results::directory::{
     CLUSTER, EVENTS, HISTORY, JUNIT, LOGS, NODES, PCAP, RECIPE, RULES, SCENARIO, SEED, SUMMARY,
     TRACE, WIRE,
 };
-use crate::results::stored_run::StoredRun;
+use raftq_results::stored_run::StoredRun;
 use std::fmt;
 use std::path::Path;
 

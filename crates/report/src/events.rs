@@ -2,8 +2,8 @@
 
 use super::clocks::{Clocks, of_run};
 use super::story::Micros;
-use crate::results::facts::Fact;
-use crate::results::stored_run::{Recorded, StoredRun};
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::{Recorded, StoredRun};
 use std::io;
 
 /// The most events that are read.
@@ -105,7 +105,7 @@ impl SortedTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::directory::EVENTS;
+    use raftq_results::directory::EVENTS;
 
     #[test]
     fn old_lines_and_new_ones_come_to_the_same_clock_and_a_cut_line_is_left_out() {

@@ -4,7 +4,7 @@
 
 use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, escape_formatter};
-use raftq_harness::text::is_hidden;
+use raftq_common::text::is_hidden;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::fmt::Write;

@@ -2,9 +2,9 @@
 
 use super::events::Event;
 use super::story::{Micros, NodeLane, RoleSpan, StateSpan};
-use crate::observe::{self, Role};
-use crate::results::facts::{Fact, NodeState, ReportedRole};
-use crate::results::recorder::PROCESSES;
+use raftq_core::observe::{self, Role};
+use raftq_results::facts::{Fact, NodeState, ReportedRole};
+use raftq_results::recorder::PROCESSES;
 
 /// The most spans of states, and of roles, in a lane.
 const SPANS_MAX: usize = 5_000;

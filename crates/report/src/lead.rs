@@ -3,8 +3,8 @@
 
 use super::clocks::seconds;
 use super::story::{Micros, Story, ViolationInfo};
-use crate::kernel::terminal::color::{TextStyle, paint};
-use raftq_harness::text::shown;
+use raftq_common::text::shown;
+use raftq_kernel::terminal::color::{TextStyle, paint};
 use serde::Serialize;
 use std::fmt::Write as _;
 

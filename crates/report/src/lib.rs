@@ -21,6 +21,8 @@
 //!
 //! All results depend only on the directory: a report that is made again has the same bytes.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod bands;
 mod builder;
 pub mod cause;
@@ -46,13 +48,13 @@ pub use builder::read_story;
 pub use directory::{Unreadable, is_recorded};
 pub use violations::headline;
 
-use crate::results::ownership;
+use raftq_results::ownership;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use story::Story;
 
-pub use crate::results::directory::REPORT;
+pub use raftq_results::directory::REPORT;
 
 /// Writes the page of a run to `out`, or into the run's directory. Returns its path.
 pub fn write(story: &Story, directory: &Path, out: Option<&Path>) -> Result<PathBuf, Unreadable> {

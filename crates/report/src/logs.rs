@@ -2,8 +2,8 @@
 //! sizes (`logs.jsonl`), so that no timestamps of the tested system have to be parsed.
 
 use super::story::{LogLines, Micros, PanicInfo};
-use crate::results::stored_run::StoredRun;
 use raftq_harness::cluster::Panic;
+use raftq_results::stored_run::StoredRun;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -135,8 +135,8 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::directory::{LOGS, NODES};
-    use crate::results::sampler::LogSize;
+    use raftq_results::directory::{LOGS, NODES};
+    use raftq_results::sampler::LogSize;
     use std::fs;
 
     /// The logs of these nodes, each with a line at each of its times in milliseconds.

@@ -2,7 +2,7 @@
 //! part also needs no script.
 //!
 //! The verdict, the first violation, each check and the files are plain HTML. Everything else is
-//! drawn by `web/dist/report.js` (built from `web/src/`, see `make page`) from the story, which the
+//! drawn by `crates/report/assets/report.js` (built from `web/src/`, see `make page`) from the story, which the
 //! page contains as gzip in base64. The page's content security policy allows only that script and
 //! that style, by their hashes. So names and values from the run cannot act as code.
 
@@ -21,8 +21,8 @@ use sha2::{Digest, Sha256};
 use std::io::Write as _;
 
 const TEMPLATE: &str = include_str!("page.html");
-const SCRIPT: &str = include_str!("../../web/dist/report.js");
-const STYLE: &str = include_str!("../../web/dist/report.css");
+const SCRIPT: &str = include_str!("../assets/report.js");
+const STYLE: &str = include_str!("../assets/report.css");
 
 /// Characters that are not escaped in a link to a file next to the page.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
@@ -84,7 +84,8 @@ fn counts(verdict: &VerdictInfo) -> String {
 /// The facts shown next to the run's name. Empty ones are left out.
 fn facts(story: &Story) -> Vec<(&'static str, String)> {
     let RunInfo { adapter, seed, args, raftq, started, length, .. } = &story.run;
-    let nodes = story.nodes.iter().filter(|it| it.name != crate::rules::table::CLIENTS).count();
+    let nodes =
+        story.nodes.iter().filter(|it| it.name != raftq_core::rules::table::CLIENTS).count();
     let of = adapter.as_ref().map_or(String::new(), |adapter| format!(" of {adapter}"));
     vec![
         ("", format!("{nodes} node{}{of}", if nodes == 1 { "" } else { "s" })),

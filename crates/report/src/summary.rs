@@ -5,12 +5,12 @@ use super::story::{
     ErrorCount, EvidenceInfo, EvidenceLine, FindingInfo, Late, LinkSum, LoadInfo, Outage,
     RecoveryInfo, RuleSum, Span, Total,
 };
-use crate::experiment::verdict::Summary;
-use crate::results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome};
-use crate::results::session_summary::SessionSummary;
-use crate::results::stored_run::StoredRun;
-use crate::results::timeline::Timeline;
 use raftq_harness::check::{Evidence, Verdict};
+use raftq_results::outcome::{LatenessOutcome, LinkOutcome, Outcome, RuleOutcome};
+use raftq_results::session_summary::SessionSummary;
+use raftq_results::stored_run::StoredRun;
+use raftq_results::timeline::Timeline;
+use raftq_results::verdict_stored::Summary;
 
 /// The summary of a run or of a session.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl AnySummary {
             Self::Run(summary) => summary.findings.as_slice(),
             Self::Session(session) => session.findings.as_slice(),
         };
-        let info = |finding: &crate::experiment::verdict::Finding| FindingInfo {
+        let info = |finding: &raftq_results::verdict_stored::Finding| FindingInfo {
             check: finding.check.clone(),
             verdict: finding.verdict.to_string(),
             detail: finding.detail.clone(),

@@ -3,9 +3,9 @@
 use super::clocks::signed;
 use super::events::Event;
 use super::story::{Micros, MomentInfo};
-use crate::nemesis::ON_WIRE;
-use crate::results::facts::{Fact, ReportedRole};
-use crate::results::recorder::{ASKED, PROCESSES, RUN};
+use raftq_results::event::ON_WIRE;
+use raftq_results::facts::{Fact, ReportedRole};
+use raftq_results::recorder::{ASKED, PROCESSES, RUN};
 
 /// The most points in time of a page.
 const MOMENTS_MAX: usize = 5_000;

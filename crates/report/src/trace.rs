@@ -9,8 +9,8 @@ use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::{Messages, Micros, Packets};
 use super::wire::Message;
-use crate::results::directory::TRACE;
-use crate::results::stored_run::{End, StoredRun};
+use raftq_results::directory::TRACE;
+use raftq_results::stored_run::{End, StoredRun};
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -157,7 +157,7 @@ impl Trace {
 }
 
 fn key(message: &Message) -> Key {
-    let node = |node: Option<crate::packet::NodeId>| node.map_or(-1, |node| i64::from(node.0));
+    let node = |node: Option<raftq_core::packet::NodeId>| node.map_or(-1, |node| i64::from(node.0));
     (message.ns, node(message.ends[0]), node(message.ends[1]))
 }
 
@@ -278,7 +278,7 @@ fn answered(verdict: &str, (fate, _): Became, late: Micros) -> Became {
 /// Messages as columns, with their fates if there is a trace.
 pub(super) fn columns(messages: &[Message], clocks: Clocks, trace: Option<&Trace>) -> Messages {
     let mut columns = Messages::default();
-    let node = |node: Option<crate::packet::NodeId>| node.map_or(-1, |node| i64::from(node.0));
+    let node = |node: Option<raftq_core::packet::NodeId>| node.map_or(-1, |node| i64::from(node.0));
     for message in messages {
         let (fate, delay) = match trace {
             None => (Fate::Passed, -1),
@@ -298,8 +298,8 @@ pub(super) fn columns(messages: &[Message], clocks: Clocks, trace: Option<&Trace
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packet::NodeId;
-    use crate::wire::Kind;
+    use raftq_core::packet::NodeId;
+    use raftq_core::wire::Kind;
 
     /// `HEAD` is replaced by the fields that all packets have in their first lines.
     const TEXT: &str = r#"{"t":-0.001,HEAD,"from":"n1","to":"n2","len":60,"verdict":"accept"}

@@ -6,8 +6,8 @@ use super::cause::between;
 use super::clocks::seconds;
 use super::events::Event;
 use super::story::{Band, EvidenceInfo, FindingInfo, Micros, Step, Story, ViolationInfo};
-use crate::results::facts::Fact;
 use raftq_common::check::CheckName;
+use raftq_results::facts::Fact;
 use std::time::Duration;
 
 /// Of the faults before a violation, those in force are listed, and so many of the latest.

@@ -5,15 +5,15 @@ use super::clocks::{Clocks, signed};
 use super::downsample::Downsampled;
 use super::events::SortedTimes;
 use super::story::Micros;
-use crate::datapath::monitor;
-use crate::observe::file::Header;
-use crate::observe::{ClusterState, NodeState};
-use crate::observe::{Event, Observer, Seen};
-use crate::packet::NodeId;
-use crate::results::stored_run::{End, StoredRun};
-use crate::results::wire_outcome::WireOutcome;
-use crate::time::Nanos;
-use crate::wire::Kind;
+use raftq_common::time::Nanos;
+use raftq_core::observe::file::Header;
+use raftq_core::observe::{ClusterState, NodeState};
+use raftq_core::observe::{Event, Observer, Seen};
+use raftq_core::packet::NodeId;
+use raftq_core::wire::Kind;
+use raftq_results::stored_run::{End, StoredRun};
+use raftq_results::watcher_results::WatcherResults;
+use raftq_results::wire_outcome::WireOutcome;
 use std::collections::BTreeMap;
 
 /// The most messages of a page.
@@ -204,7 +204,7 @@ impl Reading<'_> {
         let Self { observer, thin, cluster, roles, lead, .. } = self;
         let (mut messages, left_out) = thin.finish();
         messages.sort_by_key(|message| message.ns);
-        let outcome = monitor::WatcherResults::of(&observer, &protocol, None).outcome(&nodes);
+        let outcome = WatcherResults::of(&observer, &protocol, None).outcome(&nodes);
         let alarms = observer.alarms().iter().map(|alarm| {
             let mut nodes: Vec<NodeId> =
                 alarm.evidence.iter().filter_map(|seen| seen.from).collect();

@@ -4,7 +4,7 @@
 //! raftq removes only what it has created. A directory that the user created stays, with its owner
 //! and mode.
 
-use crate::results::ownership;
+use crate::ownership;
 use raftq_common::clock;
 use std::cell::RefCell;
 use std::collections::BTreeSet;

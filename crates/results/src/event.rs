@@ -1,7 +1,7 @@
 //! An event of a run, as text and as a typed fact.
 
-use crate::results::facts::Fact;
-use crate::time::Nanos;
+use crate::facts::Fact;
+use raftq_common::time::Nanos;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

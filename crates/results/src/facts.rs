@@ -1,7 +1,7 @@
 //! The machine-readable part of `events.jsonl`: a line that needs it has a `fact` in addition to
 //! its words. `recorder.rs` writes them, and the report reads them.
 
-pub use crate::observe::ReportedRole;
+pub use raftq_core::observe::ReportedRole;
 use serde::{Deserialize, Serialize};
 
 /// The version of the facts. For records with an earlier one, `old_events.rs` adds what is missing.

@@ -2,9 +2,9 @@
 
 use super::failover::{Application, Failover, Failovers, Measured};
 use super::table::{right, table};
-use crate::rules::table::steps::without_round;
 use comfy_table::Cell;
 use raftq_common::text::shown;
+use raftq_core::rules::table::steps::without_round;
 use std::fmt::Write as _;
 
 /// The most names of faults that get rows. Those that were felt least share the last rows.

@@ -7,9 +7,9 @@
 
 use super::gap::Missing;
 use super::verdicts::{CheckVerdict, RunVerdict};
-use crate::results::outcome::{HOLDS, NEVER_MATCHED, Outcome};
-use crate::results::run_record::RUN;
-use crate::results::verdict_stored::{Finding, Summary};
+use crate::outcome::{HOLDS, NEVER_MATCHED, Outcome};
+use crate::run_record::RUN;
+use crate::verdict_stored::{Finding, Summary};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::collections::HashMap;
 use std::path::Path;

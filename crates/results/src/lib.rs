@@ -8,6 +8,7 @@
 //! obligations                  what the user has declared, and whether it was observed
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
+//! watcher_results              what an observer has seen
 //! wire_gaps                    what was not read on the wire
 //! failover failover_text       the times of each fault, and the downtime of the application
 //! hosts                        the hosts of a fleet
@@ -21,6 +22,8 @@
 //! repeat_stored statistics     repeat.json: several runs
 //! junit                        junit.xml
 //! ```
+
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod capture;
 pub mod commands;
@@ -49,6 +52,7 @@ pub(crate) mod table;
 pub mod timeline;
 pub(crate) mod verdict_stored;
 pub mod verdicts;
+pub mod watcher_results;
 mod wire_gaps;
 pub mod wire_outcome;
 

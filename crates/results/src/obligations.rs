@@ -5,7 +5,7 @@
 //! other code than that which observes.
 //!
 //! ```
-//! use raftq::results::obligations::{Declared, Obligations};
+//! use raftq_results::obligations::{Declared, Obligations};
 //!
 //! let mut all = Obligations::from_iter(["n1", "n2"].map(|name| Declared::Node(name.into())));
 //! all.observe(&Declared::Node("n1".into()), Ok(()));

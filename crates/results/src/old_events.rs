@@ -5,7 +5,7 @@
 
 use super::event::{Happened, Recorded};
 use super::facts::{Effect, FORMAT, Fact, LeaderLinks, UNKNOWN_COUNT};
-use crate::rules::table::ProcessAction;
+use raftq_core::rules::table::ProcessAction;
 use std::collections::HashSet;
 
 /// What is known of a file from its earlier lines.

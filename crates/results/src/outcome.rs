@@ -236,3 +236,16 @@ impl Outcome {
             && self.findings.iter().all(|finding| finding.verdict != CheckVerdict::Undecided)
     }
 }
+
+impl RuleOutcome {
+    /// Whether it has acted on a packet, or why not.
+    pub fn has_acted(&self) -> Result<(), String> {
+        let Self { name, activations, matched, acted, .. } = self;
+        match (activations, matched, acted) {
+            (0, 0, _) => Err(format!("rule `{name}` never matched: it never became active")),
+            (_, 0, _) => Err(format!("rule `{name}` never matched")),
+            (_, _, 0) => Err(format!("rule `{name}` matched {matched} packets, and acted on none")),
+            _ => Ok(()),
+        }
+    }
+}

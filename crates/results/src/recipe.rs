@@ -5,10 +5,10 @@
 
 use super::capture::CaptureWord;
 use super::commands;
-use crate::rules::SetArg;
-use crate::scenario::{Replacements, Scenario};
 use clap::ValueEnum;
+use raftq_core::rules::SetArg;
 use raftq_harness::adapter::in_full;
+use raftq_scenario::{Replacements, Scenario};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

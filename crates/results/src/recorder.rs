@@ -7,8 +7,8 @@
 use super::event::Happened;
 use super::facts::{FORMAT, Fact};
 use super::timeline::{PhaseTime, Timeline};
-use crate::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
 use serde::Serialize;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

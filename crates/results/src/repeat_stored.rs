@@ -1,7 +1,8 @@
 //! `repeat.json`: the combined results of the runs of one scenario.
 
+use super::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
 use super::verdicts::RunVerdict;
-use crate::results::statistics::Rate;
+use crate::statistics::Rate;
 use raftq_harness::{input, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -143,6 +144,28 @@ impl Repeat {
         serde_json::from_str(&text)
             .map_err(|e| format!("{at}: this was not written by raftq ({e})\n  {help}"))
     }
+
+    /// Adds a run. One that the user ended before its time counts only if it was violated: any
+    /// other result of it is no evidence about the cluster.
+    pub fn add(&mut self, one: One) {
+        let cut_short = one.is_cut_short();
+        let count = match one.verdict {
+            _ if cut_short => &mut self.counts.cut_short,
+            Some(RunVerdict::Holds) => &mut self.counts.holds,
+            Some(RunVerdict::Violated) => &mut self.counts.violated,
+            Some(RunVerdict::Undecided) => &mut self.counts.undecided,
+            Some(RunVerdict::NeverMatched) => &mut self.counts.never_matched,
+            Some(RunVerdict::Failed) | None => &mut self.counts.failed,
+        };
+        *count += 1;
+        let Counts { holds, violated, undecided, never_matched, .. } = self.counts;
+        // An undecided run may have been wrong, so it must not count as one that holds.
+        self.violated = Rate::new(violated, violated + holds);
+        self.undecided = Rate::new(undecided, violated + holds + undecided + never_matched);
+        let code = if cut_short { UNDECIDED } else { one.exit_code };
+        self.exit_code = severer(self.exit_code, code);
+        self.runs.push(one);
+    }
 }
 
 impl One {
@@ -162,4 +185,18 @@ impl One {
         };
         if about.is_empty() { word.to_owned() } else { format!("{word}: {about}") }
     }
+
+    /// Whether it has no result for the cluster because the user ended it.
+    #[must_use]
+    pub fn is_cut_short(&self) -> bool {
+        self.interrupted && self.verdict != Some(RunVerdict::Violated)
+    }
+}
+
+/// The more severe of two exit codes: a violation first, then whatever prevents an overall answer.
+#[must_use]
+pub fn severer(one: u8, other: u8) -> u8 {
+    let order = [HOLDS, NEVER_MATCHED, UNDECIDED, ENVIRONMENT, BAD_INPUT, VIOLATED];
+    let rank = |code: u8| order.iter().position(|known| *known == code);
+    if rank(other) > rank(one) { other } else { one }
 }

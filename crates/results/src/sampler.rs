@@ -6,8 +6,8 @@
 
 use super::facts::{Fact, ReportedRole};
 use super::recorder::{ASKED, Recorder};
-use crate::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
 use raftq_harness::cluster::View;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -276,7 +276,7 @@ mod tests {
             let limit = Duration::from_secs(10);
             let step = Duration::from_millis(5);
             let both = || read(LOGS) + &read(super::super::directory::EVENTS);
-            let seen = raftq_harness::clock::wait_for(word, limit, step, || {
+            let seen = raftq_common::clock::wait_for(word, limit, step, || {
                 both().contains(word).then_some(())
             });
             seen.unwrap_or_else(|e| panic!("{e}: {}", both()));

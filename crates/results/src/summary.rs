@@ -14,7 +14,7 @@ const LINKS_MAX: usize = 40;
 pub fn first_violation(outcome: &Outcome) -> String {
     let alarms = outcome.wire.iter().flat_map(|wire| &wire.alarms);
     alarms.min_by(|one, other| one.at_s.total_cmp(&other.at_s)).map_or_else(String::new, |first| {
-        let (name, said) = (first.invariant.word(), raftq_harness::text::shown(&first.said));
+        let (name, said) = (first.invariant.word(), raftq_common::text::shown(&first.said));
         format!("\nFirst violation: {name} at {:.3} s\n  {said}\n", first.at_s)
     })
 }

@@ -6,15 +6,17 @@
 use super::event::Happened;
 use super::gap::Gap;
 use super::outcome::Outcome;
+use super::outcome::VIOLATED;
+use super::run_record::RUN;
 use super::timeline::Timeline;
 use super::verdicts::RunVerdict;
 use raftq_common::check::CheckName;
 use raftq_common::keyword::Keyword;
+use raftq_common::schema;
 use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
 use raftq_harness::cluster::Panic;
-use raftq_harness::schema;
 use raftq_harness::starvation::Starved;
 use raftq_harness::system::{Operation, Promise};
 use schemars::JsonSchema;
@@ -28,6 +30,12 @@ pub use super::run_record::Finding;
 
 /// The version of the format. It changes if a field is removed, or gets another meaning.
 pub const VERSION: u32 = 1;
+
+/// Why a run that the user ended is undecided.
+pub const CUT_SHORT: &str = "the run was interrupted";
+
+/// The most actions on nodes that the summary lists; `events.jsonl` has them all.
+pub const HAPPENED_MAX: usize = 200;
 
 /// The schema of `summary.json` as pretty JSON, ending with a newline.
 #[must_use]
@@ -139,10 +147,21 @@ impl Summary {
     }
 
     /// Writes `summary.json` into the run's directory.
-    pub(crate) fn write(&self, directory: &Path) -> raftq_harness::Result<()> {
+    pub(crate) fn write(&self, directory: &Path) -> raftq_common::Result<()> {
         let path = directory.join(SUMMARY);
         fs::write(&path, self.json())
-            .map_err(|e| raftq_harness::Error::new(format!("{}: {e}", path.display())))
+            .map_err(|e| raftq_common::Error::new(format!("{}: {e}", path.display())))
+    }
+
+    /// Notes that a file could not be written: a failure of the host, which does not change the
+    /// verdict.
+    pub fn unwritten(&mut self, file: &str, why: &str) {
+        let detail = format!("{file} could not be written: {why}");
+        self.findings.push(Finding { check: RUN.into(), verdict: CheckVerdict::Undecided, detail });
+        if self.exit_code != VIOLATED {
+            self.verdict = RunVerdict::Failed;
+            self.exit_code = self.verdict.exit_code();
+        }
     }
 }
 
@@ -152,7 +171,7 @@ mod tests {
 
     #[test]
     fn the_checked_in_schema_is_this_one() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/summary.schema.json");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/summary.schema.json");
         let stored = fs::read_to_string(path).unwrap_or_default();
         assert!(
             stored == schema(),

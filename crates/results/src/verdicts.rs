@@ -115,7 +115,7 @@ mod tests {
         for word in [R::Holds, R::Violated, R::Undecided, R::NeverMatched, R::Failed] {
             assert_eq!(serde_json::json!(word), word.word());
         }
-        for invariant in crate::observe::Invariant::ALL {
+        for invariant in raftq_core::observe::Invariant::ALL {
             assert_eq!(serde_json::json!(invariant), invariant.word());
         }
     }

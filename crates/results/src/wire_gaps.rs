@@ -2,11 +2,11 @@
 
 use super::gap::{Gap, Missing};
 use super::obligations::{Declared, Obligations};
-use crate::observe::{Coverage, Watched};
-use crate::packet::NodeId;
-use crate::rules::table::CLIENTS;
-use crate::wire::Unread;
 use raftq_common::text::shown;
+use raftq_core::observe::{Coverage, Watched};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::CLIENTS;
+use raftq_core::wire::Unread;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;

@@ -3,12 +3,12 @@
 use super::run_record::Checked;
 use super::verdicts::CheckVerdict;
 pub use super::wire_gaps::CoverageOutcome;
-use crate::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
-use crate::rules::table::CLIENTS;
-use crate::wire::Member;
-use crate::wire::described::PROPOSAL;
-use crate::wire::protocols;
 use raftq_common::check::CheckName;
+use raftq_core::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
+use raftq_core::rules::table::CLIENTS;
+use raftq_core::wire::Member;
+use raftq_core::wire::described::PROPOSAL;
+use raftq_core::wire::protocols;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;

@@ -1,12 +1,12 @@
 //! A scenario as it was written: the types of its grammar.
 
 use super::Load;
-use crate::rules::{At, Probe};
-use crate::time::Nanos;
-use crate::yaml::word::{Word, all_words};
 use clap::ValueEnum;
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
+use raftq_common::time::Nanos;
+use raftq_core::rules::{At, Probe};
+use raftq_core::yaml::word::{Word, all_words};
 use raftq_harness::workloads::{self, Unit};
 use serde_json::json;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ pub(super) struct ClusterFields {
     pub(super) upgrade_to: Option<String>,
     pub(super) group: Option<String>,
     pub(super) optional: Vec<String>,
-    pub(super) protocol: Option<crate::wire::Protocol>,
+    pub(super) protocol: Option<raftq_core::wire::Protocol>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,

@@ -8,24 +8,25 @@
 //! `file.rs` has the values as written, `parse.rs` reads them; [`Scenario`] is their meaning.
 //! `tree.rs` gives them to programs that change scenarios.
 
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod file;
 mod limits;
-pub(crate) mod needs;
 mod parse;
 mod tree;
 
-use crate::packet::Endpoint;
-use crate::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
-use crate::rules::values::scalar;
-use crate::rules::{Clients, Compiled, Inputs, Probe, Report, SetArg, Source, Table};
-use crate::time::Nanos;
-use crate::wire::{Protocol, protocols};
-use crate::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
-use crate::yaml::document;
-use crate::yaml::reader::Reader;
 use file::{CheckWord, RulesAt, ScenarioFile};
 use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
+use raftq_common::time::Nanos;
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
+use raftq_core::rules::values::scalar;
+use raftq_core::rules::{Clients, Compiled, Inputs, Probe, Report, SetArg, Source, Table};
+use raftq_core::wire::{Protocol, protocols};
+use raftq_core::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
+use raftq_core::yaml::document;
+use raftq_core::yaml::reader::Reader;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
@@ -215,7 +216,7 @@ impl Scenario {
     }
 
     /// Loads its adapter.
-    pub fn load_adapter(&self) -> raftq_harness::Result<Adapter> {
+    pub fn load_adapter(&self) -> raftq_common::Result<Adapter> {
         let adapter = Adapter::load(&self.adapter)?;
         let protocol = self.protocol.or(adapter.protocol());
         Ok(adapter.with_protocol(protocol))

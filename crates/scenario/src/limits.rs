@@ -1,8 +1,8 @@
 //! The limits of a scenario. One that is written turns its check on, and nothing replaces it.
 
 use super::Scenario;
-use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
 use raftq_harness::adapter::Adapter;
 
 /// However short a limit is, raftq waits this long for what follows the first write.

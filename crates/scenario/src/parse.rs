@@ -5,15 +5,15 @@ use super::file::{
     TopologyWord, check_words,
 };
 use super::{CLIENTS_MAX, Load, NODES_MAX};
-use crate::rules::At;
-use crate::rules::values::scalar;
-use crate::time::Nanos;
-use crate::yaml::diagnostic::{Diagnostic, quote};
-use crate::yaml::document::{Node, Value};
-use crate::yaml::reader::{Object, Reader};
-use crate::yaml::validate::{InvalidValue, did_you_mean, is_word};
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
+use raftq_common::time::Nanos;
+use raftq_core::rules::At;
+use raftq_core::rules::values::scalar;
+use raftq_core::yaml::diagnostic::{Diagnostic, quote};
+use raftq_core::yaml::document::{Node, Value};
+use raftq_core::yaml::reader::{Object, Reader};
+use raftq_core::yaml::validate::{InvalidValue, did_you_mean, is_word};
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{self, Settings, Unit, Workload};
@@ -132,7 +132,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         checks,
         recovers_within: reader.field(&object, "recovers_within", limit),
         available_within: reader.field(&object, "available_within", gap),
-        probe: reader.field(&object, "probe", crate::rules::read_probe),
+        probe: reader.field(&object, "probe", raftq_core::rules::read_probe),
         cluster: cluster?,
         loads,
         rules,
@@ -272,7 +272,9 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),
         optional: reader.field(&object, "optional", Reader::node_names).unwrap_or_default(),
-        protocol: reader.field(&object, "protocol", crate::rules::read_protocol).map(|it| it.value),
+        protocol: reader
+            .field(&object, "protocol", raftq_core::rules::read_protocol)
+            .map(|it| it.value),
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };
     Some(fields)

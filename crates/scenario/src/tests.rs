@@ -172,7 +172,7 @@ fn clients_are_counted_over_all_loads_and_there_is_one_at_least() {
 
 #[test]
 fn the_checked_in_schema_is_this_one() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scenarios/schema.json");
     let stored = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         stored == schema(),
@@ -183,11 +183,14 @@ fn the_checked_in_schema_is_this_one() {
 
 #[test]
 fn only_their_name_means_the_clients() {
-    use crate::packet::NodeId;
-    use crate::rules::table::binding::Draws;
+    use raftq_core::packet::NodeId;
+    use raftq_core::rules::table::binding::Draws;
     let table = |rule: &str| {
         let scenario = read(&LEAST.replace("[]", &format!("[{rule}]"))).expect("a scenario");
-        scenario.rehearse(Some(crate::wire::protocols::etcd::PROTOCOL)).expect("its rules").table
+        scenario
+            .rehearse(Some(raftq_core::wire::protocols::etcd::PROTOCOL))
+            .expect("its rules")
+            .table
     };
     let links = |sides: &str| {
         let table = table(&format!("{{ {sides}, do: drop }}, {{ to: Clients, do: drop }}"));

@@ -1,10 +1,10 @@
 //! A scenario as one tree of texts, for programs that change it.
 
 use super::{Scenario, TopologyWord};
-use crate::rules::Source;
-use crate::yaml::diagnostic::{FileId, Sink};
-use crate::yaml::document::{self, Node};
 use clap::ValueEnum;
+use raftq_core::rules::Source;
+use raftq_core::yaml::diagnostic::{FileId, Sink};
+use raftq_core::yaml::document::{self, Node};
 use serde_json::{Value, json};
 
 impl Scenario {

@@ -2,14 +2,14 @@
 //! time, and a job is done at once.
 
 use super::{Simulation, SimulationOutput, ZERO, announce, shares};
-use crate::controller::{Effect, Input, Leader, Observed, phases};
-use crate::engine::Prepared;
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::rules::Table;
-use crate::rules::table::{OpenSet, OpenSides};
-use crate::time::Nanos;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_controller::{Effect, Input, Leader, Observed, phases};
+use raftq_core::engine::Prepared;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::{OpenSet, OpenSides};
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

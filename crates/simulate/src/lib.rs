@@ -10,30 +10,31 @@
 //! `effects.rs` runs the controller, for roles and faults. `outcome_text.rs` describes what
 //! happened to a packet. `output.rs` writes the output.
 
-pub mod capture;
+#![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
+
 mod effects;
 pub mod outcome_text;
 pub mod output;
 
-use crate::controller::{Controller, Input, Leader, Setup};
-use crate::datapath::stored_packets::StoredPackets;
-use crate::engine::held::COPIES;
-use crate::engine::{
-    Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SeenTransition,
-    SocketOwner, Token, Verdict, mangle,
-};
-use crate::observe::Transition;
-use crate::packet::{Endpoint, LinkId, NodeId, PacketView};
-use crate::rules::Table;
-use crate::rules::table::Node;
-use crate::simulate::capture::{Capture, IpPacket, Recorded};
-use crate::simulate::output::unwritten;
-use crate::time::Nanos;
-use crate::wire::Listener;
+use crate::output::unwritten;
 use outcome_text::Fate;
 use output::{SimulatedEvent, SimulationOutput};
 use raftq_common::Error;
-use raftq_harness::number::{to_u16, to_u32};
+use raftq_common::number::{to_u16, to_u32};
+use raftq_common::time::Nanos;
+use raftq_controller::{Controller, Input, Leader, Setup};
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::stored_packets::StoredPackets;
+use raftq_core::engine::{
+    Changes, Content, Decision, Engine, Extras, Limits, Prepared, Release, SeenTransition,
+    SocketOwner, Token, Verdict, mangle,
+};
+use raftq_core::observe::Transition;
+use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Node;
+use raftq_core::wire::Listener;
+use raftq_pcap::{Capture, IpPacket, Recorded};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;

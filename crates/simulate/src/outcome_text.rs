@@ -1,7 +1,7 @@
 //! Describes what happened to a packet: one word for programs, and a few for people.
 
-use crate::engine::{Extras, Keep, Verdict};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Extras, Keep, Verdict};
 
 /// What happened to a packet, and why, if its rule does not explain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

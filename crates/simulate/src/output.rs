@@ -3,13 +3,13 @@
 
 use super::SimulationResults;
 use super::outcome_text::{self, Fate, seconds};
-use crate::attach::outcome;
-use crate::engine::Extras;
-use crate::results::outcome::RuleOutcome;
-use crate::results::summary;
-use crate::time::Nanos;
+use raftq_attach::outcome;
 use raftq_common::Error;
 use raftq_common::exit_codes::{ENVIRONMENT, HOLDS};
+use raftq_common::time::Nanos;
+use raftq_core::engine::Extras;
+use raftq_results::outcome::RuleOutcome;
+use raftq_results::summary;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -3,9 +3,9 @@
 //! The schema check supports the keywords that the description uses, and fails on any other, so
 //! that none is ignored.
 
-use raftq::control::api::{JSON, OPENAPI, YAML};
-use raftq::kernel::control_socket::client::{Question, ask};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_control::api::{JSON, OPENAPI, YAML};
+use raftq_kernel::control_socket::client::{Question, ask};
 use serde_json::{Map, Value};
 use std::path::Path;
 

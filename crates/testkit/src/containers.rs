@@ -5,7 +5,7 @@
 //! directories there. Control groups are the host's, and are removed here.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::{Scratch, unique};
 use raftq_harness::process::{Launch, Process};
 use std::ffi::OsStr;

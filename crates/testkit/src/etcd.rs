@@ -1,7 +1,7 @@
 //! A real etcd cluster of three nodes, started by its adapter, and calls at each node.
 
+use raftq_common::clock::wait_for;
 use raftq_harness::adapter::{Adapter, NodePlace};
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::netns::{Namespace, enter};
 use raftq_harness::owner::Scratch;

@@ -4,7 +4,7 @@
 
 use crate::etcd::{Etcd, name};
 use crate::network::{Ending, Raftq};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::cluster::Topology;
 use raftq_harness::owner::Scratch;
 use serde_json::Value;

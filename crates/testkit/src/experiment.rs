@@ -4,7 +4,7 @@
 //! has its process id in the name, so that parallel runs do not see each other's.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::{Scratch, runs, unique};
 use raftq_harness::process::{Launch, Process, running};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 //!
 //! Only reads. Comments, which contain dates, and counters are not compared.
 
-use raftq_harness::Result;
+use raftq_common::Result;
 use raftq_harness::netns::Namespace;
 
 /// The rules of one namespace: IPv4 and IPv6, and both iptables and nftables.

@@ -7,7 +7,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_bus::{Access, Bus, SigningKey};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::{Bridged, Namespace};
 use raftq_harness::owner::{Scratch, runs};
 use raftq_harness::process::{Launch, Process};

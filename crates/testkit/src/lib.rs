@@ -15,10 +15,8 @@
 //! Without root:
 //!
 //! ```text
-//! engine       scripts for the engine, and its naive twin; allocator: counts allocations
-//! captures     recorded traffic of real clusters; cli: runs a command of raftq
+//! cli          runs a command of raftq; terminal: a terminal without a display
 //! api          calls that are checked against `docs/openapi.yaml`; metrics: parses them
-//! reports      invented runs, and a browser; terminal: a terminal without a display
 //! ```
 
 #![allow(
@@ -29,13 +27,10 @@
     reason = "only tests use it"
 )]
 
-pub mod allocator;
 pub mod api;
 pub mod bulk;
-pub mod captures;
 pub mod cli;
 pub mod containers;
-pub mod engine;
 pub mod etcd;
 pub mod etcd_wire;
 pub mod experiment;
@@ -47,7 +42,6 @@ pub mod metrics;
 pub mod network;
 pub mod probe;
 pub mod queue;
-pub mod reports;
 pub mod shutdown;
 pub mod sites;
 pub mod sockets;

@@ -6,10 +6,10 @@
 //! here.
 
 use crate::network::{Family, LIMIT, Net, Raftq, STEP};
-use raftq::kernel::control_socket::client::{Question, ask};
-use raftq::time::Nanos;
-use raftq_harness::clock::{now, pause, wait_for};
+use raftq_common::clock::{now, pause, wait_for};
+use raftq_common::time::Nanos;
 use raftq_harness::netns::Namespace;
+use raftq_kernel::control_socket::client::{Question, ask};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs;

@@ -2,7 +2,7 @@
 //! scraped by Prometheus itself; and the queries of the dashboard.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::process::{Launch, Process};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,7 +8,7 @@
 use crate::firewall::Rules;
 use crate::probe::{Event, Probe, What};
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, wait_for};
+use raftq_common::clock::{now, wait_for};
 use raftq_harness::netns::{BridgeOptions, Bridged, Namespace, Stack};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process, running};

@@ -6,16 +6,16 @@
 //! has to wait for UDP.
 
 use nix::sys::socket::{setsockopt, sockopt};
-use raftq::engine::mangle::HEADERS_MAX;
-use raftq::kernel::poll::{self, Poller};
-use raftq::kernel::queue::losses::{LossReader, Losses};
-use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
-use raftq::packet::PacketView;
-use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::engine::mangle::HEADERS_MAX;
+use raftq_core::packet::PacketView;
 use raftq_harness::netns::Stack;
+use raftq_kernel::poll::{self, Poller};
+use raftq_kernel::queue::losses::{LossReader, Losses};
+use raftq_kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq_kernel::queue::nfqueue::NfQueue;
+use raftq_kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use std::io::{self, ErrorKind};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 

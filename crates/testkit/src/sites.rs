@@ -4,12 +4,12 @@
 //! Everything happens in namespaces made here; the machine's own is never touched.
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use raftq::kernel::firewall::iptables::Flavour;
-use raftq::kernel::net::netns::NetNs;
-use raftq::kernel::net::topology::Family;
-use raftq::packet::Endpoint;
-use raftq::rules::table::{Node, Place};
 use raftq_common::clock::wait_for;
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::firewall::iptables::Flavour;
+use raftq_kernel::net::netns::NetNs;
+use raftq_kernel::net::topology::Family;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;

@@ -6,7 +6,7 @@
 use crate::network::{Family, LIMIT, Net, STEP};
 use crate::probe::{Event, Probe, What};
 use nix::libc;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Namespace;
 use std::io::{self, Read as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};

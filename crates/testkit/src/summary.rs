@@ -1,8 +1,8 @@
 //! Checks for every `summary.json`: it matches its schema, and reading it loses nothing.
 
-use raftq::experiment::verdict;
-use raftq::experiment::verdict::Summary;
-use raftq::results::stored_run::StoredRun;
+use raftq_experiment::verdict;
+use raftq_experiment::verdict::Summary;
+use raftq_results::stored_run::StoredRun;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

@@ -3,7 +3,7 @@
 use crate::api::call;
 use crate::network::{Family, LIMIT, Net, Raftq, STEP, Shape, await_more, between, now_us};
 use crate::probe::{Probe, What};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -3,12 +3,12 @@
 
 use super::{AttachArgs, Target, perform};
 use crate::cli::fleet::FleetArgs;
-use crate::control::signal_requests::{Embedding, print_refusal};
-use crate::control::{self, Run, status};
-use crate::datapath::mailbox::{self, Post};
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
-use crate::results::outcome::{ENVIRONMENT, Outcome};
 use crossbeam_channel::{RecvTimeoutError, bounded};
+use raftq_control::signal_requests::{Embedding, print_refusal};
+use raftq_control::{Run, status};
+use raftq_datapath::mailbox::{self, Post};
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
+use raftq_results::outcome::{ENVIRONMENT, Outcome};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl OwnArgs {
                 perform(&args, |table, run| {
                     let ready = |id: &str| drop(open.try_send(id.to_owned()));
                     let behind = Embedding { signal_requests: inbox, ready: Box::new(ready) };
-                    control::run(table, &Run { behind: Some(behind), ..run })
+                    raftq_control::run(table, &Run { behind: Some(behind), ..run })
                 })
             };
             let thread = std::thread::Builder::new().name("raftq-main".into());

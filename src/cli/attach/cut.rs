@@ -4,12 +4,12 @@ use super::{AttachArgs, Target, run};
 use crate::cli::bad_input;
 use crate::cli::fleet::FleetArgs;
 use crate::cli::probe::ProbeArgs;
-use crate::control::failover::{Cut, WAIT_MAX};
-use crate::control::status;
-use crate::discover::survey;
-use crate::kernel::doctor;
-use crate::rules::Source;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_control::failover::{Cut, WAIT_MAX};
+use raftq_control::status;
+use raftq_core::rules::Source;
+use raftq_discover::survey;
+use raftq_kernel::doctor;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
         return crate::cli::failed(&error);
     }
     if !target.is_given() {
-        if let Err(denial) = crate::kernel::process::apparmor::sees_host() {
+        if let Err(denial) = raftq_kernel::process::apparmor::sees_host() {
             return crate::cli::failed(&denial);
         }
         match (&survey::all()[..], survey::etcd()) {
@@ -86,7 +86,7 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
     let lasts = format!("{}ms", lasts.0.div_ceil(1_000_000));
     let rule = json!({ "name": "cut", "between": [node, "rest"], "do": "drop", "for": lasts });
     let text = Some(Source::new("cut", format!("rules:\n  - {rule}\n")));
-    let capture_max = crate::rules::size(super::CAPTURE_MAX).expect("it is a size");
+    let capture_max = raftq_core::rules::size(super::CAPTURE_MAX).expect("it is a size");
     let cut = Some(cut);
     run(&AttachArgs { text, cut, target, capture_max, out, probe, fleet, ..AttachArgs::default() })
 }

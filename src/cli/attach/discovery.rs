@@ -4,16 +4,16 @@
 
 use super::AttachArgs;
 use crate::cli::{bad_input, connect, failed};
-use crate::control::status;
-use crate::discover::names::Names;
-use crate::discover::survey::{self, Seen};
-use crate::nemesis::discovered::Found;
-use crate::nemesis::discovered::target::Target;
-use crate::results::outcome::BAD_INPUT;
-use crate::rules::{Inputs, Report, Source, Table};
-use crate::scenario::aliases;
 use raftq_common::Error;
+use raftq_control::status;
+use raftq_core::rules::{Inputs, Report, Source, Table};
+use raftq_discover::names::Names;
+use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::Adapter;
+use raftq_nemesis::discovered::Found;
+use raftq_nemesis::discovered::target::Target;
+use raftq_results::outcome::BAD_INPUT;
+use raftq_scenario::aliases;
 use std::process::ExitCode;
 use std::sync::Arc;
 

@@ -1,15 +1,15 @@
 //! `--read-tls` and `--reset-connections`: reading a cluster that raftq did not start.
 
-use crate::attach::attached::Attached;
-use crate::attach::tls::PeerSecrets;
-use crate::kernel::net::listeners::{self, Sockets};
-use crate::nemesis::foreign::Foreign;
-use crate::results::ownership;
-use crate::rules::Table;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use raftq_attach::attached::Attached;
+use raftq_attach::tls::PeerSecrets;
 use raftq_common::Error;
 use raftq_common::error::Context as _;
 use raftq_common::process::Stat;
+use raftq_core::rules::Table;
+use raftq_kernel::net::listeners::{self, Sockets};
+use raftq_nemesis::foreign::Foreign;
+use raftq_results::ownership;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

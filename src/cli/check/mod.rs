@@ -5,20 +5,20 @@
 
 mod run_summary;
 
-use crate::control::signal_requests::print_refusal;
-use crate::control::status::{self, Status};
-use crate::datapath::monitor::wire_check;
-use crate::experiment::judge::{NotJudged, judge};
-use crate::kernel::process::signals::{SignalPhase, SignalRequest, Signals};
-use crate::results::directory::{SUMMARY, WIRE, WIRE_PLAIN, is_history};
-use crate::results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
-use crate::results::verdicts::CheckVerdict;
-use crate::results::wire_outcome::WireOutcome;
+use raftq_common::text::shown;
+use raftq_control::signal_requests::print_refusal;
+use raftq_control::status::{self, Status};
+use raftq_datapath::monitor::wire_check;
+use raftq_experiment::judge::{NotJudged, judge};
 use raftq_harness::check::{Budget, Evidence, Judgement, Verdict, Watch};
 use raftq_harness::history;
 use raftq_harness::system::Isolation;
-use raftq_harness::text::shown;
 use raftq_harness::workloads::{self, judge_calls};
+use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
+use raftq_results::directory::{SUMMARY, WIRE, WIRE_PLAIN, is_history};
+use raftq_results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
+use raftq_results::verdicts::CheckVerdict;
+use raftq_results::wire_outcome::WireOutcome;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::fmt::Write as _;

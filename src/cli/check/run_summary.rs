@@ -1,12 +1,12 @@
 //! What the summary of a run knows, and its histories and messages do not show.
 
-use crate::results::directory::{EVENTS, RECIPE, SUMMARY, WIRE};
-use crate::results::gap::Missing;
-use crate::results::session_summary::SessionSummary;
-use crate::results::stored_run::StoredRun;
-use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
 use raftq_harness::check::Judgement;
+use raftq_results::directory::{EVENTS, RECIPE, SUMMARY, WIRE};
+use raftq_results::gap::Missing;
+use raftq_results::session_summary::SessionSummary;
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use std::path::Path;
 
 /// The checks that need the nodes, or the times of the faults.

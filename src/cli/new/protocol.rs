@@ -2,15 +2,15 @@
 
 use crate::cli::decode::ReadingArgs;
 use crate::cli::run::{self, Job};
-use crate::control::status;
-use crate::describe::proposal::propose;
-use crate::describe::recording::Recording;
-use crate::hunt::survey;
-use crate::results::directory::PCAP;
-use crate::results::verdicts::CheckVerdict;
 use raftq_common::Error;
 use raftq_common::text::on_terminal;
+use raftq_control::status;
+use raftq_describe::proposal::propose;
+use raftq_describe::recording::Recording;
 use raftq_harness::adapter::{Adapter, Protos};
+use raftq_hunt::survey;
+use raftq_results::directory::PCAP;
+use raftq_results::verdicts::CheckVerdict;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `raftq new protocol`.

@@ -2,7 +2,7 @@
 
 use super::traffic::{Down, Reign, calls, messages, nodes};
 use super::{Dice, MS, S};
-use raftq::report::story::{
+use raftq_report::story::{
     AlarmInfo, Band, ElectionInfo, ErrorCount, EvidenceInfo, EvidenceLine, FileInfo, FindingInfo,
     Late, LinkSum, LoadInfo, MomentInfo, Outage, Packets, Phase, RecoveryInfo, RuleSum, RunInfo,
     Span, Story, Total, VERSION, VerdictInfo,
@@ -158,7 +158,7 @@ fn log(story: &mut Story, node: usize, at: i64) {
 }
 
 /// Three nodes: the leader is cut off, another node killed, links are slowed. All checks hold.
-pub fn holding() -> Story {
+pub(crate) fn holding() -> Story {
     let length = 34 * S;
     let mut story = base("demo", length, "holds");
     let reign = |from, to, node, term| Reign { from, to, node, term };
@@ -211,7 +211,7 @@ fn fill(
 }
 
 /// Seven nodes, one of them paused; a stale read, and two leaders in one term.
-pub fn violated() -> Story {
+pub(crate) fn violated() -> Story {
     let length = 41 * S;
     let mut story = base("storm", length, "violated");
     let reign = |from, to, node, term| Reign { from, to, node, term };
@@ -330,7 +330,7 @@ fn contradiction(story: &mut Story) {
 }
 
 /// The same run without a trace: what happened to the messages is unknown.
-pub fn untraced() -> Story {
+pub(crate) fn untraced() -> Story {
     let mut story = holding();
     story.messages.fate.fill(0);
     story.messages.delay.fill(-1);
@@ -338,7 +338,7 @@ pub fn untraced() -> Story {
 }
 
 /// An attached session: no clients, no checks, and packets were lost.
-pub fn undecided() -> Story {
+pub(crate) fn undecided() -> Story {
     let mut story = holding();
     story.run.scenario = "partition.yaml".into();
     story.run.adapter = None;
@@ -349,7 +349,7 @@ pub fn undecided() -> Story {
         warnings: vec!["n2 was restarted in another namespace".into()],
         ..VerdictInfo::default()
     };
-    story.calls = raftq::report::story::Calls::default();
+    story.calls = raftq_report::story::Calls::default();
     (story.lanes, story.loads, story.texts) = (vec![], vec![], vec![]);
     (story.unavailable, story.recovery) = (vec![], None);
     story.phases = vec![];
@@ -357,7 +357,7 @@ pub fn undecided() -> Story {
 }
 
 /// 100,000 calls of 100 clients and a million messages in ten minutes.
-pub fn big() -> Story {
+pub(crate) fn big() -> Story {
     let length = 600 * S;
     let mut story = base("big", length, "violated");
     let mut reigns = vec![];
@@ -381,7 +381,7 @@ pub fn big() -> Story {
 }
 
 /// Every name and value tries to be interpreted as markup or script.
-pub fn hostile() -> Story {
+pub(crate) fn hostile() -> Story {
     let mut story = violated();
     let script = "</script><script>document.title='owned'</script>";
     let image = "<img src=x onerror=\"document.title='owned'\">";

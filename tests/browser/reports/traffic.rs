@@ -1,7 +1,7 @@
 //! The leaders, the messages between nodes and the operations of clients, while links are cut.
 
 use super::{Dice, MS};
-use raftq::report::story::{Calls, ClientLane, Messages, NodeLane, RoleSpan, StateSpan, Story};
+use raftq_report::story::{Calls, ClientLane, Messages, NodeLane, RoleSpan, StateSpan, Story};
 
 /// A period with one leader.
 #[derive(Clone, Copy)]

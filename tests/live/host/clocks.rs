@@ -1,7 +1,7 @@
 //! Wrong clocks, as a program reads them.
 
 use super::{Dialogue, Host, request};
-use raftq::rules::host_faults::Request;
+use raftq_core::rules::host_faults::Request;
 use std::process::Command;
 
 fn must_be_near(read: f64, expected: f64, within: f64) {

@@ -2,11 +2,11 @@
 
 use super::{Host, LIMIT, RAFTQ, STEP, begin, request};
 use nix::sys::signal::Signal;
-use raftq::rules::host_faults::Request;
 use raftq_common::clock::Deadline;
+use raftq_common::clock::wait_for;
 use raftq_common::process::{self, Stat};
+use raftq_core::rules::host_faults::Request;
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{LocalNode, Machine, NodeAction};
 use raftq_harness::helper::Helper;
 use raftq_harness::owner::Scratch;

@@ -10,10 +10,10 @@ mod power;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq::rules::host_faults::{Activation, Request, Response};
+use raftq_common::clock::wait_for;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_common::process::Stat;
-use raftq_harness::clock::wait_for;
+use raftq_core::rules::host_faults::{Activation, Request, Response};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::{Value, json};
@@ -124,7 +124,7 @@ impl Drop for Host {
 fn begin(rule: &str, action: &str, seed: u64) -> Request {
     let text =
         format!("cluster: {{ nodes: {{ a: 10.0.0.1:1 }} }}\nrules: [{{ node: a, do: {action} }}]");
-    let compiled = raftq::rules::compile("rules", &text, &[]);
+    let compiled = raftq_core::rules::compile("rules", &text, &[]);
     let mut table = compiled.unwrap_or_else(|report| panic!("{}", report.render(false))).table;
     let fault = table.faults.remove(0).host.expect("a fault of a host");
     Request::Inject(Activation { rule: rule.into(), fault, seed, optional: false })

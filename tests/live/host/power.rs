@@ -2,8 +2,8 @@
 
 use super::Host;
 use super::disks::{each_disk, memory};
-use raftq::rules::host_faults::Request;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_core::rules::host_faults::Request;
 use raftq_testkit::experiment::run_text;
 use serde_json::{Value, json};
 

@@ -9,8 +9,8 @@ use nix::sys::socket::{
     listen, setsockopt, socket, sockopt,
 };
 use nix::unistd::Pid;
-use raftq::kernel::net::owners::Owners;
-use raftq::packet::{Endpoint, NodeId, Proto};
+use raftq_core::packet::{Endpoint, NodeId, Proto};
+use raftq_kernel::net::owners::Owners;
 use std::io::{BufRead, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::{AsRawFd, OwnedFd};

@@ -6,8 +6,8 @@
 mod child;
 
 use child::{Role, end};
-use raftq::kernel::net::owners::{NodeSet, Owner, Owners, State};
-use raftq::packet::{Endpoint, NodeId, Proto};
+use raftq_core::packet::{Endpoint, NodeId, Proto};
+use raftq_kernel::net::owners::{NodeSet, Owner, Owners, State};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

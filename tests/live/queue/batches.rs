@@ -3,9 +3,9 @@
 
 use super::queue::{Lab, QUEUE, arrived, number, send, take_all, view};
 use super::{Open, Tested};
-use raftq::kernel::queue::losses::Losses;
-use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use raftq_common::clock;
+use raftq_kernel::queue::losses::Losses;
+use raftq_kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

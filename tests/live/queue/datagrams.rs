@@ -4,8 +4,8 @@ use super::queue::{Lab, NONE, QUEUE, arrived, next, number, send, take_all};
 use super::{Open, Tested};
 use nix::sys::socket::{setsockopt, sockopt};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
-use raftq::kernel::queue::losses::Losses;
-use raftq::kernel::queue::{LateVerdict, PacketVerdict, QueueOptions};
+use raftq_kernel::queue::losses::Losses;
+use raftq_kernel::queue::{LateVerdict, PacketVerdict, QueueOptions};
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 

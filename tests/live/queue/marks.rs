@@ -3,8 +3,8 @@
 use super::queue::{Lab, QUEUE, arrived, next, number, rewritten, send, take_all, view};
 use super::{Open, Tested};
 use pnet_packet::udp::{MutableUdpPacket, ipv4_checksum};
-use raftq::engine::mangle;
-use raftq::kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
+use raftq_core::engine::mangle;
+use raftq_kernel::queue::{LateVerdict, Packet, PacketHandler, PacketVerdict};
 use std::net::{Ipv4Addr, TcpStream};
 
 const TO: &str = "127.0.0.1:7000";

@@ -9,9 +9,9 @@ mod marks;
 mod second;
 mod segments;
 
-use raftq::kernel::queue::QueueOptions;
-use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
-use raftq::kernel::queue::nfqueue::NfQueue;
+use raftq_kernel::queue::QueueOptions;
+use raftq_kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq_kernel::queue::nfqueue::NfQueue;
 use raftq_testkit::queue;
 use raftq_testkit::queue::{QUEUE, Tested};
 

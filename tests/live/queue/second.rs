@@ -1,11 +1,11 @@
 //! The second queue: GSO packets that are sent to it pass if it has no reader.
 
 use super::queue::{LIMIT, Lab, QUEUE};
-use raftq::kernel::poll::Poller;
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
-use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_kernel::poll::Poller;
+use raftq_kernel::queue::nfqueue::NfQueue;
+use raftq_kernel::queue::{Packet, PacketQueue, PacketVerdict, QueueOptions};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 

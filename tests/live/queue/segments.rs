@@ -4,10 +4,10 @@
 use super::queue::{Lab, QUEUE, pump, rewritten, view};
 use super::{Open, Tested};
 use pnet_packet::tcp::{MutableTcpPacket, ipv4_checksum};
-use raftq::engine::mangle;
-use raftq::kernel::queue::losses::Losses;
-use raftq::kernel::queue::{LateVerdict, Packet, PacketVerdict};
-use raftq::packet::{PacketView, tcp_flags};
+use raftq_core::engine::mangle;
+use raftq_core::packet::{PacketView, tcp_flags};
+use raftq_kernel::queue::losses::Losses;
+use raftq_kernel::queue::{LateVerdict, Packet, PacketVerdict};
 use std::cell::{Cell, RefCell};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};

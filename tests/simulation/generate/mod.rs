@@ -8,7 +8,7 @@ use crate::flow::{self, items};
 use crate::script::{Input, Mode, Ms, NODES, Script};
 use crate::vocabulary::CLIENT_EVENTS;
 use mix::{Edit, Kind, Mix};
-use raftq::control::api::To;
+use raftq_control::api::To;
 use serde_json::{Value, json};
 
 struct Generator {

@@ -7,7 +7,7 @@ use super::{Model, Property, Rule};
 use crate::history::{JobEnd, NEVER, ms};
 use crate::script::{Input, Mode, Ms};
 use crate::vocabulary::{Effect, Harm};
-use raftq::control::api::To;
+use raftq_control::api::To;
 
 /// How long a required event, packet or leader is awaited.
 pub(super) const WAITING_MAX: Ms = 30_000;

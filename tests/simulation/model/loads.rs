@@ -6,7 +6,7 @@ use super::{Activation, Model, Origin, Rule};
 use crate::flow::show;
 use crate::history::{NEVER, Sent};
 use crate::script::{Input, Ms};
-use raftq::control::api::To;
+use raftq_control::api::To;
 use serde_json::Value;
 use std::rc::Rc;
 

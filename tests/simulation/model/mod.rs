@@ -29,7 +29,7 @@ use crate::flow::items;
 use crate::history::{History, NEVER, Sent};
 use crate::script::{Input, Mode, Ms, Script};
 use crate::vocabulary::{Harm, allows};
-use raftq::control::api::To;
+use raftq_control::api::To;
 use span::{Span, Truth};
 use spec::{Roles, Set, Spec};
 use std::rc::Rc;

@@ -7,8 +7,8 @@ use super::{Activation, Model, Origin, Property, Rule};
 use crate::history::{JobEnd, NEVER, Sent};
 use crate::script::{Input, Ms};
 use crate::vocabulary::{Effect, Selects};
-use raftq::control::api::To;
-use raftq::results::gap::{Gap, Missing};
+use raftq_control::api::To;
+use raftq_results::gap::{Gap, Missing};
 
 /// An activation that misses less of its time may count as whole.
 pub(super) const SHORT_MAX: Ms = 150;

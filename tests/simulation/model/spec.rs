@@ -7,7 +7,7 @@ use crate::script::{Mode, Ms, NODES, compile, parse_time};
 use crate::vocabulary::{
     CLIENT_EVENTS, CONDITIONS, Effect, Harm, NODE_ACTIONS, PACKET_ACTIONS, Selects, allows, word,
 };
-use raftq::rules::table::Window;
+use raftq_core::rules::table::Window;
 use serde_json::Value;
 use std::rc::Rc;
 

@@ -6,7 +6,7 @@ use super::{Activation, Model, Property, Rule};
 use crate::history::{NEVER, Packet, ms};
 use crate::script::{Input, Ms};
 use crate::vocabulary::Harm;
-use raftq::control::api::To;
+use raftq_control::api::To;
 use std::rc::Rc;
 
 /// A start may be this late without a gap.

@@ -10,8 +10,8 @@ use crate::history::{NEVER, ms};
 use crate::script::{Input, Ms, parse_time};
 use crate::vocabulary::{CLUSTER_EVENTS, Harm, Selects, harm};
 use crate::world::HEALING;
-use raftq::results::facts::Fact;
-use raftq::rules::table::Window;
+use raftq_core::rules::table::Window;
+use raftq_results::facts::Fact;
 use serde_json::Value;
 use std::rc::Rc;
 

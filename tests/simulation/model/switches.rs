@@ -6,7 +6,7 @@ use super::{Activation, Model, Origin, Property, Rule};
 use crate::history::{JobEnd, NEVER, Sent};
 use crate::script::{Input, Ms};
 use crate::vocabulary::Harm;
-use raftq::control::api::To;
+use raftq_control::api::To;
 use serde_json::{Value, json};
 use std::rc::Rc;
 

@@ -2,7 +2,7 @@
 
 use crate::history::{History, JobRecord, NEVER, Packet};
 use crate::script::Ms;
-use raftq::wire::Kind;
+use raftq_core::wire::Kind;
 use std::collections::HashMap;
 
 /// How often a node logs that it runs.

@@ -3,9 +3,9 @@
 
 use crate::history::{History, JobEnd, JobRecord, NEVER};
 use crate::script::{Mode, Ms, NODES, Script};
-use raftq::controller::job::{Failure, Job, JobResult};
-use raftq::nemesis::host::RoleReport;
-use raftq::rules::table::ProcessAction as Action;
+use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_core::rules::table::ProcessAction as Action;
+use raftq_nemesis::host::RoleReport;
 use std::collections::VecDeque;
 
 /// How long the cluster is without a leader after its process has ended.

@@ -4,28 +4,28 @@ use super::datapath::Datapath;
 use super::{START, World};
 use crate::history::{History, nanos};
 use crate::script::{Mode, Ms, Script, compile, compile_source};
-use raftq::attach::attached::Attached;
-use raftq::attach::{Options, QueueKind};
-use raftq::control::api::serve::Server;
-use raftq::control::environment::Environment;
-use raftq::control::signal_requests::{Embedding, SignalRequests};
-use raftq::control::status::Status;
-use raftq::control::{self, Progress, Run};
-use raftq::controller::Reach;
-use raftq::controller::job::{Job, JobResult};
-use raftq::datapath::mailbox::{Inbox, post};
-use raftq::kernel::control_socket::listener::ControlListener;
-use raftq::kernel::process::signals::SignalRequest;
-use raftq::kernel::terminal::color::Line;
-use raftq::nemesis::healer::Healer;
-use raftq::nemesis::host::Jobs;
-use raftq::nemesis::host::{Host, Judge, RoleReport, SimulatedNodes};
-use raftq::nemesis::permission::FaultFlags;
-use raftq::nemesis::{Happened, Hosted};
-use raftq::rules::Table;
-use raftq::time::Nanos;
+use raftq_attach::attached::Attached;
+use raftq_attach::{Options, QueueKind};
+use raftq_common::time::Nanos;
 use raftq_common::virtual_time::VirtualTime;
 use raftq_common::{Error, clock};
+use raftq_control::api::serve::Server;
+use raftq_control::environment::Environment;
+use raftq_control::signal_requests::{Embedding, SignalRequests};
+use raftq_control::status::Status;
+use raftq_control::{Progress, Run};
+use raftq_controller::Reach;
+use raftq_controller::job::{Job, JobResult};
+use raftq_core::rules::Table;
+use raftq_datapath::mailbox::{Inbox, post};
+use raftq_kernel::control_socket::listener::ControlListener;
+use raftq_kernel::process::signals::SignalRequest;
+use raftq_kernel::terminal::color::Line;
+use raftq_nemesis::healer::Healer;
+use raftq_nemesis::host::Jobs;
+use raftq_nemesis::host::{Host, Judge, RoleReport, SimulatedNodes};
+use raftq_nemesis::permission::FaultFlags;
+use raftq_nemesis::{Happened, Hosted};
 use std::cell::Cell;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -83,7 +83,7 @@ pub(crate) fn run(script: &Script, table: Table) -> History {
         attach: Some(&attach),
         controller: None,
     };
-    let result = control::apply_in(&process, table, &run, |ended| {
+    let result = raftq_control::apply_in(&process, table, &run, |ended| {
         if is_experiment { ended.observe().finish() } else { ended.detach(None) }
     });
     let mut world = world.lock();

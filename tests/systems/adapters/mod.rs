@@ -4,7 +4,7 @@
 mod trust;
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::clean_host;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process, running};

@@ -4,7 +4,7 @@
 use super::{CUT, Etcd, asker, cluster, pair};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::fleet::{Fleet, Server, child};
 use raftq_testkit::network::{Family, LIMIT, Raftq, STEP};
 use raftq_testkit::switching::{must_be_cut, must_be_healed, must_switch, socket, switch};

@@ -9,7 +9,7 @@ mod runs;
 mod setup;
 mod shipped;
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Bridged;
 use raftq_harness::process::Process;
 use raftq_testkit::api::call;

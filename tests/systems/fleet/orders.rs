@@ -3,7 +3,7 @@
 
 use super::{CUT, Etcd, pair};
 use raftq_bus::{Bus, SIGNATURE, SigningKey};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::{LIMIT, NOTHING, STEP};
 use raftq_testkit::switching::{must_be_cut, must_switch, socket};

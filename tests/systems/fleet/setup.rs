@@ -1,6 +1,6 @@
 //! `raftq fleet up` and `down`, with a real ssh server on each host.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::process::Process;
 use raftq_testkit::experiment::SHORT;
 use raftq_testkit::fleet::{Fleet, Host, SERVER};

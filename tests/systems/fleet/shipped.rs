@@ -1,7 +1,7 @@
 //! The keys of `raftq fleet keys`, and the arguments of the shipped unit, daemon set and compose
 //! file: each agent logs in, and follows only the controller.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::fleet::{Fleet, SERVER};
 use raftq_testkit::network::{LIMIT, NOTHING, RAFTQ, STEP};
 use serde_json::Value;

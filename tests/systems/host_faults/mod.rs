@@ -2,7 +2,7 @@
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::experiment::{Ran, clean, run, run_text, start_text};
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};

@@ -2,7 +2,7 @@
 //! elsewhere. The servers are in `adapters/`.
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Stack;
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process};

@@ -1,5 +1,5 @@
 //! Inputs that need root, a cluster or a server, and their results. The others are in
-//! `tests/core/inputs.rs`.
+//! `tests/cli/inputs.rs`.
 
 mod adapters;
 mod liveness;

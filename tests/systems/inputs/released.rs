@@ -25,7 +25,7 @@ fn a_released_run_is_repeated() {
 
 fn unpacked(archive: &str) -> TempDir {
     let scratch = tempfile::tempdir().expect("a directory");
-    let archive = root().join("tests/released").join(archive);
+    let archive = root().join("tests/data/released").join(archive);
     let done = Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(scratch.path()).status();
     assert!(done.expect("tar runs").success());
     scratch

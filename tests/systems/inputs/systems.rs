@@ -1,8 +1,8 @@
 //! The servers of the adapters for hashicorp/raft and `PySyncObj`: all calls that they support, and
 //! a run that is judged. `make setup` builds them.
 
+use raftq_common::clock::wait_for;
 use raftq_harness::adapter::Adapter;
-use raftq_harness::clock::wait_for;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
 use raftq_harness::system::{Failure, Request, Response, Session};

@@ -7,7 +7,7 @@ mod docker;
 mod kubernetes;
 mod systems;
 
-use raftq_harness::clock::{self, wait_for};
+use raftq_common::clock::{self, wait_for};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::containers::{Attached, LIMIT, RAFTQ, succeed};
 use serde_json::Value;
@@ -231,7 +231,7 @@ impl Lab {
     /// The report of the last run has the last election in the log of its winner, at its time.
     fn assert_logs(&self) {
         let run = sh(&format!("ls -d {}/run-* | tail -n 1", self.directory.path().display()));
-        let story = raftq::report::read_story(run.as_ref()).expect("a run");
+        let story = raftq_report::read_story(run.as_ref()).expect("a run");
         let (logs, leads) = (&story.logs, story.moments.iter().rfind(|it| it.kind == "leader"));
         let leads = leads.expect("a node has reported that it leads");
         let is_it = |i: usize| {

@@ -1,6 +1,6 @@
 //! Faults of nodes act, for as long as was asked.
 
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::experiment::{Ran, run_text};
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};
 use raftq_testkit::switching::{must_switch, socket};

@@ -1,7 +1,7 @@
 //! Nodes are seen, and rules and steps act.
 
 use super::played;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::Bridged;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::cli;
@@ -126,12 +126,12 @@ fn responses_from_a_known_translated_address_are_delayed() {
     let rules = "rules: [{ name: slow, from: n2, to: n1, do: { delay: 50ms } }]";
     let mut raftq = Raftq::start_with(&text, Vec::new(), Some(net.outside()), rules, &[]);
     raftq.await_line("\"slow\" active");
-    let began = raftq_harness::clock::now();
+    let began = raftq_common::clock::now();
     for turn in 0..20 {
         ends[turn % 2].write_all(b"x").expect("it is sent");
         ends[1 - turn % 2].read_exact(&mut [0]).expect("it arrives");
     }
-    assert!(raftq_harness::clock::since(began).as_millis() >= 500);
+    assert!(raftq_common::clock::since(began).as_millis() >= 500);
     let ending = raftq.interrupt();
     assert_eq!(ending.code, 0, "{ending}");
 }

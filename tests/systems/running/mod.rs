@@ -7,7 +7,7 @@ mod pinning;
 mod probe;
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::cluster::Topology;
 use raftq_harness::owner::{Scratch, unique};
 use raftq_harness::process::{Launch, Process, inside_namespace};

@@ -3,7 +3,6 @@
 
 mod clients;
 mod evidence;
-mod first_violation;
 mod limits;
 mod nodes;
 mod wire;

@@ -48,7 +48,7 @@ fn crashes(fault: &str, when: &str, after: Duration) -> Ran {
     let rules = format!("rules: [{{ name: it, node: n3, do: {fault}, at: 0s, for: 6s }}]\n");
     let mut run = start_text(&format!("{EMBEDDED}{rules}"), &[]);
     run.await_word(when);
-    raftq_harness::clock::pause(after);
+    raftq_common::clock::pause(after);
     let is_node = |pid: &u32| {
         let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         command.split('\0').nth(1) == Some("node") && command.contains("/n3\0")

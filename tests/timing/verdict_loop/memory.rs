@@ -2,9 +2,9 @@
 
 use super::queue::{Lab, arrived, send, until};
 use super::{N1, N2, Ready, Setup, peers, table};
-use raftq::datapath::capture::{self, CaptureOptions, Names, Pcap, Written};
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq_testkit::allocator::Counting;
+use raftq_datapath::capture::{self, CaptureOptions, Names, Pcap, Written};
+use raftq_kernel::queue::nfqueue::NfQueue;
+use raftq_testkit_core::allocator::Counting;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -7,24 +7,24 @@ mod packets;
 mod segments;
 mod short;
 
-use raftq::datapath::capture::Tracer;
-use raftq::datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
-use raftq::datapath::monitor::MessageReader;
-use raftq::datapath::verdict_loop::{Lane, LoopResults, VerdictLoop};
-use raftq::datapath::wiring::Wiring;
-use raftq::engine::counters::Counters;
-use raftq::engine::{Engine, Limits, Prepared, Question};
-use raftq::kernel::packets::inject::Injectors;
-use raftq::kernel::poll::Poller;
-use raftq::kernel::process::heartbeat::Heartbeat;
-use raftq::kernel::queue::QueueOptions;
-use raftq::kernel::queue::nfq_crate::NfqCrateQueue;
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::rules::{self, Table};
-use raftq::time::Nanos;
 use raftq_common::clock;
-use raftq_testkit::allocator;
+use raftq_common::time::Nanos;
+use raftq_core::engine::counters::Counters;
+use raftq_core::engine::{Engine, Limits, Prepared, Question};
+use raftq_core::rules::{self, Table};
+use raftq_datapath::capture::Tracer;
+use raftq_datapath::mailbox::{self, Inbox, KnownConnections, Order, Post, Report};
+use raftq_datapath::monitor::MessageReader;
+use raftq_datapath::verdict_loop::{Lane, LoopResults, VerdictLoop};
+use raftq_datapath::wiring::Wiring;
+use raftq_kernel::packets::inject::Injectors;
+use raftq_kernel::poll::Poller;
+use raftq_kernel::process::heartbeat::Heartbeat;
+use raftq_kernel::queue::QueueOptions;
+use raftq_kernel::queue::nfq_crate::NfqCrateQueue;
+use raftq_kernel::queue::nfqueue::NfQueue;
 use raftq_testkit::queue::{self, LIMIT, Lab, QUEUE, Tested, until};
+use raftq_testkit_core::allocator;
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;
@@ -128,7 +128,7 @@ impl<Q: Tested> Ready<Q> {
         let (ask, questions) = mailbox::post(setup.questions).expect("descriptors are left");
         let heartbeat = Arc::new(Heartbeat::new().expect("memory is left"));
         let wiring = Wiring {
-            translations: raftq::kernel::net::translations::Translations::default(),
+            translations: raftq_kernel::net::translations::Translations::default(),
             orders: orders_in,
             reports: reports_out,
             questions: ask,

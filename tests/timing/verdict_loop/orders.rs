@@ -2,13 +2,13 @@
 
 use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Report, Setup, Tested, compiled, peers, table};
-use raftq::datapath::mailbox::{KnownConnections, Order};
-use raftq::datapath::monitor;
-use raftq::engine::SeenTransition;
-use raftq::kernel::queue::losses::Losses;
-use raftq::observe::Transition;
-use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::engine::SeenTransition;
+use raftq_core::observe::Transition;
+use raftq_datapath::mailbox::{KnownConnections, Order};
+use raftq_datapath::monitor;
+use raftq_kernel::queue::losses::Losses;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -2,14 +2,14 @@
 
 use super::queue::{Lab, NONE, QUEUE, arrived, send, until};
 use super::{N1, N2, Ready, Setup, Tested, compiled, peers, table};
-use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
-use raftq::datapath::mailbox::Order;
-use raftq::engine::SocketOwner;
-use raftq::engine::sender_lookup::TIMEOUT;
-use raftq::packet::NodeId;
-use raftq::rules::Table;
-use raftq::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::engine::SocketOwner;
+use raftq_core::engine::sender_lookup::TIMEOUT;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_datapath::capture::{self, CaptureOptions, Names, Opened};
+use raftq_datapath::mailbox::Order;
 use std::sync::Arc;
 
 pub(crate) fn a_flood_in_one_queue_leaves_the_other_its_turn<Q: Tested>() {

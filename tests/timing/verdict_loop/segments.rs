@@ -2,14 +2,14 @@
 
 use super::queue::{LIMIT, Lab, QUEUE, until};
 use super::{N1, N2, Ready, Running, Setup, compiled, table};
-use raftq::datapath::capture::{self, CaptureOptions, Names, Opened};
-use raftq::datapath::mailbox::Order;
-use raftq::engine::SocketOwner;
-use raftq::kernel::queue::losses::Losses;
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::packet::NodeId;
-use raftq::rules::Table;
 use raftq_common::clock;
+use raftq_core::engine::SocketOwner;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_datapath::capture::{self, CaptureOptions, Names, Opened};
+use raftq_datapath::mailbox::Order;
+use raftq_kernel::queue::losses::Losses;
+use raftq_kernel::queue::nfqueue::NfQueue;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use super::queue::{Lab, arrived, send, until};
 use super::{N2, Ready, Setup, Tested, peers, table};
-use raftq::kernel::queue::nfqueue::NfQueue;
-use raftq::kernel::queue::{Faults, LateVerdict, PacketHandler, PacketQueue, QueueOptions};
+use raftq_kernel::queue::nfqueue::NfQueue;
+use raftq_kernel::queue::{Faults, LateVerdict, PacketHandler, PacketQueue, QueueOptions};
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,11 +4,11 @@
 //! peer port. These ports are found and queued only when a rule names the clients.
 
 use super::Attached;
-use crate::datapath::mailbox::{Order, Relocation};
-use crate::datapath::socket_lookup;
-use crate::engine::identity::Identity;
-use crate::packet::{Endpoint, NodeId};
 use raftq_common::Error;
+use raftq_core::engine::identity::Identity;
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_datapath::mailbox::{Order, Relocation};
+use raftq_datapath::socket_lookup;
 
 impl Attached {
     /// Lets rules on the clients act at all ports that the nodes have now. Returns the new ones.

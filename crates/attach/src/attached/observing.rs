@@ -2,11 +2,11 @@
 //! of its rules until its final reads are over.
 
 use super::Attached;
-use crate::datapath::copies::Copies;
-use crate::datapath::mailbox::{Order, Report};
-use crate::kernel::poll;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_datapath::copies::Copies;
+use raftq_datapath::mailbox::{Order, Report};
+use raftq_kernel::poll;
 
 /// How long before the start of the rules' clock other hosts get the order.
 const AHEAD: Nanos = Nanos::from_millis(150);

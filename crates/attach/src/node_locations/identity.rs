@@ -7,12 +7,12 @@
 //! If several nodes have one command line, the environment has to be the same as well. If that does
 //! not distinguish them either, they are not recognized.
 
-use crate::kernel::net::container;
-use crate::kernel::net::netns::{self, NetNs};
-use crate::kernel::net::owners::Owners;
-use crate::packet::NodeId;
-use crate::rules::table::{Node, Place};
 use raftq_common::process;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::{Node, Place};
+use raftq_kernel::net::container;
+use raftq_kernel::net::netns::{self, NetNs};
+use raftq_kernel::net::owners::Owners;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;

@@ -6,15 +6,15 @@
 
 use super::namespace::NodeNamespace;
 use super::{Absence, Arrival, Change, GRACE};
-use crate::kernel::net::container::{self, Container};
-use crate::kernel::net::links;
-use crate::kernel::net::netns::NetNs;
-use crate::kernel::net::topology::ips;
-use crate::packet::NodeId;
-use crate::rules::table::Node;
-use crate::time::Nanos;
 use raftq_common::clock::now_ns;
 use raftq_common::process::Stat;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Node;
+use raftq_kernel::net::container::{self, Container};
+use raftq_kernel::net::links;
+use raftq_kernel::net::netns::NetNs;
+use raftq_kernel::net::topology::ips;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

@@ -1,10 +1,10 @@
 //! The network namespace that has a node's addresses and sockets, and what changes in it.
 
-use crate::kernel::net::links::{self, AddressWatch};
-use crate::kernel::net::listeners::Sockets;
-use crate::kernel::net::netns::{self, NetNs};
-use crate::kernel::net::topology::ips;
-use crate::rules::table::Node;
+use raftq_core::rules::table::Node;
+use raftq_kernel::net::links::{self, AddressWatch};
+use raftq_kernel::net::listeners::Sockets;
+use raftq_kernel::net::netns::{self, NetNs};
+use raftq_kernel::net::topology::ips;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};

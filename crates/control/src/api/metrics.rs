@@ -4,12 +4,12 @@
 //! them. Names follow Prometheus' conventions: counters end in `_total`, which the encoder adds,
 //! and units are base units. The number of series is limited where they are filled in.
 
-use crate::engine::lateness::BOUNDS;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::encoding::{prometheus_text, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
+use raftq_core::engine::lateness::BOUNDS;
 use std::fmt;
 
 /// Format of the document.
@@ -114,7 +114,7 @@ impl Metrics {
     }
 
     /// Adds a histogram of how late packets were, from the result of
-    /// [`Late::read`](crate::engine::lateness::Late::read). Its name is without `_seconds`.
+    /// [`Late::read`](raftq_core::engine::lateness::Late::read). Its name is without `_seconds`.
     pub fn lateness(
         &mut self,
         name: &'static str,

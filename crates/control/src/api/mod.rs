@@ -7,18 +7,18 @@
 pub mod metrics;
 pub mod round_trips;
 pub mod serve;
-use crate::control::api::metrics::Format;
-use crate::kernel::control_socket::http::{Request, Response};
-use crate::kernel::control_socket::listener::{Token, Visitor};
-use crate::rules;
-use crate::time::Nanos;
+use crate::api::metrics::Format;
 use percent_encoding::percent_decode_str;
 pub use raftq_api::{JSON, To, YAML};
+use raftq_common::time::Nanos;
+use raftq_core::rules;
+use raftq_kernel::control_socket::http::{Request, Response};
+use raftq_kernel::control_socket::listener::{Token, Visitor};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 /// The description of the API.
-pub const OPENAPI: &str = include_str!("../../../docs/openapi.yaml");
+pub const OPENAPI: &str = include_str!("openapi.yaml");
 
 /// The paths of the API, as the description has them, and the methods of each.
 pub const PATHS: [(&str, &str); 11] = [
@@ -368,7 +368,7 @@ fn load(request: &Request, query: &str) -> Result<Command, Refused> {
     is(request, YAML)?;
     let [name] = parameters(query, ["name"])?;
     let name = name.unwrap_or_else(|| "the rules that were sent".to_owned());
-    match raftq_harness::text::decode(request.body.clone()) {
+    match raftq_common::text::decode(request.body.clone()) {
         Ok(text) => Ok(Command::Load(name, text)),
         Err(e) => Err(refuse(400, &format!("the rules are not text: {e}"), "save them as UTF-8")),
     }

@@ -1,12 +1,12 @@
 //! The thread that reads round-trip times from the kernel, about once a second. It starts with the
 //! first request for them, and ends when there was none for a while.
 
-use crate::kernel::net::round_trips::{RoundTrip, Stacks};
-use crate::kernel::net::topology::Plan;
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::rules::table::Node;
-use crate::time::Nanos;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::Node;
+use raftq_kernel::net::round_trips::{RoundTrip, Stacks};
+use raftq_kernel::net::topology::Plan;
+use raftq_kernel::process::capabilities::{self, limit_thread};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;

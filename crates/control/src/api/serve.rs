@@ -5,15 +5,15 @@
 //! read its response occupies a place until its time is over, or until another client needs the
 //! place. If the main thread does not answer in time, this thread sends an error instead.
 
-use crate::control::api::{self, Command, Routed};
-use crate::datapath::mailbox::{Inbox, Post, post};
-use crate::kernel::control_socket::http::{self, Parsed, Response};
-use crate::kernel::control_socket::listener::{ControlListener, Stream, Visitor};
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::kernel::recovery::record;
-use crate::time::Nanos;
+use crate::api::{self, Command, Routed};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_datapath::mailbox::{Inbox, Post, post};
+use raftq_kernel::control_socket::http::{self, Parsed, Response};
+use raftq_kernel::control_socket::listener::{ControlListener, Stream, Visitor};
+use raftq_kernel::process::capabilities::{self, limit_thread};
+use raftq_kernel::recovery::record;
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub struct Server {
     pub calls: Inbox<Call>,
     answers: Post<(u64, Response)>,
     end: Arc<AtomicBool>,
-    bell: crate::datapath::mailbox::Waker,
+    bell: raftq_datapath::mailbox::Waker,
     thread: Option<JoinHandle<()>>,
 }
 

@@ -1,6 +1,6 @@
 //! Follows the leader and the members, by their messages and by what they report. Pure.
 
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use raftq_harness::system::NodeStatus;
 
 /// What is known of a node at one moment. Times are on the rules' clock.

@@ -4,14 +4,14 @@
 //! next success, so a request that hangs counts until it has timed out.
 
 use super::request::{Caller, public_name};
-use crate::kernel::process::capabilities::{NONE, limit_thread};
-use crate::results::failover::{Application, Outage};
-use crate::rules::{Probe, ProbeTarget};
-use crate::time::Nanos;
 use raftq_common::text::shown;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_core::rules::{Probe, ProbeTarget};
 use raftq_harness::netns;
 use raftq_harness::process::leave_signals_to_others;
+use raftq_kernel::process::capabilities::{NONE, limit_thread};
+use raftq_results::failover::{Application, Outage};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,12 +1,12 @@
 //! One request of the user's probe: an HTTP call on a new connection, or a command.
 
-use crate::kernel::process::as_user::{Account, run_as};
-use crate::results::ownership::calling_ids;
-use crate::rules::ProbeTarget;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use raftq_common::clock::Deadline;
 use raftq_common::process;
+use raftq_core::rules::ProbeTarget;
+use raftq_kernel::process::as_user::{Account, run_as};
+use raftq_results::ownership::calling_ids;
 use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;

@@ -1,15 +1,15 @@
 //! The single rules that clients add: names and compiles them, and knows their connections.
 
 use super::{invalid, refused};
-use crate::control::active_rules::ActiveRules;
-use crate::control::api::Created;
-use crate::control::context::Context;
-use crate::controller::Record;
-use crate::kernel::control_socket::http::Response;
-use crate::nemesis::discovered::cluster_of;
-use crate::rules::table::CLIENTS;
-use crate::rules::{Source, Table};
+use crate::active_rules::ActiveRules;
+use crate::api::Created;
+use crate::context::Context;
 use raftq_common::Error;
+use raftq_controller::Record;
+use raftq_core::rules::table::CLIENTS;
+use raftq_core::rules::{Source, Table};
+use raftq_kernel::control_socket::http::Response;
+use raftq_nemesis::discovered::cluster_of;
 use serde_json::{Map, Value, json};
 
 /// The keys of a rule that would make it start later.

@@ -1,12 +1,12 @@
 //! Clients that wait for a leader or an event.
 
-use crate::control::active_rules::ActiveRules;
-use crate::control::api::Awaited;
-use crate::control::context::Context;
-use crate::control::views::View;
-use crate::kernel::control_socket::http::Response;
-use crate::time::Nanos;
+use crate::active_rules::ActiveRules;
+use crate::api::Awaited;
+use crate::context::Context;
+use crate::views::View;
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_kernel::control_socket::http::Response;
 use serde_json::{Value, json};
 
 #[derive(Default)]

@@ -1,24 +1,20 @@
 //! The document for live views, with everything at once (`api/snapshot.rs`).
 
 use super::View;
-use crate::control::api::JSON;
-use crate::control::api::round_trips::{Measurement, RoundTrips};
-use crate::datapath::monitor::counts::Tally;
-use crate::kernel::control_socket::http::Response;
-use crate::observe::Role;
-use crate::packet::{LinkId, NodeId};
+use crate::api::JSON;
+use crate::api::round_trips::{Measurement, RoundTrips};
 use raftq_api::snapshot::{
     FaultSeen, KindSeen, LeaderSeen, LinkSeen, MessagesSeen, NodeSeen, RULES_MAX, RoleSeen,
     RoundTripSeen, RulesSeen, Snapshot, TotalsSeen, WARNINGS_MAX,
 };
+use raftq_core::observe::Role;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_datapath::monitor::counts::Tally;
+use raftq_kernel::control_socket::http::Response;
 use serde_json::Value;
 
 /// The document with rules from the `from`-th on.
-pub(in crate::control) fn snapshot(
-    view: View<'_>,
-    trips: &mut RoundTrips,
-    from: usize,
-) -> Response {
+pub(crate) fn snapshot(view: View<'_>, trips: &mut RoundTrips, from: usize) -> Response {
     let table = &view.cx.attached.table;
     let now = raftq_common::clock::now_ns();
     let looked = match &view.cx.attached.elsewhere {

@@ -4,13 +4,13 @@
 //! beyond a limit, and a metric has the number of those left out.
 
 use super::View;
-use crate::control::api::metrics::{Labels, Metrics};
-use crate::controller::Leader;
-use crate::datapath::arrived::Traffic;
-use crate::engine::counters::{Count, Counters, LinkCounts, RuleCounts, Totals};
-use crate::observe::Invariant;
-use crate::packet::{LinkId, NodeId};
-use crate::rules::Table;
+use crate::api::metrics::{Labels, Metrics};
+use raftq_controller::Leader;
+use raftq_core::engine::counters::{Count, Counters, LinkCounts, RuleCounts, Totals};
+use raftq_core::observe::Invariant;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::Table;
+use raftq_datapath::arrived::Traffic;
 use std::collections::HashSet;
 
 /// The most links with series of their own: all of a cluster of 32 nodes.
@@ -20,7 +20,7 @@ const LINKS_MAX: usize = 1_024;
 const RULES_MAX: usize = 1_000;
 
 /// All metrics.
-pub(in crate::control) fn measure(view: View<'_>) -> Metrics {
+pub(crate) fn measure(view: View<'_>) -> Metrics {
     let mut metrics = Metrics::default();
     about_the_run(view, &mut metrics);
     let (table, counters) = (&view.cx.attached.table, &view.cx.attached.counters);
@@ -202,8 +202,8 @@ fn totals(metrics: &mut Metrics, totals: &Totals) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::api::metrics::Format;
-    use crate::rules::compile;
+    use crate::api::metrics::Format;
+    use raftq_core::rules::compile;
     use std::fmt::Write as _;
 
     fn table(nodes: usize, rules: usize) -> Table {

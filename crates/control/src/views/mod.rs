@@ -5,10 +5,10 @@ pub(super) mod metric_values;
 
 use super::active_rules::ActiveRules;
 use super::context::Context;
-use crate::controller::{Record, RuleState};
-use crate::datapath::monitor::counts::Tally;
-use crate::rules::deeds;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_controller::{Record, RuleState};
+use raftq_core::rules::deeds;
+use raftq_datapath::monitor::counts::Tally;
 use serde_json::{Value, json};
 
 /// The most links of a rule that are listed.

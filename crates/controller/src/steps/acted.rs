@@ -1,15 +1,15 @@
 //! Whether the steps have acted: each in at least one round, unless it is optional.
 
 use super::TOO_BRIEF;
-use crate::controller::{Controller, Record};
-use crate::results::gap::{Gap, Missing};
-use crate::results::obligations::{Declared, Obligations};
-use crate::rules::table::steps::{Act, Step, Wait};
+use crate::{Controller, Record};
+use raftq_core::rules::table::steps::{Act, Step, Wait};
+use raftq_results::gap::{Gap, Missing};
+use raftq_results::obligations::{Declared, Obligations};
 use std::collections::HashSet;
 
 impl Controller {
     /// A gap for each step that had to act, and did not.
-    pub(in crate::controller) fn gaps_of_steps(&self) -> Vec<Gap> {
+    pub(crate) fn gaps_of_steps(&self) -> Vec<Gap> {
         // Steps that were ended early have their gap.
         if self.steps.is_stopped || self.phase.ending().is_none() {
             return Vec::new();

@@ -1,16 +1,16 @@
 //! What steps wait for, and what follows if it does not come.
 
 use super::Sequence;
-use crate::controller::activation::End;
-use crate::controller::{Controller, Effect, WAITING_MAX};
-use crate::engine::{Edge, Reached};
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::rules::Table;
-use crate::rules::table::affected::Links;
-use crate::rules::table::steps::{Act, Step, Wait};
-use crate::rules::table::{NodeBits, ProcessAction};
-use crate::time::Nanos;
+use crate::activation::End;
+use crate::{Controller, Effect, WAITING_MAX};
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Edge, Reached};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::affected::Links;
+use raftq_core::rules::table::steps::{Act, Step, Wait};
+use raftq_core::rules::table::{NodeBits, ProcessAction};
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
 
 /// How often conditions are checked that send no event.
 pub(super) const POLL: Nanos = Nanos::from_millis(4);
@@ -73,7 +73,7 @@ impl Waiting {
 
 impl Sequence {
     /// A packet has reached a breakpoint.
-    pub(in crate::controller) fn reached(&mut self, reached: Reached) {
+    pub(crate) fn reached(&mut self, reached: Reached) {
         let (from, to) = reached.link.ends(self.file.nodes.len());
         if let Some(waiting) = &mut self.waiting
             && matches!(waiting.wait, Wait::Packet(rule, _) if rule == usize::from(reached.rule))
@@ -83,7 +83,7 @@ impl Sequence {
     }
 
     /// An event may have activated a breakpoint. That counts even if no packet reaches it.
-    pub(in crate::controller) fn activated(&mut self, edge: Edge) {
+    pub(crate) fn activated(&mut self, edge: Edge) {
         if let Some(waiting) = self.waiting.as_mut().filter(|_| edge.active)
             && let Wait::Event(rule, event) = waiting.wait
             && rule == usize::from(edge.rule)
@@ -93,7 +93,7 @@ impl Sequence {
         }
     }
 
-    pub(in crate::controller) fn healed(&mut self, result: Result<(), String>) {
+    pub(crate) fn healed(&mut self, result: Result<(), String>) {
         if let Some(waiting) = &mut self.waiting {
             waiting.healed = Some(result);
         }

@@ -25,7 +25,7 @@
 //!
 //! A packet enters by [`Engine::decide`]. If it has to wait, the caller passes it to
 //! [`Engine::hold`] or [`Engine::wait`], and [`Engine::release`] lets it leave. Nothing on this
-//! path allocates or locks; `tests/no_alloc.rs` checks it.
+//! path allocates or locks; `crates/datapath/tests/no_alloc.rs` checks it.
 
 #![allow(
     clippy::cast_possible_truncation,
@@ -61,6 +61,7 @@ pub mod sender_lookup;
 mod shared;
 mod silence;
 mod stalls;
+pub mod stored_packets;
 mod verdict;
 mod walk;
 

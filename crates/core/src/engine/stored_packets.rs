@@ -2,7 +2,7 @@
 //! damaged, and copies that are not due yet. The number of places is fixed. If none is free, there
 //! is no replacement and no copy.
 
-use raftq_harness::number::{to_u16, to_u32};
+use raftq_common::number::{to_u16, to_u32};
 
 /// Number of places.
 const PLACES: usize = 4_096;

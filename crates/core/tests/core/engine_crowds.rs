@@ -1,15 +1,15 @@
 //! Thousands of packets and rules at one moment: the engine looks at each of them once, and
 //! regularly lets its caller show that it is alive.
 
-use raftq::engine::held::HELD_MAX;
-use raftq::engine::{
+use raftq_common::time::Nanos;
+use raftq_core::engine::held::HELD_MAX;
+use raftq_core::engine::{
     Changes, Content, Engine, Limits, Outlet, Prepared, Question, Release, SocketOwner, Token,
     Verdict,
 };
-use raftq::packet::{NodeId, PacketView, tcp_flags};
-use raftq::rules;
-use raftq::time::Nanos;
-use raftq_testkit::engine::packet::Build;
+use raftq_core::packet::{NodeId, PacketView, tcp_flags};
+use raftq_core::rules;
+use raftq_testkit_core::engine::packet::Build;
 use std::fmt::Write as _;
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
 //! Which packets have to be queued again as single segments: only those of links whose rules need
 //! it, and those that follow them.
 
-use raftq::engine::{Engine, Limits, Prepared, Release};
-use raftq::packet::{PacketView, tcp_flags};
-use raftq::rules;
-use raftq::time::Nanos;
-use raftq_testkit::engine::packet::Build;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Engine, Limits, Prepared, Release};
+use raftq_core::packet::{PacketView, tcp_flags};
+use raftq_core::rules;
+use raftq_testkit_core::engine::packet::Build;
 use std::sync::Arc;
 
 const N1: &str = "10.0.0.1:2380";

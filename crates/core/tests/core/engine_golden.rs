@@ -1,10 +1,10 @@
-//! The engine's golden scripts: each file in `tests/engine/` tests one claim, which is its name.
+//! The engine's golden scripts: each file in `crates/core/tests/engine/` tests one claim, which is its name.
 //!
 //! A script consists of a table, packets and times, with the result under each line. The language
 //! is described in `kit/engine/script.rs`. `UPDATE_GOLDEN=1` writes the current results; check
 //! the difference before you commit it.
 
-use raftq_testkit::engine::script;
+use raftq_testkit_core::engine::script;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -3,16 +3,18 @@
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
-use raftq::engine::{Changes, Content, Engine, Keep, Limits, Prepared, Release, Token, Verdict};
-use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
-use raftq::rules::table::{
+use raftq_common::time::Nanos;
+use raftq_core::engine::{
+    Changes, Content, Engine, Keep, Limits, Prepared, Release, Token, Verdict,
+};
+use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
+use raftq_core::rules::table::{
     Action, Bounds, Delay, Distribution, Dropped, Filter, FlowAge, MessageFilter, Node, OpenSet,
     OpenSides, OpenWord, Order, PacketConditions, Place, RoleWord, Rule, Table, Trigger,
     Unattributed, Window,
 };
-use raftq::time::Nanos;
-use raftq::wire::{Kind, Message};
-use raftq_testkit::engine::naive::{Event, Fate, Naive};
+use raftq_core::wire::{Kind, Message};
+use raftq_testkit_core::engine::naive::{Event, Fate, Naive};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -208,7 +210,7 @@ fn rules(nodes: u16) -> impl Strategy<Value = Vec<Rule>> {
                 sides,
                 keeps_held: false,
                 heals_by_reset: false,
-                continuity: raftq::rules::table::Continuity::default(),
+                continuity: raftq_core::rules::table::Continuity::default(),
                 name: name.to_owned(),
                 links,
                 filter,
@@ -232,12 +234,12 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         Node { name: format!("n{i}"), endpoints, place: Place::Unsaid }
     };
     Table {
-        faults: raftq_testkit::engine::words::faults(),
+        faults: raftq_testkit_core::engine::words::faults(),
         distributions: Vec::new(),
         stated_starts: [].into(),
         phases: Vec::new(),
         probe: None,
-        steps: raftq::rules::table::steps::Steps::default(),
+        steps: raftq_core::rules::table::steps::Steps::default(),
         nodes: (0..nodes).map(node).collect(),
         seed,
         max_rate: 20_000,
@@ -370,7 +372,7 @@ impl Pair {
         self.now = now;
         let at = Self::START + now;
         let (mut edges, mut left) = (Vec::new(), Vec::new());
-        let mut out = |r: raftq::engine::Release| {
+        let mut out = |r: raftq_core::engine::Release| {
             left.push(Event::Left { packet: r.token.id, dropped: r.drop });
         };
         self.engine.advance(
@@ -442,7 +444,7 @@ impl Pair {
     /// them.
     fn compare_silences(&mut self, wanted: &[Event]) {
         let (mut silences, mut left) = (Vec::new(), Vec::new());
-        let report = |one: raftq::engine::Silenced| {
+        let report = |one: raftq_core::engine::Silenced| {
             assert_eq!(one.at, self.now, "a silence is recorded when it begins");
             let nodes = (0..128).filter(|n| one.nodes & (1 << n) != 0).collect();
             silences.push(Event::Silent { fault: one.fault, nodes, by: one.by });

@@ -1,9 +1,9 @@
 //! The full flow table: which flow is removed, and what distinguishes two flows in one slot.
 
-use raftq::engine::flows::{Dialler, FlowKey, Flows, Touched};
-use raftq::packet::{NodeId, PacketView, Proto};
-use raftq::time::Nanos;
-use raftq_testkit::engine::packet::{Build, flags};
+use raftq_common::time::Nanos;
+use raftq_core::engine::flows::{Dialler, FlowKey, Flows, Touched};
+use raftq_core::packet::{NodeId, PacketView, Proto};
+use raftq_testkit_core::engine::packet::{Build, flags};
 
 const SECOND: Nanos = Nanos::from_secs(1);
 

@@ -1,4 +1,4 @@
-//! Each file in `tests/lint/` is a separate test of one claim about lint. The comments of a file
+//! Each file in `crates/core/tests/lint/` is a separate test of one claim about lint. The comments of a file
 //! list all expected diagnostics:
 //!
 //! ```text
@@ -6,7 +6,7 @@
 //! # expect: error 7:11: there is no    severity, line:column (- for none), start of the message
 //! ```
 
-use raftq::rules::{self, Diagnostic, Report, SetArg, Severity};
+use raftq_core::rules::{self, Diagnostic, Report, SetArg, Severity};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -22,10 +22,10 @@ macro_rules! fixtures {
         #[test]
         fn every_file_is_a_test() {
             let known = [$(stringify!($name)),+];
-            for entry in fs::read_dir(directory()).expect("tests/lint can be listed") {
-                let path = entry.expect("tests/lint can be listed").path();
+            for entry in fs::read_dir(directory()).expect("crates/core/tests/lint can be listed") {
+                let path = entry.expect("crates/core/tests/lint can be listed").path();
                 let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-                assert!(known.contains(&name), "add {name} to the list in tests/core/lint.rs");
+                assert!(known.contains(&name), "add {name} to the list in crates/core/tests/core/lint.rs");
             }
         }
     };

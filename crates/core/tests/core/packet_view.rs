@@ -1,9 +1,9 @@
 //! The checked packet view and the changes made to packets, compared with bytes built by hand.
 
 use proptest::prelude::*;
-use raftq::engine::mangle::{HEADERS_MAX, can_reset, can_trim, copy, reset, trim};
-use raftq::packet::{PacketView, Proto, Unreadable, tcp_flags};
-use raftq_testkit::engine::packet::{Build, flags, sum, transport_sum};
+use raftq_core::engine::mangle::{HEADERS_MAX, can_reset, can_trim, copy, reset, trim};
+use raftq_core::packet::{PacketView, Proto, Unreadable, tcp_flags};
+use raftq_testkit_core::engine::packet::{Build, flags, sum, transport_sum};
 use std::net::IpAddr;
 
 const A: &str = "10.77.0.1:40000";

@@ -1,14 +1,14 @@
 //! Rules about Raft messages, from their text to the verdicts: the engine does what the words in a
 //! file mean.
 
-use raftq::engine::{Content, Edge, Engine, Limits, Prepared, Release, Silenced, Verdict};
-use raftq::packet::{NodeId, PacketView};
-use raftq::rules::table::{Action, Bounds, Event, OpenWord, Role, RoleWord};
-use raftq::rules::{self, Table};
-use raftq::time::Nanos;
-use raftq::wire::{Groups, Kind};
-use raftq_testkit::engine::asked::says;
-use raftq_testkit::engine::packet::{Build, flags};
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Content, Edge, Engine, Limits, Prepared, Release, Silenced, Verdict};
+use raftq_core::packet::{NodeId, PacketView};
+use raftq_core::rules::table::{Action, Bounds, Event, OpenWord, Role, RoleWord};
+use raftq_core::rules::{self, Table};
+use raftq_core::wire::{Groups, Kind};
+use raftq_testkit_core::engine::asked::says;
+use raftq_testkit_core::engine::packet::{Build, flags};
 use std::sync::Arc;
 
 const CLUSTER: &str = "cluster: { protocol: etcd, nodes: { n1: 10.77.0.1:2380, \
@@ -68,7 +68,7 @@ impl Bench {
 
 #[test]
 fn a_leader_is_cut_off_with_its_first_entry() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/rules/first-entry.yaml");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../rules/first-entry.yaml");
     let table = rules::load(path.as_ref(), &[]).expect("it compiles").table;
     let mut bench = Bench::new(table);
     assert_eq!(bench.sends(1, 2, "append_entries term 1 +1"), Verdict::Accept, "it led before");

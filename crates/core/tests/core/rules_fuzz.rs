@@ -2,8 +2,8 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use raftq::rules::table::{Action, Dropped};
-use raftq::rules::{self, Report, SetArg, Table};
+use raftq_core::rules::table::{Action, Dropped};
+use raftq_core::rules::{self, Report, SetArg, Table};
 use std::fs;
 use std::path::Path;
 
@@ -107,9 +107,9 @@ fn apply(text: &mut Vec<u8>, change: &Change) {
 
 /// The shipped files, and the invalid ones of the lint tests.
 fn seeds() -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut seeds = Vec::new();
-    for directory in ["rules", "tests/lint"] {
+    for directory in ["rules", "crates/core/tests/lint"] {
         let mut paths: Vec<_> = fs::read_dir(root.join(directory))
             .expect("the directory can be listed")
             .map(|entry| entry.expect("the directory can be listed").path())
@@ -169,7 +169,7 @@ fn check_table(table: &Table) -> Result<(), TestCaseError> {
         let behind = rule.actions.iter().skip_while(|a| !ends(a)).skip(1);
         prop_assert!(!rule.actions.is_empty() && behind.count() == 0);
         prop_assert!(rule.window.every.is_none_or(|every| Some(every) >= rule.window.lasts));
-        prop_assert!(rule.window.activation(raftq::time::Nanos::ZERO).is_some());
+        prop_assert!(rule.window.activation(raftq_common::time::Nanos::ZERO).is_some());
         prop_assert!(rule.filter.chance.is_none_or(|share| share > 0));
     }
     Ok(())

@@ -1,16 +1,16 @@
 //! Every shipped rule file compiles without a warning, and does what its name describes.
 
-use raftq::packet::{LinkId, NodeId};
-use raftq::rules::table::binding::Draws;
-use raftq::rules::table::{Action, Bounds, Dropped, Event, OpenSides, ResolvedSides};
-use raftq::rules::{self, Inputs, SetArg, Source, Table, matrix};
-use raftq::time::Nanos;
-use raftq::wire::{Kind, protocols};
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::table::binding::Draws;
+use raftq_core::rules::table::{Action, Bounds, Dropped, Event, OpenSides, ResolvedSides};
+use raftq_core::rules::{self, Inputs, SetArg, Source, Table, matrix};
+use raftq_core::wire::{Kind, protocols};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("rules")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../rules")
 }
 
 fn shipped(name: &str, sets: &[&str]) -> Table {

@@ -1,6 +1,6 @@
 //! Files that are not rule files, cluster files, and limits on size and number.
 
-use raftq::rules::{self, Inputs, Report, SetArg, Source};
+use raftq_core::rules::{self, Inputs, Report, SetArg, Source};
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::path::Path;

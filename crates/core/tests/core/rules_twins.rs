@@ -6,10 +6,10 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use raftq::packet::{LinkId, NodeId, Proto};
-use raftq::rules::table::{Action, Rule};
-use raftq::rules::{self, Table};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId, Proto};
+use raftq_core::rules::table::{Action, Rule};
+use raftq_core::rules::{self, Table};
 use std::collections::HashSet;
 use std::fmt::Write as _;
 

@@ -2,9 +2,9 @@
 //! times.
 
 use proptest::prelude::*;
-use raftq::rules::table::{Draws, Window};
-use raftq::rules::{Inputs, Source};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::{Draws, Window};
+use raftq_core::rules::{Inputs, Source};
 
 /// Finds the activation at a time by going through all activations of a window from the first on.
 fn counted(window: &Window, t: u64) -> Option<(u64, u64)> {
@@ -162,11 +162,11 @@ fn the_far_future_is_found_at_once() {
     assert_eq!(random.covering(one.end).map(|next| next.number), Some(one.number + 1));
 }
 
-fn table(seed: u64, rules: &str) -> raftq::rules::Table {
+fn table(seed: u64, rules: &str) -> raftq_core::rules::Table {
     let text = format!(
         "cluster: {{ nodes: {{ a: 10.0.0.1:1, b: 10.0.0.2:1 }} }}\nseed: {seed}\n{rules}\n"
     );
-    let compiled = raftq::rules::compile("rules.yaml", &text, &[]);
+    let compiled = raftq_core::rules::compile("rules.yaml", &text, &[]);
     compiled.unwrap_or_else(|report| panic!("{}", report.render(false))).table
 }
 

@@ -1,14 +1,14 @@
 //! Each byte between peers is accounted for, or is in the balance with its cause.
 
-use raftq::packet::tcp_flags::{ACK, RST, SYN};
-use raftq::packet::{Endpoint, NodeId};
-use raftq::time::Nanos;
-use raftq::wire::reader::FLOWS_MAX;
-use raftq::wire::tls::key_log::KeyLog;
-use raftq::wire::tls::{Label, Random, Secret, Secrets};
-use raftq::wire::{Protocol, Reader, protocols};
-use raftq_testkit::captures::{Capture, Captured, all_names, capture, made_up};
-use raftq_traffic::{Framing, script, tls};
+use raftq_common::time::Nanos;
+use raftq_core::packet::tcp_flags::{ACK, RST, SYN};
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_core::wire::reader::FLOWS_MAX;
+use raftq_core::wire::tls::key_log::KeyLog;
+use raftq_core::wire::tls::{Label, Random, Secret, Secrets};
+use raftq_core::wire::{Protocol, Reader, protocols};
+use raftq_testkit_core::captures::{Capture, Captured, all_names, capture, made_up};
+use raftq_testkit_traffic::{Framing, script, tls};
 use std::sync::{Arc, OnceLock};
 
 const NONE: [&str; 0] = [];

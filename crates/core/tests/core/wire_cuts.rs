@@ -2,9 +2,9 @@
 //! reordered.
 
 use proptest::prelude::*;
-use raftq::wire::{Entry, Message};
-use raftq_testkit::captures::recut::{Dice, recut};
-use raftq_testkit::captures::{Decoded, all_names, capture, read};
+use raftq_core::wire::{Entry, Message};
+use raftq_testkit_core::captures::recut::{Dice, recut};
+use raftq_testkit_core::captures::{Decoded, all_names, capture, read};
 use std::collections::BTreeMap;
 
 type Direction = Vec<(Message, Vec<Entry>)>;

@@ -1,8 +1,8 @@
 //! Descriptions read what was sent, in each framing, and the same as a decoder in Rust.
 
-use raftq::wire::{Entry, Kind, Message, described};
-use raftq_testkit::captures::{Capture, Decoded, capture, made_up, names, read};
-use raftq_traffic::{EMBEDDED, Framing, script};
+use raftq_core::wire::{Entry, Kind, Message, described};
+use raftq_testkit_core::captures::{Capture, Decoded, capture, made_up, names, read};
+use raftq_testkit_traffic::{EMBEDDED, Framing, script};
 use std::collections::{HashMap, HashSet};
 
 #[test]
@@ -144,7 +144,8 @@ fn mistakes_are_named_with_their_keys() {
 
 #[test]
 fn the_examples_of_the_manual_compile() {
-    let blocks = include_str!("../../docs/protocols.md").split("```yaml\nprotocol:\n").skip(1);
+    let blocks =
+        include_str!("../../../../docs/protocols.md").split("```yaml\nprotocol:\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(examples.len(), 3);
     for example in examples {

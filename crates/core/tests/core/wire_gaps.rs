@@ -4,10 +4,10 @@
 //! inherit, and the subject of a response of hashicorp/raft or NATS if its request was lost.
 
 use proptest::prelude::*;
-use raftq::packet::Endpoint;
-use raftq::wire::{Group, Kind, Message};
-use raftq_testkit::captures::recut::Dice;
-use raftq_testkit::captures::{Capture, Captured, Decoded, all_names, capture, read};
+use raftq_core::packet::Endpoint;
+use raftq_core::wire::{Group, Kind, Message};
+use raftq_testkit_core::captures::recut::Dice;
+use raftq_testkit_core::captures::{Capture, Captured, Decoded, all_names, capture, read};
 use std::collections::HashMap;
 
 /// Whether a message that was read with less information matches this one.

@@ -1,11 +1,11 @@
-//! Compares the messages of every capture with its golden text in `tests/golden/wire/`.
+//! Compares the messages of every capture with its golden text in `crates/core/tests/wire/`.
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 
-use raftq::wire::protocols;
+use raftq_core::wire::protocols;
 
-use raftq::wire::Kind;
-use raftq_testkit::captures::{capture, directory, golden, names, read};
+use raftq_core::wire::Kind;
+use raftq_testkit_core::captures::{capture, directory, golden, names, read};
 use std::collections::HashSet;
 use std::fs;
 
@@ -17,7 +17,9 @@ fn every_capture_is_read_as_its_text_says() {
     let mut wrong = Vec::new();
     for name in names {
         let got = golden::render(&capture(&name));
-        let path = directory().join("golden/wire").join(format!("{name}.txt"));
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/wire")
+            .join(format!("{name}.txt"));
         if update {
             fs::write(&path, &got).expect("the text can be written");
             continue;

@@ -1,11 +1,11 @@
 //! With the secrets of a session, its messages are read as if there were no TLS.
 
-use raftq::time::Nanos;
-use raftq::wire::tls::key_log::KeyLog;
-use raftq::wire::{Message, Reader};
-use raftq_testkit::captures::recut::{Dice, recut};
-use raftq_testkit::captures::{Capture, Captured, made_up};
-use raftq_traffic::{Framing, script, tls};
+use raftq_common::time::Nanos;
+use raftq_core::wire::tls::key_log::KeyLog;
+use raftq_core::wire::{Message, Reader};
+use raftq_testkit_core::captures::recut::{Dice, recut};
+use raftq_testkit_core::captures::{Capture, Captured, made_up};
+use raftq_testkit_traffic::{Framing, script, tls};
 use std::sync::Arc;
 
 /// Requests first: other segments may change the order between the directions.

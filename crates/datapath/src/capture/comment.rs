@@ -7,10 +7,10 @@
 //! ```
 
 use super::{Fate, Own, Record};
-use crate::engine::{Damage, Extras};
-use crate::packet::{LinkId, NodeId};
-use crate::rules::Table;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Damage, Extras};
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_core::rules::Table;
 use std::fmt::Write as _;
 
 /// Largest length of a comment, bytes. Longer ones are cut off.

@@ -1,9 +1,9 @@
 //! A record as a JSON line.
 
 use super::{Fate, Kind, Record};
-use crate::packet::{NodeId, Proto};
-use crate::rules::Table;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::packet::{NodeId, Proto};
+use raftq_core::rules::Table;
 use serde::Serialize;
 use std::io::{self, Write};
 
@@ -103,7 +103,7 @@ fn line<'a>(record: &Record, start: Nanos, table: Option<&'a Table>) -> Line<'a>
 
 /// TCP flags as tcpdump writes them: `S`, `F`, `R`, `P`, `.`.
 fn flag_letters(flags: u8) -> String {
-    use crate::packet::tcp_flags::{ACK, FIN, PSH, RST, SYN};
+    use raftq_core::packet::tcp_flags::{ACK, FIN, PSH, RST, SYN};
     [(FIN, 'F'), (SYN, 'S'), (RST, 'R'), (PSH, 'P'), (ACK, '.')]
         .into_iter()
         .filter_map(|(bit, letter)| (flags & bit != 0).then_some(letter))

@@ -6,8 +6,8 @@
 
 use super::Record;
 use super::pcap::{FRAME, KEPT_MAX};
-use crate::packet::PacketView;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::packet::PacketView;
 use rustc_hash::{FxHashMap, FxHasher};
 use std::collections::VecDeque;
 use std::hash::{Hash as _, Hasher as _};
@@ -108,7 +108,7 @@ impl Merge {
 mod tests {
     use super::super::{Fate, Tracer};
     use super::*;
-    use crate::engine::Token;
+    use raftq_core::engine::Token;
 
     fn record(ms: u64, fingerprint: u64) -> Record {
         let token = Token { queue: 0, id: 0 };

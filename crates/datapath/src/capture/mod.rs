@@ -24,16 +24,16 @@ mod pcap;
 mod tests;
 mod writer;
 
-pub use crate::results::capture::{CaptureWord, Captured, Traced};
+pub use raftq_results::capture::{CaptureWord, Captured, Traced};
 pub use writer::{Names, Opened, TraceWriter, Written, open};
 
-use crate::engine::held::COPIES;
-use crate::engine::{Decision, Extras, Facts, Release, Rst, Token, Verdict};
-use crate::kernel::queue::Packet;
-use crate::packet::{Endpoint, LinkId, PacketView, Proto};
-use crate::time::Nanos;
 use crossbeam_channel::Sender;
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
+use raftq_common::time::Nanos;
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::{Decision, Extras, Facts, Release, Rst, Token, Verdict};
+use raftq_core::packet::{Endpoint, LinkId, PacketView, Proto};
+use raftq_kernel::queue::Packet;
 use rtrb::Producer;
 use std::path::Path;
 use std::sync::Arc;
@@ -371,7 +371,7 @@ impl Tracer {
     pub fn healed(&mut self, at: Nanos, rst: &Rst, bytes: &[u8]) {
         if self.bytes.is_some() {
             let token = Token { queue: COPIES, id: u32::MAX };
-            let flags = crate::packet::tcp_flags::RST;
+            let flags = raftq_core::packet::tcp_flags::RST;
             let Rst { src, dst, .. } = *rst;
             let read = Read { src, dst, proto: Proto::Tcp, flags, segments: 1 };
             let record = self.record(at, token, Fate::Own(Own::Healing));

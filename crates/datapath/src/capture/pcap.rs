@@ -15,12 +15,6 @@
 
 use super::comment::{Answered, comment};
 use super::{Fate, Kind, Own, Record};
-use crate::engine::Token;
-use crate::engine::held::COPIES;
-use crate::packet::{Endpoint, NodeId};
-use crate::results::capture::Captured;
-use crate::rules::Table;
-use crate::time::Nanos;
 use pcap_file::pcapng::blocks::ENHANCED_PACKET_BLOCK;
 use pcap_file::pcapng::blocks::interface_description::{
     InterfaceDescriptionBlock, InterfaceDescriptionOption,
@@ -28,7 +22,13 @@ use pcap_file::pcapng::blocks::interface_description::{
 use pcap_file::pcapng::blocks::section_header::{SectionHeaderBlock, SectionHeaderOption};
 use pcap_file::pcapng::{PcapNgWriter, RawBlock};
 use pcap_file::{DataLink, Endianness, PcapError};
-use raftq_harness::number::{to_u16, to_u32, to_usize};
+use raftq_common::number::{to_u16, to_u32, to_usize};
+use raftq_common::time::Nanos;
+use raftq_core::engine::Token;
+use raftq_core::engine::held::COPIES;
+use raftq_core::packet::{Endpoint, NodeId};
+use raftq_core::rules::Table;
+use raftq_results::capture::Captured;
 use rustc_hash::FxHashMap;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};

@@ -2,10 +2,10 @@
 
 use super::pcap::Pcapng;
 use super::*;
-use crate::engine::{Copies, Damage, mangle};
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::table::Mark;
+use raftq_core::engine::{Copies, Damage, mangle};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Mark;
 use rtrb::RingBuffer;
 use std::io::{self, Write};
 use std::process::Command;
@@ -20,7 +20,7 @@ const CUT: Option<u16> = Some(0);
 const SLOW: Option<u16> = Some(1);
 
 fn table() -> Arc<Table> {
-    let compiled = crate::rules::compile("test.yaml", RULES, &[]);
+    let compiled = raftq_core::rules::compile("test.yaml", RULES, &[]);
     Arc::new(compiled.unwrap_or_else(|report| panic!("{report:?}")).table)
 }
 
@@ -137,7 +137,7 @@ fn raftq_itself_reads_what_it_wrote() {
     let sixth = bytes(true);
     pcapng.take(record(5, 77, Fate::Dropped, CUT), Some(sixth.clone()), &table);
     pcapng.finish(0);
-    let capture = crate::simulate::capture::Capture::new(Box::new(io::Cursor::new(out)));
+    let capture = raftq_pcap::Capture::new(Box::new(io::Cursor::new(out)));
     let packet = capture.expect("a capture").next_packet().expect("a packet").expect("one");
     assert_eq!(packet.at_ns, at_ms(5).0);
     assert_eq!(packet.ip.expect("IP").bytes, sixth);

@@ -3,12 +3,12 @@
 use super::merge::Merge;
 use super::pcap::Pcapng;
 use super::{BYTES, CaptureOptions, Kind, Pcap, RING, Record, Shared, Tracer, lines};
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::results::capture::{Captured, Traced};
-use crate::rules::Table;
-use crate::time::Nanos;
 use crossbeam_channel::{Receiver, bounded};
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_kernel::process::capabilities::{self, limit_thread};
+use raftq_results::capture::{Captured, Traced};
 use rtrb::{Consumer, RingBuffer};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};

@@ -4,12 +4,12 @@
 //! The thread that watches the wire writes them, the main thread reads them, and neither waits.
 //! Each number is a separate atomic, so two that are read together may differ by a message.
 
-use crate::engine::counters::Count;
-use crate::observe::{Event, Leaders, Role, Seen, adopted_term};
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::wire::Kind;
-use raftq_harness::number::to_usize;
+use raftq_common::number::to_usize;
+use raftq_core::engine::counters::Count;
+use raftq_core::observe::{Event, Leaders, Role, Seen, adopted_term};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::wire::Kind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -190,9 +190,9 @@ impl TallyWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::{Inputs, Source};
-    use crate::time::Nanos;
-    use crate::wire::{Message, Way};
+    use raftq_common::time::Nanos;
+    use raftq_core::rules::{Inputs, Source};
+    use raftq_core::wire::{Message, Way};
 
     fn said(from: u16, kind: Kind, term: u64) -> Event {
         let message = Message { term: Some(term), ..Message::new(kind) };

@@ -3,8 +3,8 @@
 //! It errs towards an early delivery: any data that passes counts for all messages before it, and a
 //! packet that is released counts for its whole link.
 
-use crate::packet::LinkId;
-use crate::wire::Way;
+use raftq_core::packet::LinkId;
+use raftq_core::wire::Way;
 use std::collections::VecDeque;
 
 /// Limit of the directions that are followed. The oldest then counts as delivered.

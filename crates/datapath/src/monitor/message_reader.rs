@@ -3,12 +3,12 @@
 use super::TimeOrigin;
 use super::deliveries::{Deliveries, Direction};
 use super::ring::{self, Note};
-use crate::datapath::decoder_program;
-use crate::packet::{LinkId, NodeId, PacketView};
-use crate::rules::Table;
-use crate::time::Nanos;
-use crate::wire::{Balance, Coverage, Entry, Listener, Message, Protocol, Reader};
+use crate::decoder_program;
 use crossbeam_channel::{Sender, bounded};
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId, PacketView};
+use raftq_core::rules::Table;
+use raftq_core::wire::{Balance, Coverage, Entry, Listener, Message, Protocol, Reader};
 use std::sync::Arc;
 
 /// How often late secrets of TLS are looked for, and for how long after a connection's last packet.

@@ -16,18 +16,18 @@ mod ring;
 mod sink;
 mod time_origin;
 pub mod wire_check;
-use crate::kernel::process::capabilities::{self, limit_thread};
-use crate::observe::file::Header;
-use crate::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
-use crate::packet::NodeId;
-use crate::results::wire_outcome::WireOutcome;
-use crate::rules::Table;
-use crate::time::Nanos;
-use crate::wire::{Balance, Coverage, Entry, Origin, Protocol};
 use counts::{Tally, TallyWriter};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
 pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
+use raftq_common::time::Nanos;
+use raftq_core::observe::file::Header;
+use raftq_core::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::wire::{Balance, Coverage, Entry, Origin, Protocol};
+use raftq_kernel::process::capabilities::{self, limit_thread};
+pub use raftq_results::watcher_results::WatcherResults;
 use retention::Cause;
 use ring::{Note, RING};
 use sink::Sink;
@@ -86,41 +86,6 @@ impl RestartNotifier {
     /// Reports that a node has left its address. What is sent from there is no evidence.
     pub fn gone(&self, at: Nanos, node: NodeId) {
         let _ = self.0.send(Event::Ended { at, node });
-    }
-}
-
-/// The results of a watcher.
-#[derive(Debug)]
-pub struct WatcherResults {
-    /// What the observer saw.
-    pub watched: Watched,
-    /// Invariants that were violated, each with the messages that prove it.
-    pub alarms: Vec<(Alarm, Vec<String>)>,
-    /// What came close to a violation.
-    pub warnings: Vec<(Alarm, Vec<String>)>,
-    /// The protocol of the messages, by name.
-    pub protocol: String,
-    /// Why the file is incomplete, if it is.
-    pub unwritten: Option<String>,
-}
-
-impl WatcherResults {
-    /// Collects the results of an observer.
-    #[must_use]
-    pub fn of(observer: &Observer, protocol: &str, unwritten: Option<String>) -> Self {
-        let with_evidence = |alarm: &Alarm| (alarm.clone(), observer.evidence(alarm));
-        let alarms = observer.alarms().iter().map(with_evidence).collect();
-        let watched = observer.finish();
-        let warnings = watched.warnings.iter().map(with_evidence).collect();
-        Self { watched, alarms, warnings, protocol: protocol.into(), unwritten }
-    }
-
-    /// The same for the summary, with the names of these nodes.
-    #[must_use]
-    pub fn outcome(&self, nodes: &[String]) -> WireOutcome {
-        let Self { watched, alarms, warnings, protocol, unwritten } = self;
-        let both = [alarms.as_slice(), warnings];
-        WireOutcome::new(protocol, nodes, watched, both, unwritten.clone())
     }
 }
 

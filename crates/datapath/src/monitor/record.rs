@@ -1,11 +1,11 @@
 //! Writes the file of recorded messages (`core/observe/file.rs` has its lines). It is compressed
 //! with gzip if its name says so.
 
-use crate::observe::Event;
-use crate::observe::file::{self, Header};
-use crate::results::stored_run::decompressed;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use raftq_core::observe::Event;
+use raftq_core::observe::file::{self, Header};
+use raftq_results::stored_run::decompressed;
 use std::fs::File;
 use std::io::{self, BufRead, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};

@@ -5,8 +5,8 @@
 //! room that is left, so windows become shorter, and a late fault still has one.
 
 use super::record::Record;
-use crate::observe::Event;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::observe::Event;
 use std::collections::VecDeque;
 
 /// The longest time before and after a fault of which messages are kept.
@@ -126,11 +126,11 @@ impl Retention {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::Seen;
-    use crate::observe::file::{self, Header};
-    use crate::packet::NodeId;
-    use crate::results::stored_run::decompressed;
-    use crate::wire::{Kind, Message, Way};
+    use raftq_core::observe::Seen;
+    use raftq_core::observe::file::{self, Header};
+    use raftq_core::packet::NodeId;
+    use raftq_core::wire::{Kind, Message, Way};
+    use raftq_results::stored_run::decompressed;
     use std::io::Read as _;
 
     const LIMIT: u64 = 1 << 20;

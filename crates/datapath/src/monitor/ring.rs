@@ -1,10 +1,10 @@
 //! The bounded ring through which messages reach the watcher. Its writer never waits.
 
-use crate::packet::NodeId;
-use crate::time::Nanos;
-use crate::wire::fit::{self, Tracker};
-use crate::wire::{Entry, Message, Origin, Way};
 use crossbeam_channel::Sender;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::wire::fit::{self, Tracker};
+use raftq_core::wire::{Entry, Message, Origin, Way};
 
 /// Largest number of notes in the ring.
 pub(super) const RING: usize = 65_536;

@@ -3,9 +3,9 @@
 use super::SendPart;
 use super::record::Record;
 use super::retention::{Cause, Retention};
-use crate::observe::Event;
-use crate::observe::file::{self, Header};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::observe::Event;
+use raftq_core::observe::file::{self, Header};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

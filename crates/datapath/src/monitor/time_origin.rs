@@ -1,7 +1,7 @@
 //! The time from which the times of messages count. It is the start of the rules' clock, unless
 //! reading begins earlier, as in an experiment.
 
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Shared by the thread that reads messages, the one that checks them, and the main thread.

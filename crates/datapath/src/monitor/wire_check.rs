@@ -4,10 +4,10 @@
 //! cannot be parsed is an error with its number.
 
 use super::WatcherResults;
-use crate::results::stored_run::{End, Lines, MessageFile, decompressed};
-use crate::results::wire_outcome::WireOutcome;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use raftq_harness::{input, text};
+use raftq_results::stored_run::{End, Lines, MessageFile, decompressed};
+use raftq_results::wire_outcome::WireOutcome;
 use std::io::{self, BufRead, Cursor, Read};
 use std::path::Path;
 

@@ -11,18 +11,19 @@
 mod text;
 
 use super::verdict::Summary;
-use crate::results::junit::{self, JUNIT};
-use crate::results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::run_record::RUN;
-use crate::results::statistics::Rate;
-use crate::results::stored_run::StoredRun;
-use crate::results::verdicts::{CheckVerdict, RunVerdict};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_results::junit::{self, JUNIT};
+use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
+use raftq_results::repeat_stored::severer;
+use raftq_results::run_record::RUN;
+use raftq_results::statistics::Rate;
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-pub use crate::results::repeat_stored::{Counts, One, REPEAT, Repeat, VERSION, schema};
+pub use raftq_results::repeat_stored::{Counts, One, REPEAT, Repeat, VERSION, schema};
 pub use text::{line, text};
 
 /// Largest number of runs in a repetition.
@@ -97,13 +98,13 @@ pub fn seeds(first: u64, times: u32) -> Vec<u64> {
 /// Makes the runs, one after the other, and updates `repeat.json` after each. Fails only if a file
 /// cannot be written.
 pub fn repeat(plan: &Plan, runner: &mut impl Runner) -> Result<Repeat, String> {
-    let mut repeat = Repeat::new(plan);
+    let mut repeat = without_runs(plan);
     let mut failures = 0;
     for (i, seed) in seeds(plan.seed, plan.times).into_iter().enumerate() {
         let directory = format!("{}-{}", plan.scenario, i + 1);
         let attempt = runner.run(seed, &plan.directory.join(&directory));
         repeat.interrupted = attempt.interrupted;
-        let one = One::new(directory, seed, attempt);
+        let one = result_of(directory, seed, attempt);
         failures = if one.exit_code == ENVIRONMENT { failures + 1 } else { 0 };
         repeat.add(one);
         repeat.stopped = why_stop(&repeat, failures)
@@ -151,105 +152,67 @@ fn write_junit(plan: &Plan, repeat: &Repeat) -> Result<(), String> {
     std::fs::write(&path, junit::document(suites)).map_err(|e| format!("{}: {e}", path.display()))
 }
 
-impl One {
-    fn new(directory: String, seed: u64, attempt: Attempt) -> Self {
-        let Attempt { result, took, interrupted } = attempt;
-        let seconds = (took.as_secs_f64() * 1e3).round() / 1e3;
-        let none = Vec::new;
-        let base = Self {
-            directory,
-            seed,
-            judged: false,
-            verdict: None,
-            exit_code: ENVIRONMENT,
-            violated: none(),
-            undecided: none(),
-            why: None,
-            interrupted,
-            seconds,
-        };
-        match result {
-            Err((exit_code, why)) => Self { exit_code, why: Some(why), ..base },
-            Ok(summary) => {
-                let with = |verdict: CheckVerdict| {
-                    let mut names = Vec::new();
-                    for one in summary.findings.iter().filter(|one| one.verdict == verdict) {
-                        if one.check != RUN && !names.contains(&one.check) {
-                            names.push(one.check.clone());
-                        }
+fn result_of(directory: String, seed: u64, attempt: Attempt) -> One {
+    let Attempt { result, took, interrupted } = attempt;
+    let seconds = (took.as_secs_f64() * 1e3).round() / 1e3;
+    let none = Vec::new;
+    let base = One {
+        directory,
+        seed,
+        judged: false,
+        verdict: None,
+        exit_code: ENVIRONMENT,
+        violated: none(),
+        undecided: none(),
+        why: None,
+        interrupted,
+        seconds,
+    };
+    match result {
+        Err((exit_code, why)) => One { exit_code, why: Some(why), ..base },
+        Ok(summary) => {
+            let with = |verdict: CheckVerdict| {
+                let mut names = Vec::new();
+                for one in summary.findings.iter().filter(|one| one.verdict == verdict) {
+                    if one.check != RUN && !names.contains(&one.check) {
+                        names.push(one.check.clone());
                     }
-                    names
-                };
-                let of_run = summary.findings.iter().find(|one| one.check == RUN);
-                let why = of_run.map(|one| &one.detail).or(summary.network.why.as_ref());
-                Self {
-                    judged: true,
-                    verdict: Some(summary.verdict),
-                    exit_code: summary.exit_code,
-                    violated: with(CheckVerdict::Violated),
-                    undecided: with(CheckVerdict::Undecided),
-                    why: why.filter(|_| summary.verdict == RunVerdict::Undecided).cloned(),
-                    ..base
                 }
+                names
+            };
+            let of_run = summary.findings.iter().find(|one| one.check == RUN);
+            let why = of_run.map(|one| &one.detail).or(summary.network.why.as_ref());
+            One {
+                judged: true,
+                verdict: Some(summary.verdict),
+                exit_code: summary.exit_code,
+                violated: with(CheckVerdict::Violated),
+                undecided: with(CheckVerdict::Undecided),
+                why: why.filter(|_| summary.verdict == RunVerdict::Undecided).cloned(),
+                ..base
             }
         }
     }
-
-    /// Whether it has no result for the cluster because the user ended it.
-    pub(crate) fn is_cut_short(&self) -> bool {
-        self.interrupted && self.verdict != Some(RunVerdict::Violated)
-    }
 }
 
-impl Repeat {
-    fn new(plan: &Plan) -> Self {
-        Self {
-            version: VERSION,
-            raftq: env!("CARGO_PKG_VERSION").into(),
-            scenario: plan.scenario.clone(),
-            adapter: plan.adapter.clone(),
-            nodes: plan.nodes,
-            args: plan.args.clone(),
-            seed: plan.seed,
-            asked: plan.times,
-            runs: Vec::new(),
-            counts: Counts::default(),
-            violated: Rate::new(0, 0),
-            undecided: Rate::new(0, 0),
-            interrupted: false,
-            stopped: None,
-            exit_code: HOLDS,
-        }
+fn without_runs(plan: &Plan) -> Repeat {
+    Repeat {
+        version: VERSION,
+        raftq: env!("CARGO_PKG_VERSION").into(),
+        scenario: plan.scenario.clone(),
+        adapter: plan.adapter.clone(),
+        nodes: plan.nodes,
+        args: plan.args.clone(),
+        seed: plan.seed,
+        asked: plan.times,
+        runs: Vec::new(),
+        counts: Counts::default(),
+        violated: Rate::new(0, 0),
+        undecided: Rate::new(0, 0),
+        interrupted: false,
+        stopped: None,
+        exit_code: HOLDS,
     }
-
-    /// Adds a run. One that the user ended before its time counts only if it was violated: any
-    /// other result of it is no evidence about the cluster.
-    fn add(&mut self, one: One) {
-        let cut_short = one.is_cut_short();
-        let count = match one.verdict {
-            _ if cut_short => &mut self.counts.cut_short,
-            Some(RunVerdict::Holds) => &mut self.counts.holds,
-            Some(RunVerdict::Violated) => &mut self.counts.violated,
-            Some(RunVerdict::Undecided) => &mut self.counts.undecided,
-            Some(RunVerdict::NeverMatched) => &mut self.counts.never_matched,
-            Some(RunVerdict::Failed) | None => &mut self.counts.failed,
-        };
-        *count += 1;
-        let Counts { holds, violated, undecided, never_matched, .. } = self.counts;
-        // An undecided run may have been wrong, so it must not count as one that holds.
-        self.violated = Rate::new(violated, violated + holds);
-        self.undecided = Rate::new(undecided, violated + holds + undecided + never_matched);
-        let code = if cut_short { UNDECIDED } else { one.exit_code };
-        self.exit_code = severer(self.exit_code, code);
-        self.runs.push(one);
-    }
-}
-
-/// The more severe of two exit codes: a violation first, then whatever prevents an overall answer.
-fn severer(one: u8, other: u8) -> u8 {
-    let order = [HOLDS, NEVER_MATCHED, UNDECIDED, ENVIRONMENT, BAD_INPUT, VIOLATED];
-    let rank = |code: u8| order.iter().position(|known| *known == code);
-    if rank(other) > rank(one) { other } else { one }
 }
 
 #[cfg(test)]

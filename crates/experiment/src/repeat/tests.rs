@@ -1,7 +1,7 @@
 //! Tests repetitions with a runner that starts no clusters.
 
 use super::*;
-use crate::experiment::verdict::SUMMARY;
+use crate::verdict::SUMMARY;
 use quick_junit::XmlString;
 use std::fs;
 
@@ -26,7 +26,8 @@ struct Fake {
 }
 
 fn summary(name: &str, directory: &Path, change: impl FnOnce(&mut Summary)) -> Box<Summary> {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/summaries").join(name);
+    let stored =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/summaries").join(name);
     fs::copy(stored, directory.join(SUMMARY)).expect("a summary");
     let mut summary = StoredRun::at(directory).summary().expect("a summary");
     change(&mut summary);
@@ -198,7 +199,7 @@ fn a_file_of_another_kind_is_refused_with_a_hint() {
 
 #[test]
 fn the_checked_in_schema_is_this_one() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/repeat.schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/repeat.schema.json");
     let stored = fs::read_to_string(path).unwrap_or_default();
     assert!(
         stored == schema(),

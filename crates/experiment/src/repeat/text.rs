@@ -1,12 +1,12 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
-use crate::kernel::terminal::color::{TextStyle, paint};
-use crate::results::commands;
-use crate::results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
-use crate::results::repeat_stored::{One, Repeat};
-use crate::results::stored_run::StoredRun;
-use crate::results::verdicts::RunVerdict;
-use raftq_harness::number::to_u32;
+use raftq_common::number::to_u32;
+use raftq_kernel::terminal::color::{TextStyle, paint};
+use raftq_results::commands;
+use raftq_results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
+use raftq_results::repeat_stored::{One, Repeat};
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdicts::RunVerdict;
 use std::fmt::Write;
 
 /// Largest number of failed runs that are listed at the end. `repeat.json` has all.

@@ -7,5 +7,5 @@
 
 mod compare;
 
-pub use crate::results::recipe::Recipe;
 pub use compare::Comparison;
+pub use raftq_results::recipe::Recipe;

@@ -3,9 +3,9 @@
 //! Removing a key does not free its space: etcd keeps each revision until a compaction, and takes
 //! no more writes above its quota. So every write counts, also in a series of runs.
 
-use crate::results::directory::WRITTEN;
-use crate::results::stored_run::StoredRun;
 use raftq_harness::system::{Extra, Failure, Request};
+use raftq_results::directory::WRITTEN;
+use raftq_results::stored_run::StoredRun;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -10,16 +10,16 @@
 use super::budget::WriteBudget;
 use super::clients::Hurry;
 use super::{Running, Wanted};
-use crate::control::status;
-use crate::discover::pinned::Pinned;
-use crate::kernel::recovery::undo::Recorded;
-use crate::nemesis::discovered::target::Target;
-use crate::nemesis::permission::FaultFlags;
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted};
 use raftq_common::error::Context as _;
 use raftq_common::exit_codes::BAD_INPUT;
+use raftq_control::status;
+use raftq_discover::pinned::Pinned;
 use raftq_harness::adapter::{Adapter, NodePlace, Settings, in_full};
+use raftq_kernel::recovery::undo::Recorded;
+use raftq_nemesis::discovered::target::Target;
+use raftq_nemesis::permission::FaultFlags;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -113,9 +113,9 @@ fn is_of_a_run(key: &str) -> bool {
 }
 
 /// Removes the keys when it is dropped.
-pub(in crate::experiment) struct Keys {
+pub(crate) struct Keys {
     /// The adapter with their prefix.
-    pub(in crate::experiment) adapter: Adapter,
+    pub(crate) adapter: Adapter,
     prefix: String,
     places: Vec<NodePlace>,
     hurry: Hurry,
@@ -124,7 +124,7 @@ pub(in crate::experiment) struct Keys {
 }
 
 impl Keys {
-    pub(in crate::experiment) fn new(running: &Running) -> Self {
+    pub(crate) fn new(running: &Running) -> Self {
         let prefix = format!("{PREFIX}{:08x}/", fastrand::u32(..));
         let adapter = running.adapter.clone().with_prefix(&prefix);
         Self {
@@ -137,7 +137,7 @@ impl Keys {
     }
 
     /// Finds or creates their place. This comes before attaching, which needs its Raft group.
-    pub(in crate::experiment) fn set_up(&mut self, running: &Running) -> Result<(), Error> {
+    pub(crate) fn set_up(&mut self, running: &Running) -> Result<(), Error> {
         if let Err(error) = self.adapter.set_up_store(&self.places) {
             // An earlier step may have created it.
             let _ = self.adapter.clean_up_store(&self.places, Duration::ZERO, &|| false);
@@ -149,7 +149,7 @@ impl Keys {
 
     /// Removes the keys of earlier runs, and writes the first one. raftq has to be attached, since
     /// only that shows that no other run is under way.
-    pub(in crate::experiment) fn begin(&mut self, running: &Running) -> Result<usize, Error> {
+    pub(crate) fn begin(&mut self, running: &Running) -> Result<usize, Error> {
         let all = running.adapter.clone().with_prefix(PREFIX);
         let is_earlier = |key: &str| is_of_a_run(key) && !key.starts_with(&self.prefix);
         let timeout = FIRST_MAX.min(all.start_within());
@@ -176,7 +176,7 @@ impl Keys {
     }
 
     /// Returns how many there were.
-    pub(in crate::experiment) fn remove(&mut self) -> Result<usize, Error> {
+    pub(crate) fn remove(&mut self) -> Result<usize, Error> {
         let Some(record) = self.record.take() else { return Ok(0) };
         let patience = PATIENCE.max(self.adapter.recovers_within());
         let end = OnceLock::new();

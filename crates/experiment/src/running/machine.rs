@@ -1,11 +1,11 @@
 //! A node that raftq did not start, as the harness acts on it.
 
-use crate::nemesis::foreign::{Foreign, NOT_ALLOWED};
-use crate::nemesis::permission::Permission;
 use raftq_common::Error;
 use raftq_common::error::Result;
 use raftq_harness::adapter::{Joining, Program};
 use raftq_harness::cluster::{Machine, NodeAction};
+use raftq_nemesis::foreign::{Foreign, NOT_ALLOWED};
+use raftq_nemesis::permission::Permission;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -12,28 +12,28 @@ mod clients;
 pub mod keys;
 mod machine;
 
-use crate::controller::Reach;
-use crate::discover::names::Names;
-use crate::discover::{member_states, pinned};
-use crate::fleet::controller::Fleet;
-use crate::nemesis::allowed_faults::check_reversible;
-use crate::nemesis::cluster_host::leave_out_if;
-use crate::nemesis::discovered::target::Target;
-use crate::nemesis::discovered::{Found, restarts};
-use crate::nemesis::foreign::Foreign;
-use crate::nemesis::host::Host;
-use crate::nemesis::permission::FaultFlags;
-use crate::rules::Table;
-use crate::rules::host_faults::Needs;
-use crate::rules::table::{Fault, ProcessAction};
-use crate::scenario::NODES_MAX;
 use budget::WriteBudget;
 use clients::Hurry;
 use machine::ForeignNode;
 use raftq_common::Error;
+use raftq_controller::Reach;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::Needs;
+use raftq_core::rules::table::{Fault, ProcessAction};
+use raftq_discover::names::Names;
+use raftq_discover::{member_states, pinned};
+use raftq_fleet::controller::Fleet;
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{Cluster, Machine, Roles};
+use raftq_nemesis::allowed_faults::{check_reversible, foreign_reach};
+use raftq_nemesis::cluster_host::leave_out_if;
+use raftq_nemesis::discovered::target::Target;
+use raftq_nemesis::discovered::{Found, restarts};
+use raftq_nemesis::foreign::Foreign;
+use raftq_nemesis::host::Host;
+use raftq_nemesis::permission::FaultFlags;
+use raftq_scenario::NODES_MAX;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ impl Running {
     /// Whether nodes that a fault has ended can be brought back.
     #[must_use]
     pub fn can_restart(&self) -> bool {
-        self.found.nodes().is_some_and(|nodes| Reach::of_foreign(nodes) == Reach::Containers)
+        self.found.nodes().is_some_and(|nodes| foreign_reach(nodes) == Reach::Containers)
     }
 
     /// What may be done to its processes.

@@ -1,11 +1,11 @@
 //! The paths of an adapter that were never found: each is a gap, and may explain a violation.
 
-use crate::results::gap::Gap;
-use crate::results::obligations::{Declared, Obligations};
-use crate::results::run_record::Checked;
-use crate::results::verdicts::CheckVerdict;
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::NotFound;
+use raftq_results::gap::Gap;
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::run_record::Checked;
+use raftq_results::verdicts::CheckVerdict;
 
 /// The gaps of a run or a session. `span` is as in [`Gap::new`].
 pub(crate) fn gaps(paths: &[NotFound], span: (f64, f64)) -> Vec<Gap> {

@@ -1,8 +1,8 @@
 //! What nodes have repeatedly reported about leading. One response alone proves nothing: it may mix
 //! the role of one moment with the term of another.
 
-use crate::results::facts::ReportedRole;
-use crate::results::sampler::Reported;
+use raftq_results::facts::ReportedRole;
+use raftq_results::sampler::Reported;
 use std::collections::BTreeMap;
 
 /// A claim counts from this many responses in a row.
@@ -59,7 +59,7 @@ pub(super) fn two_leaders(reported: &[Reported], name: impl Fn(usize) -> String)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Nanos;
+    use raftq_common::time::Nanos;
 
     const FOLLOWS: u32 = 100;
 

@@ -4,13 +4,13 @@
 //! miss a short term, so it knows a least and a greatest number of leaders.
 
 use super::Findings;
-use crate::results::facts::ReportedRole;
-use crate::results::sampler::Reported;
-use crate::results::verdicts::CheckVerdict;
-use crate::results::wire_outcome::WireOutcome;
-use crate::scenario::{CountedFrom, ElectionLimits};
-use crate::time::Nanos;
-use crate::wire::{self, Groups};
+use raftq_common::time::Nanos;
+use raftq_core::wire::{self, Groups};
+use raftq_results::facts::ReportedRole;
+use raftq_results::sampler::Reported;
+use raftq_results::verdicts::CheckVerdict;
+use raftq_results::wire_outcome::WireOutcome;
+use raftq_scenario::{CountedFrom, ElectionLimits};
 use std::collections::BTreeMap;
 
 /// A host that stands still for this long, ns, may cause an election: it is the shortest election

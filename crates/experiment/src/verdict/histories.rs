@@ -1,17 +1,17 @@
 //! The checks of the clients' histories, as results of the run.
 
 use super::{Judged, Recording, adapter_paths};
-use crate::results::gap::Gap;
-use crate::results::obligations::{Declared, Obligations};
-use crate::results::run_record::Checked;
-use crate::results::verdicts::CheckVerdict;
-use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
 use raftq_harness::adapter::{Explains, NotFound};
 use raftq_harness::check::{Check, Evidence, Verdict};
 use raftq_harness::clients::Counts;
 use raftq_harness::system::Promise;
 use raftq_harness::workloads::Durability;
+use raftq_results::gap::Gap;
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::run_record::Checked;
+use raftq_results::verdicts::CheckVerdict;
 
 impl Recording<'_> {
     /// The checks that were asked for, and every violation.

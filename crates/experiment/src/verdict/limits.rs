@@ -1,12 +1,12 @@
 //! The obligation to apply each limit of a scenario as it was written.
 
 use super::Recording;
-use crate::results::gap::Gap;
-use crate::results::obligations::{Declared, Obligations};
-use crate::results::run_record::Checked;
-use crate::results::verdicts::CheckVerdict;
-use crate::time::Nanos;
 use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
+use raftq_results::gap::Gap;
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::run_record::Checked;
+use raftq_results::verdicts::CheckVerdict;
 
 impl Recording<'_> {
     /// A gap for each limit whose check was not made, or was made with another limit.

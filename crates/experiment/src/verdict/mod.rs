@@ -18,25 +18,27 @@ mod liveness;
 
 use super::fast_clocks::FastClocks;
 use super::rejoins::Rejoined;
-use crate::experiment::Experiment;
-use crate::experiment::partitions::Partition;
-use crate::nemesis::Happened;
-use crate::results::gap::{Gap, Missing};
-use crate::results::outcome::{Outcome, VIOLATED};
-use crate::results::run_record::{Checked, RUN, RunRecord};
-use crate::results::sampler::Reported;
-use crate::results::timeline::Timeline;
-use crate::results::verdicts::{CheckVerdict, RunVerdict};
-use crate::time::Nanos;
+use crate::Experiment;
+use crate::partitions::Partition;
 use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
 use raftq_harness::adapter::{LeaderSource, Program};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Availability, Counts};
 use raftq_harness::cluster::{Death, Excuse, Panic};
 use raftq_harness::starvation::LoadHistory;
 use raftq_harness::workloads::Workload;
+use raftq_nemesis::Happened;
+use raftq_results::gap::{Gap, Missing};
+use raftq_results::outcome::{Outcome, VIOLATED};
+use raftq_results::run_record::{Checked, RUN, RunRecord};
+use raftq_results::sampler::Reported;
+use raftq_results::timeline::Timeline;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 
-pub use crate::results::verdict_stored::{Finding, Recovery, SUMMARY, Summary, VERSION, schema};
+pub use raftq_results::verdict_stored::{
+    CUT_SHORT, Finding, Recovery, SUMMARY, Summary, VERSION, schema,
+};
 
 /// The operations of one workload's clients, and their judgement.
 #[derive(Debug)]
@@ -133,73 +135,53 @@ pub(super) fn on_run_clock(all: Vec<Reported>, epoch: Nanos) -> Vec<Reported> {
     all.into_iter().map(|one| Reported { at: one.at.saturating_sub(epoch), ..one }).collect()
 }
 
-/// Why a run that the user ended is undecided.
-pub const CUT_SHORT: &str = "the run was interrupted";
-
-impl Summary {
-    /// Derives the verdict.
-    pub(crate) fn new(
-        run: &Experiment,
-        mut network: Outcome,
-        found: Findings,
-        timeline: Timeline,
-    ) -> Self {
-        let start = Nanos(timeline.rules_start_ns.unwrap_or_default());
-        let record = Recording { run, found: &found, start, end: timeline.length_ns }.all(&network);
-        let mut decided = record.decide();
-        decided.checks.append(&mut decided.gaps);
-        network.warnings.extend(found.died.iter().filter_map(|death| {
-            let Excuse { rule, .. } = death.excuse.as_ref().filter(|it| it.is_certain)?;
-            let (name, how) = (&death.name, &death.status);
-            Some(format!("{name} exited during `{rule}`, which is allowed: {how}"))
-        }));
-        let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
-        Self {
-            version: VERSION,
-            scenario: scenario.name.clone(),
-            adapter: run.adapter.name().to_owned(),
-            program: Some(found.program),
-            nodes: scenario.nodes,
-            seed: scenario.seed,
-            args: scenario.args.clone(),
-            promises: run.adapter.promises(),
-            verdict: decided.verdict,
-            exit_code: decided.verdict.exit_code(),
-            findings: decided.checks,
-            named: record.named,
-            gaps: record.gaps,
-            timeline,
-            faults_ns,
-            recovery: found.recovery,
-            unavailable: found.availability.unavailable,
-            availability_limit: Some(found.availability.limit),
-            host: Some(found.host.within(faults_ns.0, faults_ns.1)),
-            probed: (found.availability.tried, found.availability.succeeded),
-            unprobed: found.availability.unsent,
-            done: found.done,
-            calls: found
-                .loads
-                .iter()
-                .map(|one| (one.workload.name(), one.counts.clone()))
-                .collect(),
-            unmatched: run.adapter.unmatched(),
-            notes: found.notes,
-            panics: found.panics,
-            network,
-            histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
-            directory: run.directory.display().to_string(),
-        }
-    }
-
-    /// Notes that a file could not be written: a failure of the host, which does not change the
-    /// verdict.
-    pub(crate) fn unwritten(&mut self, file: &str, why: &str) {
-        let detail = format!("{file} could not be written: {why}");
-        self.findings.push(Finding { check: RUN.into(), verdict: CheckVerdict::Undecided, detail });
-        if self.exit_code != VIOLATED {
-            self.verdict = RunVerdict::Failed;
-            self.exit_code = self.verdict.exit_code();
-        }
+/// Derives the verdict.
+pub(crate) fn summarize(
+    run: &Experiment,
+    mut network: Outcome,
+    found: Findings,
+    timeline: Timeline,
+) -> Summary {
+    let start = Nanos(timeline.rules_start_ns.unwrap_or_default());
+    let record = Recording { run, found: &found, start, end: timeline.length_ns }.all(&network);
+    let mut decided = record.decide();
+    decided.checks.append(&mut decided.gaps);
+    network.warnings.extend(found.died.iter().filter_map(|death| {
+        let Excuse { rule, .. } = death.excuse.as_ref().filter(|it| it.is_certain)?;
+        let (name, how) = (&death.name, &death.status);
+        Some(format!("{name} exited during `{rule}`, which is allowed: {how}"))
+    }));
+    let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
+    Summary {
+        version: VERSION,
+        scenario: scenario.name.clone(),
+        adapter: run.adapter.name().to_owned(),
+        program: Some(found.program),
+        nodes: scenario.nodes,
+        seed: scenario.seed,
+        args: scenario.args.clone(),
+        promises: run.adapter.promises(),
+        verdict: decided.verdict,
+        exit_code: decided.verdict.exit_code(),
+        findings: decided.checks,
+        named: record.named,
+        gaps: record.gaps,
+        timeline,
+        faults_ns,
+        recovery: found.recovery,
+        unavailable: found.availability.unavailable,
+        availability_limit: Some(found.availability.limit),
+        host: Some(found.host.within(faults_ns.0, faults_ns.1)),
+        probed: (found.availability.tried, found.availability.succeeded),
+        unprobed: found.availability.unsent,
+        done: found.done,
+        calls: found.loads.iter().map(|one| (one.workload.name(), one.counts.clone())).collect(),
+        unmatched: run.adapter.unmatched(),
+        notes: found.notes,
+        panics: found.panics,
+        network,
+        histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),
+        directory: run.directory.display().to_string(),
     }
 }
 

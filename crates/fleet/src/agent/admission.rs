@@ -3,11 +3,11 @@
 
 use super::replays::Replays;
 use super::say;
-use crate::fleet::lock;
-use crate::fleet::messages::{Request, ToAll, decode, error};
-use crate::fleet::signed::{is_id, open};
-use crate::time::Nanos;
+use crate::lock;
+use crate::messages::{Request, ToAll, decode, error};
+use crate::signed::{is_id, open};
 use raftq_bus::{PublicKey, Received};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
 use std::io;
 use std::sync::Mutex;

@@ -1,8 +1,8 @@
 //! The node and the clients that an experiment has on this host.
 
 use super::{answer, invalid, left, part};
-use crate::fleet::messages::{Called, Step, error};
-use crate::fleet::{lock, validate};
+use crate::messages::{Called, Step, error};
+use crate::{lock, validate};
 use raftq_bus::Reply;
 use raftq_common::Error;
 use raftq_harness::adapter::{Adapter, NodePlace};
@@ -79,7 +79,7 @@ impl Experiment {
 
     fn node<T>(
         &self,
-        work: impl FnOnce(&mut LocalNode) -> raftq_harness::Result<T>,
+        work: impl FnOnce(&mut LocalNode) -> raftq_common::Result<T>,
     ) -> Result<T, Error> {
         work(lock(&self.node).as_mut().ok_or_else(left)?).map_err(error)
     }

@@ -1,14 +1,14 @@
 //! Takes runs of a hunt from the work queue, and makes each as a `raftq run` on this host.
 
 use super::{left, part, say};
-use crate::fleet::messages::{Finished, Pace, Part, Work, decode, error};
-use crate::fleet::{lock, signed, validate};
-use crate::results::directory::REPORT;
+use crate::messages::{Finished, Pace, Part, Work, decode, error};
+use crate::{lock, signed, validate};
 use nix::sys::signal::Signal;
 use raftq_bus::{Job, PublicKey, Queue};
 use raftq_common::Error;
-use raftq_harness::clock::{Deadline, pause};
+use raftq_common::clock::{Deadline, pause};
 use raftq_harness::process::{Launch, Process};
+use raftq_results::directory::REPORT;
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsString;
 use std::fs;

@@ -1,14 +1,14 @@
 //! The limits that the owner of a host sets for all controllers: ports, kinds of faults, programs.
 
-use crate::fleet::messages::{ControllerCommand, RequestBody};
-use crate::nemesis::foreign::NodeRequest;
-use crate::rules::Table;
-use crate::rules::host_faults::HostAction;
-use crate::rules::table::{Action, Node};
-use crate::time::Nanos;
+use crate::messages::{ControllerCommand, RequestBody};
 use clap::ValueEnum;
 use raftq_common::Error;
+use raftq_common::time::Nanos;
+use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::HostAction;
+use raftq_core::rules::table::{Action, Node};
 use raftq_harness::cluster::NodeAction;
+use raftq_nemesis::foreign::NodeRequest;
 use std::ops::RangeInclusive;
 
 /// The default of `--allow-timeout`.
@@ -28,7 +28,7 @@ pub struct Allowed {
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     allow_faults: Vec<Kind>,
     /// Refuse a longer --fleet-timeout, for which faults outlast their controller [default: 1h]
-    #[arg(long, value_name = "TIME", value_parser = crate::rules::duration)]
+    #[arg(long, value_name = "TIME", value_parser = raftq_core::rules::duration)]
     allow_timeout: Option<Nanos>,
 }
 
@@ -65,7 +65,7 @@ impl Allowed {
     }
 
     /// The options that give another agent the same limits.
-    pub(in crate::fleet) fn options(&self) -> Vec<String> {
+    pub(crate) fn options(&self) -> Vec<String> {
         let ports = self.allow_ports.iter();
         let ports = ports.map(|ports| format!("--allow-ports={}-{}", ports.start(), ports.end()));
         let kinds = self.allow_faults.iter().map(|kind| format!("--allow-faults={}", kind.word()));

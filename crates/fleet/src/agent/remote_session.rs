@@ -2,38 +2,38 @@
 
 use super::answer;
 use super::uplink::{Inboxes, Uplink};
-use crate::attach::attached::address_changes::RESTART;
-use crate::attach::attached::{Attached, Detached};
-use crate::attach::outcome::Circumstances;
-use crate::attach::{Options, QueueKind};
-use crate::control::api::round_trips::RoundTrips;
-use crate::control::remote::{Command, Controller};
-use crate::control::signal_requests::Embedding;
-use crate::control::{self, Run};
-use crate::controller::Reach;
-use crate::datapath::capture::Pcap;
-use crate::datapath::mailbox::{Inbox, Report};
-use crate::datapath::monitor::{self, SendPart};
-use crate::engine::Silenced;
-use crate::fleet::counters::Counted;
-use crate::fleet::messages::{
+use crate::counters::Counted;
+use crate::messages::{
     Attach, AttachedThere, Capture, EndedThere, HostEvent, StatusReport, TABLE, Versioned, decode,
     error,
 };
-use crate::fleet::signed::digest;
-use crate::fleet::wire::pack;
-use crate::kernel::process::sched::Urgency;
-use crate::kernel::queue::losses::Losses;
-use crate::nemesis::Hosted;
-use crate::nemesis::foreign::Foreign;
-use crate::nemesis::host::Host;
-use crate::nemesis::permission::FaultFlags;
-use crate::packet::NodeId;
-use crate::results::gap::{Gap, Missing};
-use crate::rules::{Report as RuleReport, Table};
-use crate::time::Nanos;
+use crate::signed::digest;
+use crate::wire::pack;
+use raftq_attach::attached::address_changes::RESTART;
+use raftq_attach::attached::{Attached, Detached};
+use raftq_attach::outcome::Circumstances;
+use raftq_attach::{Options, QueueKind};
 use raftq_bus::Reply;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::Run;
+use raftq_control::api::round_trips::RoundTrips;
+use raftq_control::remote::{Command, Controller};
+use raftq_control::signal_requests::Embedding;
+use raftq_controller::Reach;
+use raftq_core::engine::Silenced;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::{Report as RuleReport, Table};
+use raftq_datapath::capture::Pcap;
+use raftq_datapath::mailbox::{Inbox, Report};
+use raftq_datapath::monitor::{self, SendPart};
+use raftq_kernel::process::sched::Urgency;
+use raftq_kernel::queue::losses::Losses;
+use raftq_nemesis::Hosted;
+use raftq_nemesis::foreign::Foreign;
+use raftq_nemesis::host::Host;
+use raftq_nemesis::permission::FaultFlags;
+use raftq_results::gap::{Gap, Missing};
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -121,7 +121,7 @@ pub(super) fn run(
         attach: None,
         controller: Some(&led),
     };
-    control::run(table, &run).map(drop).inspect_err(|error| {
+    raftq_control::run(table, &run).map(drop).inspect_err(|error| {
         let errors = vec![error.to_string()];
         led.note(HostEvent::Ended(Box::new(EndedThere { errors, ..EndedThere::default() })));
         led.send(None);

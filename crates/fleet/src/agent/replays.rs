@@ -5,9 +5,9 @@
 //! is accepted once, and only if the message was not much longer on its way than the fastest one.
 //! This compares durations on the two monotonic clocks, so the clocks need not agree.
 
-use crate::fleet::messages::RequestBody;
-use crate::fleet::signed::new_id;
-use crate::time::Nanos;
+use crate::messages::RequestBody;
+use crate::signed::new_id;
+use raftq_common::time::Nanos;
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 

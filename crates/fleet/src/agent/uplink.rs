@@ -2,19 +2,17 @@
 
 use super::limits::Allowed;
 use super::{invalid, say};
-use crate::control::remote::Command;
-use crate::datapath::mailbox::{self, Inbox, Order, Post};
-use crate::fleet::messages::{
-    ControllerCommand, Pong, StatusReport, ToAll, ToController, encode, error,
-};
-use crate::fleet::retransmit::Sent;
-use crate::fleet::{lock, validate};
-use crate::kernel::process::signals::SignalRequest;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::time::Nanos;
+use crate::messages::{ControllerCommand, Pong, StatusReport, ToAll, ToController, encode, error};
+use crate::retransmit::Sent;
+use crate::{lock, validate};
 use raftq_bus::{Bus, Reply};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::remote::Command;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_datapath::mailbox::{self, Inbox, Order, Post};
+use raftq_kernel::process::signals::SignalRequest;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 

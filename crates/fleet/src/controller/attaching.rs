@@ -4,25 +4,25 @@ use super::Fleet;
 use super::host::Host;
 use super::hosts::{Agents, Wiring};
 use super::link::{ACT, ANSWER, ask_each};
-use crate::attach::attached::Attached;
-use crate::attach::{Options, remote_hosts};
-use crate::datapath::arrived::Arrived;
-use crate::datapath::capture::Pcap;
-use crate::datapath::{mailbox, monitor};
-use crate::engine::Prepared;
-use crate::fleet::clock_offset::Exchange;
-use crate::fleet::messages::{
+use crate::clock_offset::Exchange;
+use crate::messages::{
     Attach, AttachedThere, Capture, RequestBody, TABLE, Versioned, encode, error,
 };
-use crate::fleet::self_check::check;
-use crate::fleet::signed::digest;
-use crate::fleet::wire::Merged;
-use crate::kernel::poll;
-use crate::kernel::process::sched::Urgency;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::time::Nanos;
+use crate::self_check::check;
+use crate::signed::digest;
+use crate::wire::Merged;
+use raftq_attach::attached::Attached;
+use raftq_attach::{Options, remote_hosts};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_core::engine::Prepared;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_datapath::arrived::Arrived;
+use raftq_datapath::capture::Pcap;
+use raftq_datapath::{mailbox, monitor};
+use raftq_kernel::poll;
+use raftq_kernel::process::sched::Urgency;
 use std::fs::{File, OpenOptions};
 use std::sync::Arc;
 

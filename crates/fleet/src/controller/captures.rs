@@ -6,10 +6,10 @@
 use super::host::Host;
 use super::link::{ACT, Link};
 use super::progress_bar::Copying;
-use crate::fleet::messages::{Part, RequestBody};
-use crate::results::capture::Captured;
-use crate::time::Nanos;
+use crate::messages::{Part, RequestBody};
 use pcap_file::pcapng::blocks::ENHANCED_PACKET_BLOCK;
+use raftq_common::time::Nanos;
+use raftq_results::capture::Captured;
 use std::fs::File;
 use std::io::{self, BufWriter, Cursor, Read, Write};
 use std::ops::Range;

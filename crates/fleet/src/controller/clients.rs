@@ -6,7 +6,7 @@
 //! clock would have to be widened (`clock_offset.rs`).
 
 use super::link::Link;
-use crate::fleet::messages::{Called, RequestBody, Step};
+use crate::messages::{Called, RequestBody, Step};
 use raftq_harness::clients::Sessions;
 use raftq_harness::system::{Failure, Promise, Request, Response, Session};
 use std::sync::Arc;

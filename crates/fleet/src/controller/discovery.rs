@@ -3,14 +3,14 @@
 use super::Fleet;
 use super::link::ask_all;
 use super::placement::{self, Placed};
-use crate::control::status;
-use crate::fleet::messages::{GREETING, HELLO, Present, RequestBody, decode, error};
-use crate::fleet::signed::is_id;
-use crate::fleet::validate::is_text;
-use crate::kernel::net::topology::Nearness;
-use crate::rules::Table;
-use crate::time::Nanos;
+use crate::messages::{GREETING, HELLO, Present, RequestBody, decode, error};
+use crate::signed::is_id;
+use crate::validate::is_text;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::status;
+use raftq_core::rules::Table;
+use raftq_kernel::net::topology::Nearness;
 use std::time::Duration;
 
 /// How long agents may take to answer.
@@ -79,14 +79,14 @@ impl Fleet {
     pub(super) fn warn_of_missing_keys(&self, present: &[&Present]) {
         let is_open = self.bus.is_open_to_all(&self.settings.access);
         if is_open {
-            status::put(&format!("raftq: warning: {}\n", crate::fleet::NO_LOGIN));
+            status::put(&format!("raftq: warning: {}\n", crate::NO_LOGIN));
         }
         for programs in [true, false] {
             let keyless = present.iter().filter(|one| one.controller.is_none());
             let hosts = keyless.filter(|one| one.programs == programs).map(|one| &*one.host);
             let hosts = hosts.collect::<Vec<_>>().join(", ");
             if !hosts.is_empty() {
-                let what = crate::fleet::no_key(is_open, programs);
+                let what = crate::no_key(is_open, programs);
                 status::put(&format!("raftq: warning: {hosts}: {what}\n"));
             }
         }

@@ -1,15 +1,15 @@
 //! What the controller knows of one host.
 
 use super::link::Link;
-use crate::fleet::clock_offset::Offsets;
-use crate::fleet::counters::Counted;
-use crate::fleet::messages::EndedThere;
-use crate::kernel::net::round_trips::RoundTrip;
-use crate::kernel::queue::losses::Losses;
-use crate::packet::NodeId;
-use crate::results::hosts::HostOutcome;
-use crate::rules::Table;
-use crate::time::Nanos;
+use crate::clock_offset::Offsets;
+use crate::counters::Counted;
+use crate::messages::EndedThere;
+use raftq_common::time::Nanos;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_kernel::net::round_trips::RoundTrip;
+use raftq_kernel::queue::losses::Losses;
+use raftq_results::hosts::HostOutcome;
 use std::collections::BTreeMap;
 
 /// A host with nodes, and its agent.

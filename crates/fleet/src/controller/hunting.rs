@@ -2,13 +2,13 @@
 
 use super::link::{ACT, ANSWER, Link, ask_each};
 use super::{Fleet, Settings};
-use crate::control::status;
-use crate::fleet::messages::{Finished, Pace, Part, RequestBody, Work, encode, error};
-use crate::fleet::validate;
-use crate::results::directory::RULES;
-use crate::time::Nanos;
+use crate::messages::{Finished, Pace, Part, RequestBody, Work, encode, error};
+use crate::validate;
 use raftq_bus::Queue;
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_control::status;
+use raftq_results::directory::RULES;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;

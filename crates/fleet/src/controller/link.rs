@@ -1,11 +1,11 @@
 //! Requests of the controller to single agents.
 
-use crate::fleet::messages::{Part, Request, RequestBody, decode, encode, error};
-use crate::fleet::signed::Signer;
-use crate::time::Nanos;
+use crate::messages::{Part, Request, RequestBody, decode, encode, error};
+use crate::signed::Signer;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use raftq_bus::{Answered, Bus, Unanswered};
 use raftq_common::Error;
+use raftq_common::time::Nanos;
 use serde::de::DeserializeOwned;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::link::{ACT, ANSWER, Link};
 use super::progress_bar::Copying;
-use crate::fleet::lock;
-use crate::fleet::messages::{Part, RequestBody, Step};
+use crate::lock;
+use crate::messages::{Part, RequestBody, Step};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
 use raftq_harness::adapter::{Joining, Program};
@@ -143,7 +143,7 @@ impl Drop for Remote {
         let mut log = lock(log);
         let mut copying = Copying::new(format!("the log from {}", link.host));
         while let Some(size) = self.shared.copy(&mut log)
-            && !raftq_harness::clock::interrupted()
+            && !raftq_common::clock::interrupted()
         {
             copying.at(log.copied, size);
         }

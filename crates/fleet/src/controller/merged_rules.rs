@@ -1,11 +1,11 @@
 //! Rules that are active on several hosts, as one: a rule begins when it is active on every host
 //! that it concerns, and ends when it has ended on all of them. Pure.
 
-use crate::engine::Edge;
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::time::Nanos;
-use raftq_harness::number::to_u16;
+use raftq_common::number::to_u16;
+use raftq_common::time::Nanos;
+use raftq_core::engine::Edge;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
 
 /// What one host has reported about a rule.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +48,7 @@ impl Rules {
     /// `hosts` has the nodes of each host, and `active` the rules that are active there; `None` for
     /// a lost host.
     pub(super) fn new(table: &Table, hosts: &[Vec<NodeId>], active: &[Option<Vec<u16>>]) -> Self {
-        let merged = |(i, rule): (usize, &crate::rules::table::Rule)| {
+        let merged = |(i, rule): (usize, &raftq_core::rules::table::Rule)| {
             // Packets are judged where they arrive.
             let concerns = |local: &Vec<NodeId>| {
                 rule.links.iter().any(|link| local.contains(&link.ends(table.nodes.len()).1))
@@ -156,7 +156,7 @@ mod tests {
     fn rules(active: &[Option<Vec<u16>>]) -> Rules {
         let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1, c: 10.0.0.3:1 } }\n\
                     rules:\n  - { between: [a, b], do: drop }\n  - { from: a, to: c, do: drop }\n";
-        let table = crate::rules::compile("rules", text, &[]).expect("it is right").table;
+        let table = raftq_core::rules::compile("rules", text, &[]).expect("it is right").table;
         let hosts = [0, 1, 2].map(|id| vec![NodeId(id)]);
         Rules::new(&table, &hosts, active)
     }

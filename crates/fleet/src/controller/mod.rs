@@ -32,21 +32,21 @@ mod progress_bar;
 use super::messages::{CONTROLLER, Present, RequestBody, ToAll, decode, encode, error};
 use super::signed::{Signer, new_id};
 use super::validate;
-use crate::attach::outcome::uncaptured;
-use crate::datapath::mailbox::{self, Inbox};
-use crate::datapath::remote_reports::Live;
-use crate::kernel::poll;
-use crate::nemesis::foreign::Foreign;
-use crate::results::outcome::Outcome;
-use crate::time::Nanos;
 use host::Host;
 use hosts::Incoming;
 use link::{ACT, ANSWER, Link, ask_each};
+use raftq_attach::outcome::uncaptured;
 use raftq_bus::{Access, Bucket, Bus};
+use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_datapath::mailbox::{self, Inbox};
+use raftq_datapath::remote_reports::Live;
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, Machine};
+use raftq_kernel::poll;
+use raftq_nemesis::foreign::Foreign;
+use raftq_results::outcome::Outcome;
 use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::path::PathBuf;
@@ -138,7 +138,7 @@ impl Fleet {
         &self,
         adapter: &Adapter,
         options: &cluster::Options,
-    ) -> raftq_harness::Result<Cluster> {
+    ) -> raftq_common::Result<Cluster> {
         let present = self.greet(options.nodes)?;
         let hosts = placement::for_nodes(present, options.nodes)?;
         let directories = self.join(hosts.iter().map(|(agent, _)| agent))?;

@@ -1,9 +1,9 @@
 //! A fleet has one controller at a time, whose name is in the bucket.
 
 use super::link::ANSWER;
-use crate::fleet::host_name;
-use crate::fleet::messages::{CONTROLLER, decode, encode, error};
-use crate::fleet::signed::is_id;
+use crate::host_name;
+use crate::messages::{CONTROLLER, decode, encode, error};
+use crate::signed::is_id;
 use raftq_bus::{Bucket, Bus, Unanswered, Written};
 use raftq_common::Error;
 use serde::{Deserialize, Serialize};

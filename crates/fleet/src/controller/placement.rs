@@ -1,10 +1,10 @@
 //! Finds out which node is on which host.
 
-use crate::fleet::messages::Present;
-use crate::kernel::net::topology::ips;
-use crate::packet::NodeId;
-use crate::rules::Table;
+use crate::messages::Present;
 use raftq_common::Error;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_kernel::net::topology::ips;
 use std::net::IpAddr;
 
 /// A host with nodes.
@@ -127,11 +127,11 @@ fn reachable(table: &Table, placed: &[Placed]) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::net::topology::Nearness;
+    use raftq_kernel::net::topology::Nearness;
 
     fn table(nodes: &str) -> Table {
         let text = format!("cluster: {{ nodes: {{ {nodes} }} }}\nrules: []\n");
-        crate::rules::compile("rules", &text, &[]).expect("it is right").table
+        raftq_core::rules::compile("rules", &text, &[]).expect("it is right").table
     }
 
     fn present(host: &str, nodes: &[Result<Nearness, &str>]) -> Present {

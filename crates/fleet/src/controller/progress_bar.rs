@@ -1,8 +1,8 @@
 //! A progress bar for files that are copied from other hosts.
 
-use crate::control::status::Status;
-use crate::kernel::terminal::color::{Line, TextStyle, bar};
 use raftq_common::clock;
+use raftq_control::status::Status;
+use raftq_kernel::terminal::color::{Line, TextStyle, bar};
 
 /// Width of the bar, columns.
 const BAR: usize = 20;

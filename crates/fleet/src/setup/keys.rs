@@ -1,10 +1,10 @@
 //! The keys of a fleet: creates them, and finds those that `raftq fleet up` has created.
 
-use crate::control::status;
-use crate::fleet::messages::error;
+use crate::messages::error;
 use nix::unistd::geteuid;
 use raftq_bus::{Access, SigningKey};
 use raftq_common::Error;
+use raftq_control::status;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};

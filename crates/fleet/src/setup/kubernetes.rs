@@ -3,15 +3,15 @@
 
 use super::Progress;
 use super::keys::{self, LOGIN, PORT, PUBLIC, SERVER, SIGNING};
-use crate::discover::forward::Forward;
-use crate::discover::kubernetes::{is_inside, kubectl, request};
-use crate::time::Nanos;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use raftq_bus::{Access, Bus};
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, pause};
 use raftq_common::error::Context as _;
+use raftq_common::time::Nanos;
+use raftq_discover::forward::Forward;
+use raftq_discover::kubernetes::{is_inside, kubectl, request};
 use raftq_harness::owner::Scratch;
 use serde_json::json;
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ const SERVICE: &str = "raftq-server";
 /// The label of what `down` may delete.
 const OURS: (&str, &str) = ("app.kubernetes.io/managed-by", "raftq");
 
-const AGENTS: &str = include_str!("../../../ci/daemonset.yml");
+const AGENTS: &str = include_str!("daemonset.yml");
 const OTHERS: &str = include_str!("kubernetes.yml");
 
 /// How long pods may take to start or to end, including the download of an image.
@@ -128,7 +128,7 @@ fn await_agents() -> Result<usize, Error> {
         if failed.is_some_and(|(_, reason)| reason.contains("Image")) || deadline.passed() {
             let why = failed.map_or("not all pods are ready in time", |(message, _)| message);
             let hint = "each node needs both images: docs/kubernetes.md";
-            return Err(Error::with_hint(raftq_harness::text::shown(why), hint));
+            return Err(Error::with_hint(raftq_common::text::shown(why), hint));
         }
         pause(Duration::from_millis(500));
     };
@@ -139,8 +139,8 @@ fn await_agents() -> Result<usize, Error> {
             count += 1;
             count >= wanted
         };
-        let (hello, second) = (crate::fleet::messages::HELLO, Duration::from_secs(1));
-        bus.ask_all(hello, crate::fleet::messages::GREETING.into(), second, Duration::ZERO, take)?;
+        let (hello, second) = (crate::messages::HELLO, Duration::from_secs(1));
+        bus.ask_all(hello, crate::messages::GREETING.into(), second, Duration::ZERO, take)?;
         if count >= wanted {
             return Ok(count);
         }

@@ -5,7 +5,7 @@ use super::super::fault::Fault;
 use super::super::script::{ActiveStep, Script};
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{hand_over, leave_behind};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 fn vote_requests() -> Packets {
     Packets::messages(&[Kind::VoteRequest, Kind::PreVoteRequest])

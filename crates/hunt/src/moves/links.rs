@@ -4,7 +4,7 @@ use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{MessageTarget, hand_over, leave_behind};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// Separates nodes from the others in any way.
 fn separation(script: &mut Script<'_>, nodes: Nodes) -> Step {

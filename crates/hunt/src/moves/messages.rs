@@ -5,7 +5,7 @@ use super::super::script::{ActiveStep, Script};
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{MessageTarget, Stopped, hand_over};
 use super::{Move, audits};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// The first word of a move, its share of the effort, and its steps.
 type TargetedMove = (&'static str, f64, fn(&mut Script<'_>, MessageTarget));

@@ -25,7 +25,7 @@ mod rotation;
 use super::attempts::SNAPSHOT;
 use super::script::Script;
 use super::target_messages::MessageTarget;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// Moves that are also openings.
 const HALVES: &str = "split in halves";

@@ -5,7 +5,7 @@ use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages;
 use super::audits;
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 pub(super) fn end_some(script: &mut Script<'_>) {
     let fault = script.any_of(&[Action::Kill, Action::Crash, Action::Stop, Action::PowerFailure]);

@@ -10,7 +10,7 @@ use super::{
     ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
     audits, links, members, messages, nodes,
 };
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
 /// The last run with openings.

@@ -9,7 +9,7 @@ use super::super::script::{ActiveStep, Script};
 use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::MessageTarget;
 use super::{links, messages};
-use crate::wire::Kind;
+use raftq_core::wire::Kind;
 
 /// A minority that is away.
 struct AbsentMinority {

@@ -1,8 +1,8 @@
 //! Joins the nodes of a file with the members that a cluster reports. A cluster may leave out a
 //! member that it cannot reach at the moment, so the file decides. Pure.
 
-use crate::packet::Endpoint;
-use crate::rules::table::{Node, Place};
+use raftq_core::packet::Endpoint;
+use raftq_core::rules::table::{Node, Place};
 use raftq_harness::adapter::{Adapter, Member};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

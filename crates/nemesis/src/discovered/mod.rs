@@ -14,25 +14,25 @@ mod listed;
 pub mod restarts;
 pub mod target;
 
-use crate::attach::attached::Attached;
-use crate::discover::names::{Names, likely_client_port};
-use crate::discover::{member_states, pinned};
-use crate::kernel::net::topology::ips;
-use crate::kernel::net::translations::{self, Translations};
-use crate::packet::{Endpoint, mapped};
-use crate::rules::table::Node;
-use crate::rules::{Source, Table};
-use crate::wire::Protocol;
 use claims::{Claim, Claims};
+use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::clock::wait_for;
 use raftq_common::exit_codes::BAD_INPUT;
+use raftq_common::text::shown;
+use raftq_core::packet::{Endpoint, mapped};
+use raftq_core::rules::table::Node;
+use raftq_core::rules::{Source, Table};
+use raftq_core::wire::Protocol;
+use raftq_discover::names::{Names, likely_client_port};
+use raftq_discover::{member_states, pinned};
 use raftq_harness::adapter::{
     Adapter, Member, NodePlace, NotFound, gives_up_tls, is_same_place, place_at,
 };
 use raftq_harness::cluster::{Roles, View};
 use raftq_harness::system::NodeStatus;
-use raftq_harness::text::shown;
+use raftq_kernel::net::topology::ips;
+use raftq_kernel::net::translations::{self, Translations};
 use std::fmt::Write;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Nodes that do not come back by themselves after a restart, such as a Vault with a Shamir seal.
 
 use super::Found;
-use crate::discover::names::Names;
-use crate::discover::survey;
-use crate::rules::table::Node;
+use raftq_core::rules::table::Node;
+use raftq_discover::names::Names;
+use raftq_discover::survey;
 use raftq_harness::adapter::{Adapter, place_at};
 
 /// Why the node with index `i` would stay down. Unless its cluster was `found` by an adapter, the

@@ -1,12 +1,12 @@
 //! A running cluster as a command line names it.
 
 use super::Found;
-use crate::discover::names::{Names, count_in_project, likely_client_port};
-use crate::discover::survey::{self, Seen};
-use crate::rules::locator::Deployment;
-use crate::rules::{Inputs, Source, Table};
 use raftq_common::Error;
 use raftq_common::exit_codes::BAD_INPUT;
+use raftq_core::rules::locator::Deployment;
+use raftq_core::rules::{Inputs, Source, Table};
+use raftq_discover::names::{Names, count_in_project, likely_client_port};
+use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::{Adapter, place_at, shipped};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

@@ -5,11 +5,11 @@
 //! the node's helper as soon as they listen.
 
 use super::{ENDED_EARLY, lock};
-use crate::controller::job::Done;
-use crate::kernel::recovery::undo::ProcessId;
-use crate::rules::host_faults::{Activation, HostFault, Request};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use raftq_controller::job::Done;
+use raftq_core::rules::host_faults::{Activation, HostFault, Request};
 use raftq_harness::helper::Helper;
+use raftq_kernel::recovery::undo::ProcessId;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
 use std::sync::{Arc, Mutex};

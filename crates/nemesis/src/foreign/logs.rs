@@ -3,17 +3,17 @@
 
 use super::runtimes;
 use super::site::Site;
-use crate::discover::logs::{Line, LogSource, Logged};
-use crate::discover::pinned;
-use crate::kernel::net::container::{self, Container, Runtime};
-use crate::kernel::net::topology;
-use crate::kernel::systemd::service_in;
-use crate::results::directory::LOGS;
-use crate::results::directory::{NODES, is_plain};
-use crate::results::sampler::LogSize;
-use crate::rules::table::Node;
-use crate::time::Nanos;
 use raftq_common::clock::Deadline;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::Node;
+use raftq_discover::logs::{Line, LogSource, Logged};
+use raftq_discover::pinned;
+use raftq_kernel::net::container::{self, Container, Runtime};
+use raftq_kernel::net::topology;
+use raftq_kernel::systemd::service_in;
+use raftq_results::directory::LOGS;
+use raftq_results::directory::{NODES, is_plain};
+use raftq_results::sampler::LogSize;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};

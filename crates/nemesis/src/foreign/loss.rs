@@ -6,10 +6,10 @@
 use super::runtimes::running;
 use super::site::Site;
 use super::units;
-use crate::discover::kubernetes;
-use crate::kernel::net::container::{Container, Runtime};
-use crate::rules::table::Node;
-use raftq_harness::text::shown;
+use raftq_common::text::shown;
+use raftq_core::rules::table::Node;
+use raftq_discover::kubernetes;
+use raftq_kernel::net::container::{Container, Runtime};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

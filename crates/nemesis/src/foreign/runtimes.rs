@@ -5,13 +5,13 @@
 //! stays silent until the fault ends.
 
 use super::{lock, units};
-use crate::controller::job::Done;
-use crate::discover::kubernetes;
-use crate::kernel::net::container::{self, Container, Runtime};
-use crate::kernel::recovery::undo::Recorded;
-use crate::rules::table::Node;
-use crate::time::Nanos;
 use raftq_common::clock::{Deadline, wait_for};
+use raftq_common::time::Nanos;
+use raftq_controller::job::Done;
+use raftq_core::rules::table::Node;
+use raftq_discover::kubernetes;
+use raftq_kernel::net::container::{self, Container, Runtime};
+use raftq_kernel::recovery::undo::Recorded;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
@@ -180,6 +180,6 @@ pub(super) fn until_back(
         {
             remark = Some("its pod was deleted, to end the kubelet's back-off".to_owned());
         }
-        crate::kernel::poll::pause(Nanos::from(STEP));
+        raftq_kernel::poll::pause(Nanos::from(STEP));
     }
 }

@@ -3,13 +3,13 @@
 //! A node's processes are those that hold its listening peer socket at the moment of the fault,
 //! including forks and supervisors, but never a container runtime's helper that publishes its port.
 
-use crate::kernel::net::container::Proxy;
-use crate::kernel::net::netns::NetNs;
-use crate::kernel::net::owners::Owners;
-use crate::kernel::net::topology::{self, Plan};
-use crate::kernel::recovery::paused::Pidfd;
-use crate::packet::NodeId;
-use crate::rules::table::Node;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Node;
+use raftq_kernel::net::container::Proxy;
+use raftq_kernel::net::netns::NetNs;
+use raftq_kernel::net::owners::Owners;
+use raftq_kernel::net::topology::{self, Plan};
+use raftq_kernel::recovery::paused::Pidfd;
 use std::collections::BTreeMap;
 use std::io;
 

@@ -3,7 +3,7 @@
 //! Only the node's own unit is stopped: units that require it keep running, as after a crash.
 
 use super::site::Site;
-use crate::kernel::systemd::{self, Unit};
+use raftq_kernel::systemd::{self, Unit};
 use std::path::{Path, PathBuf};
 
 const ONLY_THIS: &str = "--job-mode=ignore-requirements";

@@ -2,13 +2,13 @@
 //! in the figures of the Raft paper.
 
 use super::{Moment, replay};
-use crate::observe::{ClusterState, NodeState, Seen};
-use crate::results::facts::{Effect, Fact};
-use crate::results::stored_run::{StoredRun, TimedFact};
-use crate::results::verdict_stored::Summary;
-use crate::results::verdicts::CheckVerdict;
+use raftq_common::text::shown;
+use raftq_core::observe::{ClusterState, NodeState, Seen};
 use raftq_harness::check::Verdict;
-use raftq_harness::text::shown;
+use raftq_results::facts::{Effect, Fact};
+use raftq_results::stored_run::{StoredRun, TimedFact};
+use raftq_results::verdict_stored::Summary;
+use raftq_results::verdicts::CheckVerdict;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -95,7 +95,7 @@ pub fn time_of(summary: &Summary, check: &str) -> Option<u64> {
         let alarm = summary.network.wire.as_ref()?.alarms.first()?;
         // It may be from before the rules' clock.
         let at = std::time::Duration::try_from_secs_f64(start as f64 / 1e9 + alarm.at_s + 0.001);
-        return Some(crate::time::Nanos::from(at.unwrap_or_default()).0);
+        return Some(raftq_common::time::Nanos::from(at.unwrap_or_default()).0);
     }
     let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
     let end = checks.find_map(|it| match &it.verdict {
@@ -192,7 +192,7 @@ impl Figure<'_> {
 }
 
 /// Links in few words: `n1 | n2 n3` for all between two sides.
-pub(in crate::report) fn between(links: &[(String, String)]) -> String {
+pub(crate) fn between(links: &[(String, String)]) -> String {
     let ends = |of: fn(&(String, String)) -> &String| links.iter().map(of).collect::<BTreeSet<_>>();
     let (senders, receivers) = (ends(|link| &link.0), ends(|link| &link.1));
     let list = |nodes: &BTreeSet<&String>| {

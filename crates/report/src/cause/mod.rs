@@ -7,11 +7,11 @@ mod figure;
 pub(super) use figure::between;
 pub use figure::{figure, time_of};
 
-use crate::observe::file::Header;
-use crate::observe::{ClusterState, Event, Seen};
-use crate::results::facts::{Fact, NodeState};
-use crate::results::stored_run::{MessageFile, StoredRun, TimedFact};
-use crate::results::timeline::Timeline;
+use raftq_core::observe::file::Header;
+use raftq_core::observe::{ClusterState, Event, Seen};
+use raftq_results::facts::{Fact, NodeState};
+use raftq_results::stored_run::{MessageFile, StoredRun, TimedFact};
+use raftq_results::timeline::Timeline;
 use std::path::Path;
 
 /// Something that has just happened.

@@ -6,7 +6,7 @@
 //! own.
 
 use super::{Group, Measured, Part, RunKind};
-use crate::results::directory::{RULES, SCENARIO};
+use raftq_results::directory::{RULES, SCENARIO};
 use std::collections::BTreeSet;
 
 /// The most runs of one kind that are shown next to each other, each as a group.

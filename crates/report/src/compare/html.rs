@@ -5,7 +5,7 @@ use super::judge::Mark;
 use super::measure::Side;
 use super::text::{changed, interval};
 use super::{Comparison, Group, MeasureRow, Measured};
-use crate::report::{REPORT, html};
+use crate::{REPORT, html};
 use minijinja::context;
 use serde::Serialize;
 use std::path::{Component, Path, PathBuf};

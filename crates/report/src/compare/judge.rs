@@ -8,7 +8,7 @@
 
 use super::measure::Side;
 use super::{CheckRow, Comparison, Group, MeasureRow, Verdicts};
-use crate::results::statistics::{ALPHA, Test, adjusted, ranks_differ, rates_differ, shift};
+use raftq_results::statistics::{ALPHA, Test, adjusted, ranks_differ, rates_differ, shift};
 use serde::Serialize;
 
 /// The result for a row.

@@ -5,15 +5,15 @@
 //! is compared by its other measures, and a note reports that.
 
 use super::measure::{MEASURES, Reading};
-use crate::experiment::HAPPENED_MAX;
-use crate::experiment::verdict::{CUT_SHORT, Summary};
-use crate::results::directory::{RULES, SCENARIO};
-use crate::results::old_events;
-use crate::results::statistics::percentile;
-use crate::results::stored_run::StoredRun;
-use crate::results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_harness::history::Kind;
 use raftq_harness::workloads;
+use raftq_results::directory::{RULES, SCENARIO};
+use raftq_results::old_events;
+use raftq_results::statistics::percentile;
+use raftq_results::stored_run::StoredRun;
+use raftq_results::verdict_stored::HAPPENED_MAX;
+use raftq_results::verdict_stored::{CUT_SHORT, Summary};
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -272,14 +272,14 @@ fn rules(summary: &Summary) -> Vec<RuleEffect> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::experiment::verdict::SUMMARY;
+    use raftq_results::verdict_stored::SUMMARY;
 
     const MS: u64 = 1_000_000;
 
     /// The stored summary of a real run that held: a cut, a kill, three elections.
     fn summary() -> Summary {
         let directory = tempfile::tempdir().expect("a directory");
-        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/summaries/holds.json");
         std::fs::copy(stored, directory.path().join(SUMMARY)).expect("a summary");
         StoredRun::at(directory.path()).summary().expect("a summary")
     }

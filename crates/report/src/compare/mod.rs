@@ -20,10 +20,10 @@ pub mod measure;
 mod measured;
 mod text;
 
-use crate::experiment::repeat::Repeat;
-use crate::results::verdicts::CheckVerdict;
 use judge::{Conclusion, Judged};
 use measure::{MEASURES, Reading, Side, Unit};
+use raftq_results::repeat_stored::Repeat;
+use raftq_results::verdicts::CheckVerdict;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -266,7 +266,7 @@ impl Spread {
     fn of(values: &[f64]) -> Option<Self> {
         Some(Self {
             runs: values.len(),
-            median: Reading(crate::results::statistics::median(values)?),
+            median: Reading(raftq_results::statistics::median(values)?),
             least: Reading(values.iter().copied().fold(f64::INFINITY, f64::min)),
             most: Reading(values.iter().copied().fold(f64::NEG_INFINITY, f64::max)),
         })
@@ -337,7 +337,7 @@ fn rules(groups: &[Group]) -> Vec<RuleRow> {
             };
             let middle = |of: &dyn Fn(&RuleEffect) -> Option<u64>| {
                 let values: Vec<f64> = did().filter_map(of).map(|n| n as f64).collect();
-                crate::results::statistics::median(&values)
+                raftq_results::statistics::median(&values)
             };
             let activations = middle(&|did| Some(did.activations));
             row.did.push(activations.map(|activations| RuleMedians {

@@ -3,7 +3,7 @@
 use super::judge::Mark;
 use super::measure::Reading;
 use super::*;
-use crate::results::verdicts::RunVerdict;
+use raftq_results::verdicts::RunVerdict;
 
 /// A run with these measures, of the scenario `demo` on `embedded`.
 pub(crate) fn run(directory: &str, measures: &[(&'static str, f64)]) -> Measured {
@@ -289,7 +289,7 @@ fn the_page_says_the_same_and_hostile_names_do_nothing() {
 #[test]
 fn a_directory_without_a_run_is_reported_and_the_others_are_compared() {
     let directory = tempfile::tempdir().expect("a directory");
-    let summary = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/summaries/holds.json");
+    let summary = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/summaries/holds.json");
     let good = directory.path().join("good");
     std::fs::create_dir(&good).expect("a directory");
     std::fs::copy(summary, good.join("summary.json")).expect("a summary");

@@ -4,10 +4,10 @@
 use super::judge::{Judged, Mark};
 use super::measure::{self, Unit};
 use super::{Comparison, Group, Measured, Spread, Verdicts};
-use crate::kernel::terminal::color::{TextStyle, paint};
-use crate::results::table::{right, table};
 use comfy_table::Cell;
-use raftq_harness::text::on_terminal;
+use raftq_common::text::on_terminal;
+use raftq_kernel::terminal::color::{TextStyle, paint};
+use raftq_results::table::{right, table};
 use std::fmt::Write;
 
 /// The most runs that are listed one by one; the JSON document and the page have all of them.

@@ -3,14 +3,14 @@
 //! The errors are written for users, and suggest what to do.
 
 use super::StoredRun;
-use crate::results::commands::quoted;
-use crate::results::directory::{JUNIT, RECIPE, RULES, SCENARIO, SEED, SUMMARY, is_plain};
-use crate::results::recipe::{self, Recipe};
-use crate::results::verdict_stored::{Summary, VERSION};
-use crate::rules::SetArg;
-use crate::scenario::{Replacements, TopologyWord};
+use crate::commands::quoted;
+use crate::directory::{JUNIT, RECIPE, RULES, SCENARIO, SEED, SUMMARY, is_plain};
+use crate::recipe::{self, Recipe};
+use crate::verdict_stored::{Summary, VERSION};
 use clap::ValueEnum;
 use quick_junit::{Report, TestSuite};
+use raftq_core::rules::SetArg;
+use raftq_scenario::{Replacements, TopologyWord};
 use serde::Deserialize;
 use std::io;
 

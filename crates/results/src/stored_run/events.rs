@@ -2,15 +2,15 @@
 
 use super::StoredRun;
 use super::lines::Lines;
-use crate::results::directory::EVENTS;
-use crate::results::facts::Fact;
-use crate::results::old_events::OldEvents;
-use crate::results::recorder::BYTES_MAX;
-use raftq_harness::input;
+use crate::directory::EVENTS;
+use crate::facts::Fact;
+use crate::old_events::OldEvents;
+use crate::recorder::BYTES_MAX;
+use raftq_common::input;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 
-pub use crate::results::event::Recorded;
+pub use crate::event::Recorded;
 
 /// An event that has a fact, and a time on the run's clock.
 #[derive(Clone, Debug)]

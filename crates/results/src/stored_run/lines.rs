@@ -1,7 +1,7 @@
 //! Reads files that are written line by line. If raftq was killed, the last line may be incomplete.
 
 use flate2::bufread::MultiGzDecoder;
-use raftq_harness::input::Input;
+use raftq_common::input::Input;
 use serde::de::DeserializeOwned;
 use std::io::{self, BufRead, BufReader, Read};
 

@@ -2,10 +2,10 @@
 
 use super::StoredRun;
 use super::lines::{End, Lines, decompressed};
-use crate::observe::Event;
-use crate::observe::file::{Header, Reader};
-use crate::results::directory::{WIRE, WIRE_PLAIN};
-use raftq_harness::input;
+use crate::directory::{WIRE, WIRE_PLAIN};
+use raftq_common::input;
+use raftq_core::observe::Event;
+use raftq_core::observe::file::{Header, Reader};
 
 /// A record of messages whose header was read.
 pub struct MessageFile {

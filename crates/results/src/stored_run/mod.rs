@@ -22,7 +22,7 @@ use super::directory::{
     EVENTS, LOGS, NODES, RECIPE, SUMMARY, TRACE, WIRE, WIRE_PLAIN, is_history, is_plain,
 };
 use super::sampler::LogSize;
-use raftq_harness::input;
+use raftq_common::input;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 

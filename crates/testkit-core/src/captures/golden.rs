@@ -2,7 +2,7 @@
 //! member, the length of the log, and the first messages one by one.
 
 use super::{Capture, Decoded, read};
-use raftq::wire::{Coverage, Group, Kind, Member, Message};
+use raftq_core::wire::{Coverage, Group, Kind, Member, Message};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use xxhash_rust::xxh3::Xxh3;

@@ -1,6 +1,6 @@
 //! Captures of real clusters, and the messages in them.
 //!
-//! `tests/pcaps/` has three nodes each of etcd 3.4 and 3.5, of tikv's raft-rs under a node like the
+//! `tests/data/pcaps/` has three nodes each of etcd 3.4 and 3.5, of tikv's raft-rs under a node like the
 //! embedded one, of the embedded one itself, and of others. Most were taken on a bridge, with the
 //! nodes at 10.77.0.1 to .3; those named `loopback` on one loopback.
 //! `embedded-4-joins-leads-and-is-killed` was taken on one loopback, too: three nodes start, one of
@@ -10,15 +10,15 @@
 pub mod golden;
 pub mod recut;
 
-use raftq::packet::{Endpoint, PacketView, Proto};
-use raftq::simulate::capture::IpPacket;
-use raftq::time::Nanos;
-use raftq::wire::{Coverage, Entry, Message, Origin, Protocol, Reader, Segment, protocols};
-use raftq_traffic::{Framing, script};
+use raftq_common::time::Nanos;
+use raftq_core::packet::{Endpoint, PacketView, Proto};
+use raftq_core::wire::{Coverage, Entry, Message, Origin, Protocol, Reader, Segment, protocols};
+use raftq_pcap::IpPacket;
+use raftq_testkit_traffic::{Framing, script};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// Begins the name of a capture that `raftq_traffic` makes.
+/// Begins the name of a capture that `raftq_testkit_traffic` makes.
 const MADE_UP: &str = "made up: ";
 
 /// A system with captures.
@@ -86,7 +86,7 @@ pub struct Capture {
 
 /// The directory of the tests.
 pub fn directory() -> PathBuf {
-    Path::new(env!("RAFTQ_ROOT")).join("tests")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data")
 }
 
 /// The names of all captures of these systems, in order.
@@ -114,9 +114,14 @@ pub fn all_names() -> Vec<String> {
 }
 
 /// A capture of one connection with these writes.
-pub fn made_up(name: &str, protocol: Protocol, writes: &[raftq_traffic::Write]) -> Capture {
-    let segments = raftq_traffic::segments(writes).map(Captured::from).collect();
-    Capture { name: name.to_owned(), protocol, peers: vec![raftq_traffic::ends()[1]], segments }
+pub fn made_up(name: &str, protocol: Protocol, writes: &[raftq_testkit_traffic::Write]) -> Capture {
+    let segments = raftq_testkit_traffic::segments(writes).map(Captured::from).collect();
+    Capture {
+        name: name.to_owned(),
+        protocol,
+        peers: vec![raftq_testkit_traffic::ends()[1]],
+        segments,
+    }
 }
 
 /// Reads a capture. Times are relative to its first packet.
@@ -126,8 +131,8 @@ pub fn capture(name: &str) -> Capture {
         return made_up(name, framing.protocol(), &framing.encode(&script(150, true)));
     }
     let path = directory().join("pcaps").join(format!("{name}.pcap"));
-    let mut file = raftq::simulate::capture::Capture::open(&path)
-        .unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    let mut file =
+        raftq_pcap::Capture::open(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let system = SYSTEMS.iter().find(|system| name.starts_with(system.prefix)).expect("known");
     let (mut segments, mut first) = (Vec::new(), None);
     while let Some(packet) = file.next_packet().expect("a packet of a capture") {

@@ -3,8 +3,8 @@
 
 use super::{Captured, read_one_by_one};
 use crate::captures::Capture;
-use raftq::packet::Endpoint;
-use raftq::packet::tcp_flags::{FIN, RST, SYN};
+use raftq_core::packet::Endpoint;
+use raftq_core::packet::tcp_flags::{FIN, RST, SYN};
 use std::collections::HashMap;
 
 /// The most pieces that are shuffled together.

@@ -7,12 +7,12 @@
 //! ```
 
 use super::words::{Words, number, time, value};
-use raftq::rules::table::{
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::{
     Bounds, Event, MessageFilter, On, OpenSet, OpenSides, OpenWord, Role, RoleWord, Rule, Table,
     Window,
 };
-use raftq::time::Nanos;
-use raftq::wire::{Entry, Group, Groups, Kind, Message, Position};
+use raftq_core::wire::{Entry, Group, Groups, Kind, Message, Position};
 
 /// The sides of a rule that only the engine knows: the rule follows an event, or names the current
 /// leader.

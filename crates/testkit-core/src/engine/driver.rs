@@ -2,15 +2,15 @@
 //! handled.
 
 use crate::engine::words::TableLines;
-use raftq::datapath::stored_packets::StoredPackets;
-use raftq::engine::held::COPIES;
-use raftq::engine::{
+use raftq_common::time::Nanos;
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::stored_packets::StoredPackets;
+use raftq_core::engine::{
     Changes, Content, Engine, Extras, Keep, Limits, Prepared, Question, Release, SocketOwner,
     Token, Verdict, mangle,
 };
-use raftq::packet::{NodeId, PacketView};
-use raftq::time::Nanos;
-use raftq::wire::{Entry, Message};
+use raftq_core::packet::{NodeId, PacketView};
+use raftq_core::wire::{Entry, Message};
 use std::sync::Arc;
 
 /// How often packets were handled in each way.

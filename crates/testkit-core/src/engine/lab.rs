@@ -4,15 +4,15 @@
 //! The cluster is n1, n2 and n3 at `10.77.0.N:2380`. Nothing is compared here: the tests do that.
 
 use super::packet::{Build, flags, transport_sum};
-use raftq::engine::held::COPIES;
-use raftq::engine::{
+use raftq_common::time::Nanos;
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::{
     Changes, Content, Engine, Limits, Prepared, Release, Rst, Token, Verdict, mangle,
 };
-use raftq::packet::{NodeId, PacketView, Proto};
-use raftq::rules::table::Reject;
-use raftq::rules::table::binding::Draws;
-use raftq::rules::{Diagnostic, Inputs, Source, Table};
-use raftq::time::Nanos;
+use raftq_core::packet::{NodeId, PacketView, Proto};
+use raftq_core::rules::table::Reject;
+use raftq_core::rules::table::binding::Draws;
+use raftq_core::rules::{Diagnostic, Inputs, Source, Table};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -119,7 +119,8 @@ pub fn compile(list: &[String], top: &str, led: Option<Led>) -> Result<Table, St
     let text = format!(
         "cluster: {{ protocol: etcd, nodes: {{ {nodes} }} }}\n{top}\nrules: [\n  {entries}\n]\n"
     );
-    let name = PathBuf::from(env!("RAFTQ_ROOT")).join("tests/core/equivalents/rules.yaml");
+    let name = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+        .join("../../crates/core/tests/core/equivalents/rules.yaml");
     let source = Source::new(name.to_string_lossy(), text);
     let inputs = Inputs {
         rules: source,

@@ -1,7 +1,7 @@
 //! Packets for tests, built byte by byte from the RFCs instead of with the library that parses
 //! them, so that a mistake in one is detected by the other.
 
-use raftq::packet::{Endpoint, Proto, tcp_flags};
+use raftq_core::packet::{Endpoint, Proto, tcp_flags};
 use std::net::{IpAddr, SocketAddr};
 
 /// A packet to be built. It has only headers unless `payload` is set.

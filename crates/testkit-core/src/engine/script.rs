@@ -26,17 +26,17 @@
 
 use super::packet::{Build, flags};
 use super::words::{TableLines, fault, number, show, time};
-use raftq::datapath::stored_packets::StoredPackets;
-use raftq::engine::flows::FlowKey;
-use raftq::engine::held::COPIES;
-use raftq::engine::{
+use raftq_common::time::Nanos;
+use raftq_core::engine::flows::FlowKey;
+use raftq_core::engine::held::COPIES;
+use raftq_core::engine::stored_packets::StoredPackets;
+use raftq_core::engine::{
     Changes, Content, Decision, Edge, Engine, Extras, Limits, Prepared, Question, Release,
     SocketOwner, Token, Verdict, mangle,
 };
-use raftq::observe::Transition;
-use raftq::packet::{PacketView, Proto};
-use raftq::rules::Table;
-use raftq::time::Nanos;
+use raftq_core::observe::Transition;
+use raftq_core::packet::{PacketView, Proto};
+use raftq_core::rules::Table;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -245,7 +245,7 @@ impl Player {
     fn report_transitions(&mut self) {
         let (said, table) = (&mut self.said, &self.table);
         let engine = self.engine.as_mut().expect("a script starts first");
-        let name = |node: raftq::packet::NodeId| &table.nodes[usize::from(node.0)].name;
+        let name = |node: raftq_core::packet::NodeId| &table.nodes[usize::from(node.0)].name;
         engine.report_transitions(|one| {
             let what = match one.transition {
                 Transition::LeaderElected { node, term } => {
@@ -417,7 +417,7 @@ impl Player {
                 ("delayed", count.delayed.get()),
             ]);
             if !shown.is_empty() {
-                let name = table.link_name(raftq::packet::LinkId(i as u16));
+                let name = table.link_name(raftq_core::packet::LinkId(i as u16));
                 self.said.push(format!("{name}:{shown}"));
             }
         }
@@ -466,8 +466,8 @@ fn say_release(said: &mut Vec<String>, parcels: &mut StoredPackets, release: &Re
     }
 }
 
-fn endpoint(addr: SocketAddr) -> raftq::packet::Endpoint {
-    raftq::packet::Endpoint::new(addr)
+fn endpoint(addr: SocketAddr) -> raftq_core::packet::Endpoint {
+    raftq_core::packet::Endpoint::new(addr)
 }
 
 /// The bytes of a packet, and the MTU of its device; 0 if it is not a GSO packet.

@@ -17,12 +17,12 @@
 //! ```
 
 use super::packet::end;
-use raftq::packet::{LinkId, NodeId, Proto};
-use raftq::rules::table::{
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId, Proto};
+use raftq_core::rules::table::{
     Action, Delay, Distribution, Dropped, Fault, Filter, FlowAge, Node, Order, Place,
     ProcessAction, Rule, Table, Trigger, Unattributed, Window,
 };
-use raftq::time::Nanos;
 use std::iter::{Copied, Peekable};
 use std::slice::Iter;
 
@@ -65,7 +65,7 @@ impl TableLines {
                 stated_starts: [].into(),
                 phases: Vec::new(),
                 probe: None,
-                steps: raftq::rules::table::steps::Steps::default(),
+                steps: raftq_core::rules::table::steps::Steps::default(),
                 nodes: Vec::new(),
                 seed: 7,
                 max_rate: 20_000,
@@ -119,7 +119,7 @@ impl TableLines {
         let nodes = nodes.join(", ");
         let cluster = format!("cluster: {{ protocol: etcd, nodes: {{ {nodes} }} }}");
         let text = format!("{cluster}\nrules:\n  - {rules}\n");
-        let compiled = raftq::rules::compile("a script", &text, &[]).unwrap_or_else(|wrong| {
+        let compiled = raftq_core::rules::compile("a script", &text, &[]).unwrap_or_else(|wrong| {
             panic!("{wrong:?}");
         });
         self.yaml.clear();
@@ -154,7 +154,7 @@ impl TableLines {
             sides: None,
             keeps_held: false,
             heals_by_reset: false,
-            continuity: raftq::rules::table::Continuity::default(),
+            continuity: raftq_core::rules::table::Continuity::default(),
             name: name.to_owned(),
             links: Vec::new(),
             filter: Filter::default(),

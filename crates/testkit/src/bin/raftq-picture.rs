@@ -2,7 +2,7 @@
 //! screen as SVG. It makes the pictures of real runs in the README.
 
 use clap::Parser;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_testkit::terminal::{Size, Terminal};
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 //! Exit code 0 if it completed, 1 if its connection failed, 2 on invalid arguments.
 
 use clap::{Args, Parser, Subcommand};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::netns::{BridgeOptions, Bridged};
 use raftq_testkit::probe::ask::{After, Dial, Pace};
 use raftq_testkit::probe::{Event, Probe, Transport, ask, serve};
@@ -119,7 +119,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn hold() -> raftq_harness::Result<()> {
+fn hold() -> raftq_common::Result<()> {
     let net = Bridged::new("rqhold", 2, BridgeOptions::default())?;
     let mut sinks = Vec::new();
     for (i, node) in net.nodes().iter().enumerate() {

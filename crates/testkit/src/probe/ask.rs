@@ -2,8 +2,8 @@
 
 use super::wire::{Dialled, Frame, Kind, Receiver, Sender, Taken, dial, listen_beside};
 use super::{Event, Transport, What};
-use raftq_harness::clock::{Deadline, now, pause};
-use raftq_harness::number::to_u64;
+use raftq_common::clock::{Deadline, now, pause};
+use raftq_common::number::to_u64;
 use socket2::Socket;
 use std::io;
 use std::net::SocketAddr;

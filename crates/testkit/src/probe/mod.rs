@@ -14,9 +14,9 @@ pub mod serve;
 pub mod wire;
 
 use nix::sys::signal::Signal;
-use raftq_harness::clock::{now, wait_for};
+use raftq_common::clock::{now, wait_for};
+use raftq_common::number::to_u64;
 use raftq_harness::netns::Namespace;
-use raftq_harness::number::to_u64;
 use raftq_harness::process::{Launch, Process};
 use raftq_harness::{Error, Result, owner};
 use serde::{Deserialize, Serialize};

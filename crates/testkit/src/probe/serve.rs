@@ -5,7 +5,7 @@
 
 use super::wire::{DATAGRAM_MAX, Frame, Kind, Sender, Taken, listen, tcp_sides, timed_out};
 use super::{Event, Transport, What};
-use raftq_harness::clock::{Deadline, pause};
+use raftq_common::clock::{Deadline, pause};
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::{Arc, Mutex, PoisonError};

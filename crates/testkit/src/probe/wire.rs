@@ -9,7 +9,7 @@
 
 use super::Transport;
 use nix::sys::socket::{setsockopt, sockopt};
-use raftq_harness::clock::Deadline;
+use raftq_common::clock::Deadline;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};

@@ -1,7 +1,7 @@
 //! Continuous writers, and the longest time without a successful write.
 
 use crate::etcd::{Etcd, NODES};
-use raftq_harness::clock::{now, pause, wait_for};
+use raftq_common::clock::{now, pause, wait_for};
 use raftq_harness::netns::enter;
 use raftq_harness::system::{Request, Session};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -8,12 +8,12 @@ pub mod load;
 use crate::etcd::Etcd;
 use crate::firewall::Rules;
 use nix::sys::signal::Signal;
-use raftq::kernel::firewall::restore;
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use raftq_harness::cluster::Topology;
 use raftq_harness::netns::{BridgeOptions, Bridged, Namespace};
 use raftq_harness::owner::Scratch;
 use raftq_harness::process::{Launch, Process, running};
+use raftq_kernel::firewall::restore;
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs;
@@ -336,7 +336,7 @@ pub fn state(pid: u32) -> Option<char> {
     stat[stat.rfind(')')? + 1..].trim_start().chars().next()
 }
 
-fn await_state(pid: u32, wanted: &[char]) -> Result<(), raftq_harness::Error> {
+fn await_state(pid: u32, wanted: &[char]) -> Result<(), raftq_common::Error> {
     // A process that no longer exists has ended and was reaped.
     let there = || wanted.contains(&state(pid).unwrap_or('X')).then_some(());
     wait_for(&format!("pid {pid} in state {wanted:?}"), SOON, STEP, there)

@@ -9,7 +9,7 @@
 pub mod svg;
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
-use raftq_harness::clock::wait_for;
+use raftq_common::clock::wait_for;
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};

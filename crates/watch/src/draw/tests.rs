@@ -1,4 +1,4 @@
-//! Compares frames with text files, one for each scene in `tests/golden/watch/`. `UPDATE_GOLDEN=1`
+//! Compares frames with text files, one for each scene in `crates/watch/tests/golden/`. `UPDATE_GOLDEN=1`
 //! writes the current frames; read the difference before you keep it.
 
 use super::*;
@@ -165,7 +165,7 @@ fn text_of(buffer: &Buffer) -> String {
 
 fn golden(name: &str, buffer: &Buffer) {
     let text = text_of(buffer);
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/golden/watch");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let path = directory.join(format!("{name}.txt"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::create_dir_all(&directory).expect("a directory");

@@ -4,11 +4,11 @@
 //! until another fault begins after its end.
 
 use super::members::{Change, Members, Sample};
-use crate::results::event::Happened;
-use crate::results::facts::Fact;
-use crate::results::failover::{Failover, Measured, Outage};
-use crate::rules::table::ProcessAction;
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::ProcessAction;
+use raftq_results::event::Happened;
+use raftq_results::facts::Fact;
+use raftq_results::failover::{Failover, Measured, Outage};
 use std::collections::HashMap;
 
 /// The most faults that are measured.

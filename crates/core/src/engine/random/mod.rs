@@ -4,7 +4,7 @@
 //! matching segment in it). Ports and times are not part of it, so that the same table over the
 //! same recorded packets repeats exactly, on every machine. Fractions are calculated by `libm`, in
 //! Rust alone, since the standard library's `ln` and `cos` depend on the machine.
-//! `tests/core/statistics/` compares all results with their definitions.
+//! `crates/core/tests/core/statistics/` compares all results with their definitions.
 //!
 //! ```text
 //! mod.rs         draws; whether something happens

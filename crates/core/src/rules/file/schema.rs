@@ -24,7 +24,7 @@ mod tests {
 
     #[test]
     fn the_checked_in_schema_is_this_one() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../rules/schema.json");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../rules/schema.json");
         let stored = std::fs::read_to_string(path).unwrap_or_default();
         assert!(
             stored == schema(),

@@ -5,6 +5,7 @@ use super::{Action, Fault, NodeBits, Rule, Trigger};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
 use raftq_common::number::to_u16;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The links and actions of a rule after its words were bound to nodes.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,4 +96,10 @@ impl Fault {
         let bits = draws.drawn(words, &meant, all(nodes)).bits(&meant, all(nodes));
         (0..to_u16(nodes)).filter(|node| bits & (1 << node) != 0).map(NodeId).collect()
     }
+}
+
+/// The number that selects among nodes when a rule becomes active for the `n`-th time.
+#[must_use]
+pub fn choice(rule: &str, seed: u64, n: u64) -> u64 {
+    xxh3_64_with_seed(rule.as_bytes(), seed ^ n)
 }

@@ -6,9 +6,9 @@
 //! # Tests of a new protocol
 //!
 //! Capture a start with its election, some idle seconds, some writes, and a leader that is killed
-//! and replaced. Put the files in `tests/pcaps/`, each below 100 KB, and describe in
-//! `tests/pcaps/README.md` how you made them. Add their prefix to `SYSTEMS` in
-//! `tests/kit/captures/mod.rs`. These tests then include the protocol:
+//! and replaced. Put the files in `tests/data/pcaps/`, each below 100 KB, and describe in
+//! `tests/data/pcaps/README.md` how you made them. Add their prefix to `SYSTEMS` in
+//! `crates/testkit-core/src/captures/mod.rs`. These tests then include the protocol:
 //!
 //! - `wire_golden` checks that the capture decodes to a stored text. Write it with
 //!   `UPDATE_GOLDEN=1`, and compare it with the bytes.
@@ -17,12 +17,12 @@
 //!   limited.
 //!
 //! Also write messages by hand, in the forms of all releases: with optional, nil and oversized
-//! fields, from the wrong side, and after a gap. `src/crates/core/wire/test_driver.rs` feeds them
+//! fields, from the wrong side, and after a gap. `crates/core/src/wire/test_driver.rs` feeds them
 //! to a decoder and checks the requirements in `decoder.rs`. Count the messages of one capture
 //! independently, for example with `grep`.
 //!
-//! Add a fuzz target: a function in `tests/fuzz/src/wire.rs`, a file in `tests/fuzz/targets/`, and
-//! an entry in `tests/fuzz/Cargo.toml`.
+//! Add a fuzz target: a function in `fuzz/src/wire.rs`, a file in `fuzz/targets/`, and
+//! an entry in `fuzz/Cargo.toml`.
 
 pub mod embedded;
 pub mod etcd;

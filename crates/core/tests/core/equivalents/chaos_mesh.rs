@@ -8,8 +8,8 @@ use super::checks::{
 use super::cuts::{cut, late_between, random, scheduled};
 use super::measure::SIGMAS;
 use super::shapes::uniform_below;
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::Fate;
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::Fate;
 
 const MBIT: u64 = 1_000_000;
 const BY: Nanos = ms(10);

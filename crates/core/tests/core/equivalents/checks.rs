@@ -7,8 +7,8 @@
 use super::chain::Chain;
 use super::doc::Line;
 use super::measure::{SIGMAS, autocorrelation, critical, deviation, distance};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Fate, Lab, checksum_is_right, udp};
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::{End, Fate, Lab, checksum_is_right, udp};
 
 pub(crate) type Check = Box<dyn Fn(&Line)>;
 

@@ -1,9 +1,9 @@
 //! Which packets are disturbed, and when: directions, random nodes, schedules, ports.
 
 use super::checks::{Check, Way, check, is_undisturbed, lateness, ms};
-use raftq::controller::binding;
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Fate, Lab, led_by, udp};
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::binding;
+use raftq_testkit_core::engine::lab::{End, Fate, Lab, led_by, udp};
 
 /// All directions between the nodes.
 const WAYS: [Way; 6] = [Way(1, 2), Way(1, 3), Way(2, 1), Way(2, 3), Way(3, 1), Way(3, 2)];

@@ -1,7 +1,7 @@
 //! Parses the tables of `docs/equivalents.md`: the option of each line, and the rules in it.
 
-use raftq::rules::Table;
-use raftq_testkit::engine::lab::{Lab, Led, compile};
+use raftq_core::rules::Table;
+use raftq_testkit_core::engine::lab::{Lab, Led, compile};
 
 /// A line of a table.
 #[derive(Clone, Debug)]

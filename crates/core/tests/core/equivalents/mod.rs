@@ -2,7 +2,7 @@
 //! effect in simulation that the other tool's documentation describes for the option.
 //!
 //! The packets are made here, the engine and its clock are the real ones, and everything is seeded:
-//! a check always has the same result. Thresholds are those of `tests/core/statistics/`: with any
+//! a check always has the same result. Thresholds are those of `crates/core/tests/core/statistics/`: with any
 //! seed, a correct implementation passes in all but one of 10,000 cases.
 //!
 //! ```text
@@ -23,12 +23,12 @@ mod toxiproxy;
 use crate::statistics::{chain, measure, shapes};
 use checks::Check;
 use doc::Line;
-use raftq_testkit::engine;
+use raftq_testkit_core::engine;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 fn document() -> Vec<Line> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/equivalents.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/equivalents.md");
     doc::lines(&std::fs::read_to_string(path).expect("the tables are there"))
 }
 

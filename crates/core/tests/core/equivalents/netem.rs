@@ -8,9 +8,9 @@ use super::checks::{
 };
 use super::measure::{critical, distance};
 use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below, uniform_below};
-use raftq::rules::{DistTable, scaled};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{Fate, Lab, udp};
+use raftq_common::time::Nanos;
+use raftq_core::rules::{DistTable, scaled};
+use raftq_testkit_core::engine::lab::{Fate, Lab, udp};
 
 const BY: f64 = 100e6;
 const JITTER: f64 = 10e6;

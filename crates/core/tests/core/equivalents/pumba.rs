@@ -9,8 +9,8 @@ use super::checks::{
 use super::cuts::{late_between, random_scheduled, scheduled};
 use super::measure::SIGMAS;
 use super::shapes::{normal_below, uniform_below};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Lab, Packet, answer, tcp};
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::{End, Lab, Packet, answer, tcp};
 
 const MINUTE: Nanos = Nanos::from_secs(60);
 
@@ -144,7 +144,7 @@ fn protocols(of_tcp: f64, of_udp: f64) -> Check {
     check(move |line| {
         let segment = tcp((2, 40_000), 1, "data", (1, 100));
         assert_share(&mut line.lab(), &segment, of_tcp);
-        let datagram = raftq_testkit::engine::lab::udp((2, 40_000), 1, 100);
+        let datagram = raftq_testkit_core::engine::lab::udp((2, 40_000), 1, 100);
         assert_share(&mut line.lab(), &datagram, of_udp);
         assert!(passes(&mut line.lab(), OUT));
     })

@@ -4,9 +4,9 @@ use super::Checks;
 use super::checks::{check, ms};
 use super::measure::{SIGMAS, critical, distance};
 use super::shapes::uniform_below;
-use raftq::rules::table::Reject;
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Fate, Lab, answer, tcp, udp};
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::Reject;
+use raftq_testkit_core::engine::lab::{End, Fate, Lab, answer, tcp, udp};
 
 const CLIENT: (u8, u16) = (1, 40_000);
 
@@ -33,12 +33,12 @@ pub(crate) fn checks() -> Checks {
     ]
 }
 
-fn data(seq: u32, bytes: usize) -> raftq_testkit::engine::lab::Packet {
+fn data(seq: u32, bytes: usize) -> raftq_testkit_core::engine::lab::Packet {
     tcp(CLIENT, 2, "data", (seq, bytes))
 }
 
 /// Sends a packet at this time, and returns what happened to it immediately.
-fn fate(lab: &mut Lab, at: Nanos, packet: &raftq_testkit::engine::lab::Packet) -> Fate {
+fn fate(lab: &mut Lab, at: Nanos, packet: &raftq_testkit_core::engine::lab::Packet) -> Fate {
     let number = lab.send(at, packet);
     lab.fates[number].clone()
 }

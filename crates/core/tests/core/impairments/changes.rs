@@ -2,8 +2,8 @@
 
 use super::measure::{critical, distance};
 use super::{EACH, assert_chance, ms, play};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{Fate, Lab, checksum_is_right, tcp, udp};
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::{Fate, Lab, checksum_is_right, tcp, udp};
 
 fn hits(fates: &[Fate], hit: impl Fn(&Fate) -> bool) -> Vec<bool> {
     assert!(fates.iter().all(Fate::arrived), "nothing is lost");

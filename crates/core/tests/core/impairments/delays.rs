@@ -3,9 +3,9 @@
 use super::measure::{critical, distance};
 use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below, uniform_below};
 use super::{CONNECTIONS, EACH, assert_falls, ms, play};
-use raftq::rules::{DistTable, scaled};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{Fate, Lab, tcp};
+use raftq_common::time::Nanos;
+use raftq_core::rules::{DistTable, scaled};
+use raftq_testkit_core::engine::lab::{Fate, Lab, tcp};
 
 const BY: f64 = 20e6;
 const JITTER: f64 = 5e6;

@@ -3,8 +3,8 @@
 
 use super::measure::SIGMAS;
 use super::{CONNECTIONS, EACH, dropped, ms, numbers, play, played};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{Fate, Lab, udp};
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::{Fate, Lab, udp};
 
 /// Checks that two sequences do not correlate with each other: computes the mean of products of
 /// standardised values. Each sequence itself has a correlation. The variance of the mean is `(1 +

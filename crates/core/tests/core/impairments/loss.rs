@@ -3,10 +3,10 @@
 use super::chain::Chain;
 use super::measure::SIGMAS;
 use super::{EACH, assert_chance, dropped, ms, play};
-use raftq::packet::Proto;
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Lab, Packet, node};
-use raftq_testkit::engine::packet::{Build, flags};
+use raftq_common::time::Nanos;
+use raftq_core::packet::Proto;
+use raftq_testkit_core::engine::lab::{End, Lab, Packet, node};
+use raftq_testkit_core::engine::packet::{Build, flags};
 
 #[test]
 fn every_connection_loses_its_share_and_each_loss_hangs_on_the_one_before() {

@@ -1,9 +1,9 @@
 //! Tests each impairment against its definition, through the whole engine: compiles rules as
 //! written in files, and judges, holds and releases the packets of several connections one by one.
 //!
-//! `tests/core/statistics/` tests the dice alone, with more precision. These tests check that the
+//! `crates/core/tests/core/statistics/` tests the dice alone, with more precision. These tests check that the
 //! engine uses them correctly: the right draw for each packet, the right state for each connection,
-//! and the right delay or loss as the result. Thresholds are those of `tests/core/statistics/`:
+//! and the right delay or loss as the result. Thresholds are those of `crates/core/tests/core/statistics/`:
 //! with any seed, a correct implementation passes in all but one of 10,000 cases.
 //!
 //! ```text
@@ -25,8 +25,8 @@ mod twins;
 use crate::statistics::{chain, measure, shapes};
 
 use measure::{SIGMAS, autocorrelation, deviation};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Fate, Lab, Packet, udp};
+use raftq_common::time::Nanos;
+use raftq_testkit_core::engine::lab::{End, Fate, Lab, Packet, udp};
 
 /// The number of connections, and of the packets of each.
 const CONNECTIONS: usize = 4;

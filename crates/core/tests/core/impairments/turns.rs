@@ -3,10 +3,10 @@
 use super::measure::{critical, distance};
 use super::ms;
 use super::shapes::{normal_below, uniform_below};
-use raftq::packet::Proto;
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{Fate, Lab, Packet, node, udp};
-use raftq_testkit::engine::packet::{Build, flags};
+use raftq_common::time::Nanos;
+use raftq_core::packet::Proto;
+use raftq_testkit_core::engine::lab::{Fate, Lab, Packet, node, udp};
+use raftq_testkit_core::engine::packet::{Build, flags};
 
 /// A GSO packet takes the time of all its wire segments, each with its own headers and overhead.
 #[test]

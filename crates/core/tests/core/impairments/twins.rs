@@ -3,10 +3,10 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use raftq::engine::random::{Draw, rule_key};
-use raftq::packet::{LinkId, NodeId};
-use raftq::time::Nanos;
-use raftq_testkit::engine::lab::{End, Fate, Lab, udp};
+use raftq_common::time::Nanos;
+use raftq_core::engine::random::{Draw, rule_key};
+use raftq_core::packet::{LinkId, NodeId};
+use raftq_testkit_core::engine::lab::{End, Fate, Lab, udp};
 use std::fmt::Write;
 
 /// A packet of the list: its time, its port on n1 or n2 (it is sent to n3), and its length.

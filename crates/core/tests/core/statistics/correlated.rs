@@ -2,9 +2,9 @@
 //! does neither.
 
 use super::{SEED, SIGMAS, autocorrelation, critical, deviation, distance, draws, share};
-use raftq::engine::random::{correlated, delay, happens};
-use raftq::rules::table::{ALWAYS, Delay, Distribution, Order};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::random::{correlated, delay, happens};
+use raftq_core::rules::table::{ALWAYS, Delay, Distribution, Order};
 
 const N: u32 = 500_000;
 const RHOS: [f64; 4] = [0.0, 0.25, 0.5, 0.75];

@@ -3,9 +3,9 @@
 
 use super::shapes::{PARETO, normal_below, pareto_below, pareto_normal_below};
 use super::{SEED, critical, distance, draws};
-use raftq::engine::random::delay;
-use raftq::rules::table::{Delay, DistTable, Distribution, Order};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::random::delay;
+use raftq_core::rules::table::{Delay, DistTable, Distribution, Order};
 
 const N: u32 = 200_000;
 const BY: f64 = 20e6;

@@ -2,8 +2,8 @@
 
 use super::chain::Chain;
 use super::{SEED, SIGMAS, draws, share};
-use raftq::engine::random::lost;
-use raftq::rules::table::Loss;
+use raftq_core::engine::random::lost;
+use raftq_core::rules::table::Loss;
 
 const N: u32 = 1_000_000;
 

@@ -24,8 +24,8 @@ pub(crate) mod shapes;
 mod twins;
 
 use measure::{SIGMAS, autocorrelation, critical, deviation, distance};
-use raftq::engine::random::{Draw, rule_key};
-use raftq::packet::LinkId;
+use raftq_core::engine::random::{Draw, rule_key};
+use raftq_core::packet::LinkId;
 
 /// The seed of all tests.
 const SEED: u64 = 7;

@@ -2,9 +2,9 @@
 //! differently there. The delays are long enough for every bit of a calculation to matter.
 
 use super::{SEED, draws, share};
-use raftq::engine::random::{correlated, delay, lost};
-use raftq::rules::table::{Delay, DistTable, Distribution, Loss, Order};
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::engine::random::{correlated, delay, lost};
+use raftq_core::rules::table::{Delay, DistTable, Distribution, Loss, Order};
 
 /// The first draws of each kind as one text, for a single comparison.
 fn pinned() -> String {

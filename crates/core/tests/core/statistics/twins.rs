@@ -4,9 +4,9 @@
 //! compared with them in the kernel's order.
 
 use proptest::prelude::*;
-use raftq::engine::random::{Draw, lost};
-use raftq::packet::LinkId;
-use raftq::rules::table::{ALWAYS, Loss};
+use raftq_core::engine::random::{Draw, lost};
+use raftq_core::packet::LinkId;
+use raftq_core::rules::table::{ALWAYS, Loss};
 
 /// The transitions from each state of `loss state`, with their probabilities; otherwise it stays.
 fn ways(state: u8, [p13, p31, p32, p23, p14]: [u64; 5]) -> Vec<(u8, u64)> {

@@ -4,11 +4,11 @@
 //! as far as both runs went: by function, key and written value. The generation of a key, and the
 //! value that a compare-and-set expects, depend on the system's responses and are left out.
 
-use crate::results::directory::{EVENTS, TRACE};
-use crate::results::facts::Fact;
-use crate::results::stored_run::{Lines, Recorded, StoredRun};
-use crate::time::Nanos;
+use raftq_common::time::Nanos;
 use raftq_harness::history::{Event, Function, Kind};
+use raftq_results::directory::{EVENTS, TRACE};
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::{Lines, Recorded, StoredRun};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -6,12 +6,12 @@
 //! a violation. See `docs/checks.md`.
 
 use super::{Findings, Recovery};
-use crate::experiment::partitions::Partition;
-use crate::experiment::starved_host::weigh;
-use crate::results::verdicts::CheckVerdict;
-use crate::time::Nanos;
+use crate::partitions::Partition;
+use crate::starved_host::weigh;
+use raftq_common::time::Nanos;
 use raftq_harness::clients::{Availability, Limit, LimitFrom, Sample, Window};
 use raftq_harness::starvation::LoadHistory;
+use raftq_results::verdicts::CheckVerdict;
 
 /// How many of raftq's own delays an election and a write may take, one after the other.
 const DELAYS: u64 = 20;

@@ -1,13 +1,13 @@
 //! Leaders, terms and elections: what one host has observed is passed on to all others, once.
 
 use super::Agents;
-use crate::datapath::mailbox::Report;
-use crate::engine::SeenTransition;
-use crate::fleet::messages::ControllerCommand;
-use crate::observe::{Leaders, Transition};
-use crate::packet::NodeId;
-use crate::rules::Table;
-use crate::rules::table::Event;
+use crate::messages::ControllerCommand;
+use raftq_core::engine::SeenTransition;
+use raftq_core::observe::{Leaders, Transition};
+use raftq_core::packet::NodeId;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Event;
+use raftq_datapath::mailbox::Report;
 
 pub(super) struct Transitions {
     leaders: Leaders,

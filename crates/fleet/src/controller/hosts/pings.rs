@@ -2,11 +2,11 @@
 //! whether it is still there.
 
 use super::Agents;
-use crate::datapath::mailbox::Report;
-use crate::fleet::clock_offset::Exchange;
-use crate::fleet::counters::Counted;
-use crate::fleet::messages::{Pong, RequestBody};
-use crate::time::Nanos;
+use crate::clock_offset::Exchange;
+use crate::counters::Counted;
+use crate::messages::{Pong, RequestBody};
+use raftq_common::time::Nanos;
+use raftq_datapath::mailbox::Report;
 
 /// A clock that has drifted less than this is not corrected.
 const DRIFT_MIN: Nanos = Nanos(200_000);

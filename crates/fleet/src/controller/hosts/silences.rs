@@ -1,12 +1,12 @@
 //! Silent nodes. Their packets are dropped where they arrive, so a silence needs all hosts.
 
 use super::Agents;
-use crate::datapath::mailbox::Report;
-use crate::engine::Silenced;
-use crate::fleet::messages::ControllerCommand;
-use crate::packet::NodeId;
-use crate::rules::table::NodeBits;
-use crate::time::Nanos;
+use crate::messages::ControllerCommand;
+use raftq_common::time::Nanos;
+use raftq_core::engine::Silenced;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::NodeBits;
+use raftq_datapath::mailbox::Report;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The hosts that have carried out an order, and when.

@@ -4,13 +4,13 @@
 //! orders, and does not wait while the servers elect a leader for the bucket.
 
 use super::Agents;
-use crate::datapath::mailbox::Report;
-use crate::engine::{Edge, Prepared};
-use crate::fleet::controller::merged_rules::Rules;
-use crate::fleet::messages::{ControllerCommand, TABLE, Versioned, encode};
-use crate::rules::Table;
-use crate::rules::table::Rule;
-use crate::time::Nanos;
+use crate::controller::merged_rules::Rules;
+use crate::messages::{ControllerCommand, TABLE, Versioned, encode};
+use raftq_common::time::Nanos;
+use raftq_core::engine::{Edge, Prepared};
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Rule;
+use raftq_datapath::mailbox::Report;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]

@@ -2,10 +2,10 @@
 //! Sequence numbers are compared as plain numbers, since those of a test never wrap around.
 
 use super::{End, Event, Naive, Walk, has_acknowledgement, has_data};
-use raftq::packet::{LinkId, NodeId, PacketView, Proto, tcp_flags};
-use raftq::rules::table::{Bounds, Filter, MessageFilter, Rule};
-use raftq::time::Nanos;
-use raftq::wire::{Kind, Message};
+use raftq_common::time::Nanos;
+use raftq_core::packet::{LinkId, NodeId, PacketView, Proto, tcp_flags};
+use raftq_core::rules::table::{Bounds, Filter, MessageFilter, Rule};
+use raftq_core::wire::{Kind, Message};
 
 /// A stalled direction of a flow: nothing of it arrives.
 #[derive(Clone, Debug)]

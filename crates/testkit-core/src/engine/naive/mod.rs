@@ -9,11 +9,11 @@ mod silence;
 mod times;
 
 use cut::{is_bare_rst, is_resettable};
-use raftq::engine::random::{self, Draw, rule_key};
-use raftq::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
-use raftq::rules::table::{Action, Dropped, Filter, FlowAge, Order, Rule, Table};
-use raftq::time::Nanos;
-use raftq::wire::Message;
+use raftq_common::time::Nanos;
+use raftq_core::engine::random::{self, Draw, rule_key};
+use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
+use raftq_core::rules::table::{Action, Dropped, Filter, FlowAge, Order, Rule, Table};
+use raftq_core::wire::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use times::{activation, edges};
 

@@ -1,7 +1,7 @@
 //! The engine's naive twin: silenced nodes, of which no packet passes.
 
 use super::{Event, Naive};
-use raftq::packet::LinkId;
+use raftq_core::packet::LinkId;
 
 impl Naive {
     /// Starts a fault that silences these nodes. With `held`, packets of them that are held are

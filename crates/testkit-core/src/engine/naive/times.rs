@@ -1,7 +1,7 @@
 //! The engine's naive twin: when a rule is active, by definition.
 
-use raftq::rules::table::Rule;
-use raftq::time::Nanos;
+use raftq_common::time::Nanos;
+use raftq_core::rules::table::Rule;
 
 /// The start and end of a rule's k-th activation, counted from 0.
 fn nth(rule: &Rule, k: u64) -> Option<(Nanos, Nanos)> {

@@ -2,7 +2,7 @@
 //!
 //! Each is one file with its grammar, its description and what it does to a [`NodeHost`]. To add
 //! one, implement [`Fault`] in a new file, and list it in `host_faults!` below. If it needs a new
-//! method of [`NodeHost`], implement that in `src/crates/host/helper.rs`.
+//! method of [`NodeHost`], implement that in `crates/host/src/helper.rs`.
 
 /// Defines the keys of a map, and a function for its schema. Each key has its type and its
 /// description for editors.

@@ -1,0 +1,5 @@
+//! Checks of the project's own files: imports, sizes, and the examples and links of the manual.
+
+mod cycles;
+mod docs;
+mod tidy;
