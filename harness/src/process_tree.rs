@@ -237,6 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs python3; make test runs it"]
     fn a_parent_that_waits_for_the_exec_of_its_child_is_paused() {
         let directory = owner::Scratch::new("rqunit").expect("a directory");
         // The child opens a pipe that has no writer, so it never reaches `exec`.

@@ -15,6 +15,7 @@ fn get(directory: &Path, what: &str) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "needs apt, pip and their servers; make test-systems runs it"]
 fn a_system_is_downloaded_once_and_can_be_started() {
     let directory = tempfile::tempdir().expect("a directory");
     // The shipped adapter finds the binaries of `make setup`. This one has other places.
@@ -48,6 +49,7 @@ fn a_system_is_downloaded_once_and_can_be_started() {
 }
 
 #[test]
+#[ignore = "needs apt, pip and their servers; make test-systems runs it"]
 fn what_cannot_be_downloaded_is_an_error_with_a_hint() {
     let directory = tempfile::tempdir().expect("a directory");
     let adapter = directory.path().join("own.yaml");
@@ -67,6 +69,7 @@ fn what_cannot_be_downloaded_is_an_error_with_a_hint() {
 }
 
 #[test]
+#[ignore = "needs apt, pip and their servers; make test-systems runs it"]
 fn a_release_that_is_too_old_or_has_another_checksum_is_not_kept() {
     let directory = tempfile::tempdir().expect("a directory");
     let adapter = directory.path().join("own.yaml");

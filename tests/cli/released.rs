@@ -37,6 +37,7 @@ fn files(directory: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs xz; make test runs it"]
 fn run_directories_are_judged_and_reported() {
     for (name, runs) in [
         ("attached.tar.gz", vec![""]),
@@ -77,6 +78,7 @@ fn a_report_destroys_nothing_of_its_run() {
 }
 
 #[test]
+#[ignore = "needs xz; make test runs it"]
 fn the_violation_of_a_hunt_is_judged_and_reported() {
     for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
         let (_scratch, hunt) = unpacked(archive);
@@ -88,6 +90,7 @@ fn the_violation_of_a_hunt_is_judged_and_reported() {
 }
 
 #[test]
+#[ignore = "needs xz; make test runs it"]
 fn the_scenario_of_a_hunt_gives_a_slow_system_its_time() {
     let slow = Adapter::load("rabbitmq").expect("an adapter");
     for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {

@@ -122,6 +122,7 @@ fn commands(text: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs make; make test runs it"]
 fn commands_are_understood() {
     let directory = tempfile::tempdir().expect("a scratch directory");
     // The only file that is read while the arguments are parsed.

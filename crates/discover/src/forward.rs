@@ -128,6 +128,7 @@ while True:
 ";
 
     #[test]
+    #[ignore = "needs python3; make test runs it"]
     fn a_kubectl_that_leaves_a_request_unread_is_replaced() {
         let forward = Forward::by(("python3", &["-c", DEAF]), "ns", "pod/a", 1).expect("it starts");
         let pid = || {

@@ -192,6 +192,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; make test runs it"]
     fn live_a_process_has_the_addresses_of_its_own_sockets() {
         let listener = TcpListener::bind("127.0.0.7:0").expect("a port");
         let at = listener.local_addr().expect("its address");

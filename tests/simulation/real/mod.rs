@@ -47,6 +47,7 @@ const UNSUPPORTED: [&str; 11] = [
 ];
 
 #[test]
+#[ignore = "needs root; make test-systems runs it"]
 fn live_scripts_agree_with_the_model() {
     let select = || {
         give_up_privileges();

@@ -526,6 +526,7 @@ proptest! {
     #![proptest_config(config(600))]
 
     #[test]
+    #[ignore = "takes long; make test-systems runs it"]
     fn sweep_the_engine_does_what_the_contract_says(tables in tables(), steps in steps()) {
         let mut pair = Pair::new(tables[0].clone());
         for step in &steps {

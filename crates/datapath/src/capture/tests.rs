@@ -92,7 +92,7 @@ fn tshark(file: &[u8], fields: &[&str]) -> Vec<String> {
     command.args(["-n", "-T", "fields", "-E", "separator=|", "-r"]).arg(&path);
     let output = command.args(fields.iter().flat_map(|field| ["-e", field])).output();
     let output =
-        output.expect("tshark reads it; where there is none, `make setup-test` installs it");
+        output.expect("tshark reads it; where there is none, `make setup-dev` installs it");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{stderr}");
     String::from_utf8(output.stdout).expect("text").lines().map(str::to_owned).collect()
@@ -103,6 +103,7 @@ fn comments(file: &[u8]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs tshark; make test-systems runs it"]
 fn tshark_reads_packets_with_their_interface_time_and_number() {
     let dropped = record(5, 77, Fate::Dropped, CUT);
     let own = record(6, 77, Fate::Own(Own::ToSender), CUT);
@@ -145,7 +146,8 @@ fn raftq_itself_reads_what_it_wrote() {
 
 /// Tests the comment for everything that can happen to a packet.
 #[test]
-fn comments_show_the_fate_of_a_packet() {
+#[ignore = "needs tshark; make test-systems runs it"]
+fn tshark_shows_the_fate_of_a_packet_in_its_comment() {
     let marked = Extras { mark: Some(Mark { value: 7, mask: u32::MAX }), ..Extras::default() };
     let copied = Copies { count: 2, after: Nanos::ZERO };
     let copied = Extras { copies: Some(copied), ..Extras::default() };
@@ -244,7 +246,8 @@ n1 -> n2: \
 
 /// Later packets wait for a held one, but not for long.
 #[test]
-fn packets_stand_in_the_order_in_which_they_came_as_far_as_a_second_reaches() {
+#[ignore = "needs tshark; make test-systems runs it"]
+fn tshark_shows_packets_in_their_order_of_arrival_within_a_second() {
     let short = [
         held(0, 1, 20),
         record(5, 2, Fate::Dropped, CUT),
@@ -269,7 +272,8 @@ fn packets_stand_in_the_order_in_which_they_came_as_far_as_a_second_reaches() {
 }
 
 #[test]
-fn a_file_ends_at_its_largest_size_and_says_so() {
+#[ignore = "needs tshark; make test-systems runs it"]
+fn tshark_shows_that_a_file_ended_at_its_largest_size() {
     let records: Vec<_> = (0..100).map(|i| record(i, i as u32, Fate::Dropped, CUT)).collect();
     let (file, captured) = file(&records, false, 4_000);
     assert!(file.len() <= 4_000 && file.len() > 3_000, "{}", file.len());

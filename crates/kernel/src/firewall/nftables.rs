@@ -207,6 +207,7 @@ mod tests {
     use crate::net::netns::NetNs;
 
     #[test]
+    #[ignore = "needs root; make test runs it"]
     fn live_iptables_reads_replaced_jumps_as_its_own() {
         for (family, a, b, bits) in
             [(Family::V4, "10.0.0.1", "10.0.0.2", 32), (Family::V6, "fd00::1", "fd00::2", 128)]

@@ -128,7 +128,9 @@ pub fn reset(ns: &NetNs, local: SocketAddr, remote: SocketAddr) -> io::Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_common::clock::wait_for;
     use std::net::TcpListener;
+    use std::time::Duration;
 
     #[test]
     fn a_listener_is_found_at_an_address_to_connect_to() {
@@ -138,7 +140,10 @@ mod tests {
             let expected = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
             assert_eq!(at_port(port), Some(expected));
             drop(listener);
-            assert_eq!(at_port(port), None);
+            // A child of another test has a copy of the socket until its `exec`.
+            let is_closed = || at_port(port).is_none().then_some(());
+            wait_for("the close", Duration::from_secs(10), Duration::from_millis(5), is_closed)
+                .expect("it is no longer found");
         }
     }
 }

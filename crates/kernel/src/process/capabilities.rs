@@ -197,6 +197,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; make test runs it"]
     fn live_a_thread_keeps_what_it_asks_for_and_so_do_its_programs() {
         let before = status("CapEff:");
         let thread = std::thread::spawn(|| {

@@ -100,6 +100,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; make test runs it"]
     fn live_a_search_is_urgent_and_the_loop_more_so() {
         let on_a_thread = |become_so: fn() -> Urgency| {
             let thread = std::thread::spawn(move || (become_so(), granted()));

@@ -81,6 +81,7 @@ fn read_key() -> Request {
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_says_what_its_answers_are_worth() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     let adapter = driver(
@@ -110,6 +111,7 @@ fn a_driver_says_what_its_answers_are_worth() {
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_late_answer_is_not_taken_for_the_next_calls() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     // The first response arrives only during the second call, before that request's own response.
@@ -129,6 +131,7 @@ fn a_late_answer_is_not_taken_for_the_next_calls() {
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_that_misbehaves_leaves_its_call_unknown_and_the_next_one_gets_another() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     for wrong in [
@@ -160,6 +163,7 @@ fn a_driver_that_misbehaves_leaves_its_call_unknown_and_the_next_one_gets_anothe
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_that_is_not_ready_has_done_nothing() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    pass");
@@ -174,6 +178,7 @@ fn a_driver_that_is_not_ready_has_done_nothing() {
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_is_handed_on_to_the_next_session_and_ends_with_the_adapter() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    say({'id': line['id'], 'value': str(os.getpid())})");
@@ -194,6 +199,7 @@ fn a_driver_is_handed_on_to_the_next_session_and_ends_with_the_adapter() {
 }
 
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_that_starts_slower_than_calls_last_is_ready_in_the_end() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     let file = driver(&scratch, "    say({'id': line['id'], 'is': 'done'})");
@@ -211,6 +217,7 @@ fn a_driver_that_starts_slower_than_calls_last_is_ready_in_the_end() {
 
 /// Opening a pipe for writing blocks until it has a reader, and so does the start of n1's driver.
 #[test]
+#[ignore = "needs python3; make test runs it"]
 fn a_driver_that_takes_long_to_start_keeps_only_its_own_node_waiting() {
     let scratch = Scratch::new("rqunit").expect("a directory");
     let logs = Scratch::new("rqunit").expect("a directory");

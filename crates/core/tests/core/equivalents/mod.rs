@@ -103,6 +103,7 @@ fn every_rule_compiles_without_a_warning() {
 
 /// Halves each number of each rule, or changes a one to three: the checks must fail.
 #[test]
+#[ignore = "takes long; make test-systems runs it"]
 fn sweep_a_figure_that_is_another_is_found_out() {
     let checks = all_checks();
     let (mut tried, mut missed) = (0, Vec::new());

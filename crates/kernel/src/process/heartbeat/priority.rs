@@ -66,6 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root; make test runs it"]
     fn live_a_thread_in_a_hurry_and_its_programs_go_first_until_it_is_over() {
         // Field 41 of `/proc/PID/stat`: 1 is `SCHED_FIFO`.
         let policy = || {
