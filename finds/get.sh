@@ -3,6 +3,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
+. tools/packages.sh
 for name; do
     case $name in
     etcd-20418) adapters/etcd/setup.sh 3.5.16 && adapters/etcd/setup.sh sid ;;
@@ -11,7 +12,7 @@ for name; do
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
     consul-* | nomad-* | ovsdb-* | rabbitmq-* | vault-*)
-        as_user "${CARGO_TARGET_DIR:-target}/release/raftq" get "${name%%-*}"
+        plan_get "${name%%-*}" || as_user "${CARGO_TARGET_DIR:-target}/release/raftq" get "${name%%-*}"
         ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;
     pysyncobj-*) adapters/pysyncobj/setup.sh 0.3.14 ;;

@@ -1,53 +1,72 @@
 #!/bin/sh
-# setup.sh [host|dist|stock|user|test|dev]: installs what is missing on a fresh Debian or Ubuntu machine. If
-# nothing is missing, it is quick and does not use apt. `host` is what raftq and its own cluster need,
-# and `dist` adds what packages for other machines need, and `stock` what the virtual machine of
-# tests/stock needs. `user` (the default) adds to `host` the
-# systems that the shipped adapters start, `test` what `make test` needs as well, and `dev` what
-# all tests and lints need: a browser for the report, promtool, npm for the page's packages, podman with runc for
-# containers (no image is downloaded), ssh with a server that is not started, and linters of scripts.
-# With --list as the second argument it only prints PACKAGE:BINARY for what it needs of apt.
+# setup.sh [--list] [GROUP...]: lists what is missing on a Debian or Ubuntu machine, asks once if the
+# input is a terminal, and installs it. If nothing is missing, it is quick and does not use apt.
+# With --list it only prints PACKAGE:BINARY for what the groups need of apt.
+#
+#   cargo      what `cargo build` and `cargo test` need
+#   host       the same, and what raftq and its own cluster need; all groups below include it
+#   test       what `make test` needs
+#   etcd       etcd of this machine's release
+#   user       the systems that the shipped adapters start (the default)
+#   long       test and user, and nextest, which runs the long tests
+#   dev        long, and what all tests and lints need: a browser, promtool, npm, podman (no image is
+#              downloaded), ssh with a server that is not started, linters, the clients' packages
+#   labs       dev, Docker and Kubernetes
+#   get-NAME   only lists a system that `raftq get` is going to download after the build
+#   bare, bench, dist, find-NAME, fuzz, mutants, stock: what the make targets with these words need
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
 . tools/packages.sh
-for_whom=${1:-user}
+groups=${*:-user}
+
+wants() { case " $groups " in *" $1 "*) ;; *) false ;; esac; }
+
+wants labs && groups="$groups dev"
+wants dev && groups="$groups long"
+wants long && groups="$groups test user"
+[ "${groups#--list }" = cargo ] || groups="$groups host"
 
 # Prints PACKAGE:BINARY, one per line.
 wanted() {
-    programs='iptables:iptables-restore nftables:nft iproute2:ip gcc:gcc make:make pkg-config:pkg-config'
-    programs="$programs e2fsprogs:mkfs.ext4"
-    case $for_whom in
-    dist)
-        programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq"
-        programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
-        ;;
-    stock) programs="$programs mmdebstrap:mmdebstrap" ;;
-    test | dev)
-        programs="$programs xfsprogs:mkfs.xfs curl:curl tshark:tshark xz-utils:xz python3:python3"
-        programs="$programs binutils:readelf procps:ps"
-        ;;
-    esac
-    case $for_whom in
-    dev)
-        programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
-        programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
-        programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
-        programs="$programs haproxy:haproxy"
-        ;;
-    esac
+    programs='gcc:gcc binutils:readelf'
+    for group in $groups; do
+        case $group in
+        host) programs="$programs iptables:iptables-restore nftables:nft iproute2:ip make:make" ;;
+        test)
+            programs="$programs e2fsprogs:mkfs.ext4 xfsprogs:mkfs.xfs xz-utils:xz python3:python3"
+            programs="$programs procps:ps"
+            ;;
+        user) programs="$programs e2fsprogs:mkfs.ext4 python3:python3" ;;
+        long) programs="$programs curl:curl tshark:tshark" ;;
+        dev)
+            programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
+            programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
+            programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
+            programs="$programs haproxy:haproxy"
+            ;;
+        bare | stock) programs="$programs mmdebstrap:mmdebstrap e2fsprogs:mkfs.ext4" ;;
+        bench) programs="$programs pkg-config:pkg-config" ;;
+        dist)
+            programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
+            programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
+            ;;
+        --list | cargo | etcd | labs | get-* | find-* | fuzz | mutants) ;;
+        *) die "setup: there is no group \`$group\`; the top of tools/setup.sh lists them." ;;
+        esac
+    done
     printf '%s\n' $programs
 }
 
 # Prints one package name per line for everything that is missing on this machine.
 missing() {
-    [ "$for_whom" != dist ] || [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
-    for pair in $(wanted); do
+    ! wants dist || [ -e /usr/aarch64-linux-gnu/include/stdio.h ] || echo libc6-dev-arm64-cross
+    for pair in $pairs; do
         command -v "${pair#*:}" >/dev/null || echo "${pair%%:*}"
     done
     # A compiler cannot link without these; the metapackage only recommends them.
     [ -e /usr/include/stdio.h ] || echo libc6-dev
-    pkg-config --exists libnetfilter_queue 2>/dev/null || echo libnetfilter-queue-dev
+    ! wants bench || pkg-config --exists libnetfilter_queue 2>/dev/null || echo libnetfilter-queue-dev
 }
 
 # Distributions have older compilers, with which the build fails with an unhelpful message.
@@ -68,51 +87,95 @@ need_nextest() {
     version=$(PATH="$PWD/.tools/nextest/bin:$PATH" as_user cargo nextest --version 2>/dev/null |
         sed -n '1s/^cargo-nextest \([0-9.]*\).*/\1/p')
     [ "$(printf '%s\n' "$needed" "$version" | sort -V | head -n 1)" != "$needed" ] || return 0
-    say "setup: installing cargo-nextest into .tools/nextest"
-    if command -v micromamba >/dev/null; then
-        as_user micromamba create -q -y -p "$PWD/.tools/nextest" -c conda-forge --override-channels \
-            "cargo-nextest>=$needed" && return
-    fi
+    can_use_conda nextest && from_conda nextest cargo-nextest && return
+    plan .tools/nextest "cargo-nextest, compiled by cargo in some minutes" && return
+    say "setup: compiling cargo-nextest into .tools/nextest"
     # Without optimisation and its updater it builds faster. The latest release needs a newer Rust.
     as_user env -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
         CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false cargo install --debug --locked --root .tools/nextest \
         --no-default-features --features default-no-update cargo-nextest@0.9.114
 }
 
-if [ "${2:-}" = --list ]; then
-    wanted
-    exit
-fi
-need_cargo
-to_install=$(missing | tr '\n' ' ')
-if [ -n "$to_install" ]; then
-    need_apt "$to_install"
-    # Word splitting is intended: one package per word.
-    # shellcheck disable=SC2086
-    install_packages $to_install
-fi
 # QEMU is only unpacked: installing it can remove a qemu-utils of another version.
-if [ "$for_whom" = stock ] && [ ! -d .tools/qemu ] && ! command -v qemu-system-x86_64 >/dev/null; then
+need_qemu() {
+    if [ -d .tools/qemu ] || command -v qemu-system-x86_64 >/dev/null; then return; fi
     need_apt qemu-system-x86
+    plan .tools/qemu "qemu-system-x86 and its libraries, unpacked from Debian packages" && return
     refresh_lists
     # shellcheck disable=SC2046
     unpack_deb own .tools/qemu usr/bin/qemu-system-x86_64 \
         $(apt-get -s --no-install-recommends install qemu-system-x86 | awk '$1 == "Inst" { print $2 }')
+}
+
+fill_tools() {
+    if wants stock; then need_qemu; fi
+    if wants etcd; then adapters/etcd/setup.sh own; fi
+    if wants user; then
+        for script in adapters/*/setup.sh; do "$script"; done
+    fi
+    if wants long; then
+        # The tests of `raftq get` need it.
+        has_pip
+        need_nextest
+    fi
+    if wants dev; then
+        # promtool checks that Prometheus accepts the metrics and the dashboard's queries.
+        if [ ! -x .tools/prometheus/usr/bin/promtool ] && ! command -v promtool >/dev/null; then
+            need_apt prometheus
+            unpack_deb own .tools/prometheus usr/bin/promtool prometheus
+        fi
+        unpack_wheels linters 'ruff and mypy'
+        tools/setup/clients.sh
+        tools/web.sh install
+    fi
+    if wants labs; then tests/labs/setup.sh; fi
+}
+
+# What the make targets download in their own recipes, some of it with the raftq that they build.
+plan_later_downloads() {
+    for group in $groups; do
+        case $group in
+        find-*) finds/get.sh "${group#find-}" ;;
+        get-*) plan_get "${group#get-}" ;;
+        mutants) bench/mutants/build.sh ;;
+        fuzz)
+            as_user rustup toolchain list 2>/dev/null | grep -q '^nightly-[a-z]' ||
+                plan '~/.rustup' 'the nightly toolchain'
+            as_user sh -c 'command -v cargo-fuzz' >/dev/null || plan '~/.cargo/bin' cargo-fuzz
+            ;;
+        dist)
+            [ -d "$(as_user rustc --print sysroot)/lib/rustlib/aarch64-unknown-linux-gnu" ] ||
+                plan '~/.rustup' 'the standard library for arm64'
+            ;;
+        esac
+    done
+}
+
+pairs=$(wanted)
+if wants --list; then
+    echo "$pairs"
+    exit
 fi
-case $for_whom in host | dist | stock) exit 0 ;; esac
-for script in adapters/*/setup.sh; do
-    "$script"
-done
-case $for_whom in test | dev) need_nextest ;; esac
-# promtool checks that Prometheus accepts the metrics and the dashboard's queries.
-if [ "$for_whom" = dev ] && [ ! -x .tools/prometheus/usr/bin/promtool ] &&
-    ! command -v promtool >/dev/null; then
-    need_apt prometheus
-    unpack_deb own .tools/prometheus usr/bin/promtool prometheus
-fi
-if [ "$for_whom" = dev ] && [ ! -x .tools/linters/bin/ruff ]; then
-    say "setup: unpacking ruff and mypy of PyPI into .tools/linters"
-    begin_part .tools/linters
-    pip install --no-compile --target "$part/root" ruff==0.17.8 mypy==2.5.0
-    end_part "$part/root" .tools/linters
-fi
+need_cargo
+
+RAFTQ_SETUP_PLAN=$(mktemp)
+export RAFTQ_SETUP_PLAN
+trap 'rm -f "${RAFTQ_SETUP_PLAN:-}"' EXIT
+for package in $(missing); do plan apt "$package"; done
+fill_tools
+plan_later_downloads
+to_install=$(sed -n 's/^apt //p' "$RAFTQ_SETUP_PLAN" | sort -u | xargs)
+list=$(
+    [ -z "$to_install" ] || echo "  with apt, as root, and with their dependencies: $to_install"
+    sed '/^apt /d; s/^[^ ]*/  into &:/' "$RAFTQ_SETUP_PLAN" | sort -u
+)
+rm "$RAFTQ_SETUP_PLAN"
+unset RAFTQ_SETUP_PLAN
+
+[ -n "$list" ] || exit 0
+[ -z "$to_install" ] || need_apt "$to_install"
+confirm "$list"
+# Word splitting is intended: one package per word.
+# shellcheck disable=SC2086
+[ -z "$to_install" ] || install_packages $to_install
+fill_tools

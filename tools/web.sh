@@ -1,12 +1,13 @@
 #!/bin/sh
 # web.sh check|build|test: runs the npm script of that name in web/, with the packages of its
-# lockfile.
+# lockfile. `install` only installs these.
 #
 # Only changes of the report's page need npm: its bundle is committed. Without npm or its packages
 # this prints what is skipped, and succeeds, except for `build`, which fails.
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
+. tools/packages.sh
 script=$1
 
 without() {
@@ -18,6 +19,10 @@ without() {
 # npm writes this file after installing. If the lockfile is newer, the packages are outdated.
 installed() { [ web/node_modules/.package-lock.json -nt web/package-lock.json ]; }
 
+if is_planning; then
+    installed || plan web/node_modules "the packages of web/package-lock.json"
+    exit
+fi
 as_user sh -c 'command -v npm' >/dev/null || without "npm is not installed"
 if ! installed; then
     # esbuild's own install script only checks what was installed.
@@ -25,4 +30,4 @@ if ! installed; then
         without "its packages cannot be installed"
     as_user touch web/node_modules/.package-lock.json
 fi
-as_user npm --prefix web run --silent "$script"
+[ "$script" = install ] || as_user npm --prefix web run --silent "$script"

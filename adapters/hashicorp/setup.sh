@@ -26,6 +26,7 @@ build_hashicorp() {
         return 0
     fi
     has go golang-go || return
+    plan "$into" "a server, built with Debian's packages of hashicorp/raft" && return
     say "setup: building $into/$program with Debian's packages of hashicorp/raft"
     begin_part "$into"
     # Word splitting is intended: one package per word.

@@ -21,7 +21,7 @@ fi
 if [ -x .tools/nats/usr/sbin/nats-server ]; then
     :
 elif command -v nats-server >/dev/null; then
-    say "setup: using $(command -v nats-server)"
+    is_planning || say "setup: using $(command -v nats-server)"
 else
     need_apt nats-server
     unpack_deb own .tools/nats usr/sbin/nats-server nats-server

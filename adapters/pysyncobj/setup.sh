@@ -14,12 +14,18 @@ cd "$(dirname "$0")/../.."
 fetch_pysyncobj() {
     into=$1 version=$2
     if [ ! -d "$into/pysyncobj" ]; then
+        has_pip || return
+        plan "$into" "pysyncobj==$version, from PyPI" && return
         say "setup: unpacking pysyncobj $version of PyPI into $into"
         begin_part "$into"
-        pip install --no-deps --no-compile --retries 1 --timeout 20 --target "$part/root" \
-            "pysyncobj==$version" && end_part "$part/root" "$into" || return
+        # It has no wheel, and pip would build one with a setuptools that is not pinned.
+        set -- install --no-compile --retries 1 --timeout 20 --target
+        pip setuptools "$@" "$part/build" &&
+            pip "pysyncobj-$version" "$@" "$part/root" --use-pep517 --no-build-isolation &&
+            end_part "$part/root" "$into" || return
     fi
     cmp -s adapters/pysyncobj/server.py "$into/raftq-pysyncobj" ||
+        plan "$into" "a copy of adapters/pysyncobj/server.py" ||
         as_user install -m 755 adapters/pysyncobj/server.py "$into/raftq-pysyncobj"
 }
 

@@ -12,6 +12,10 @@ cd "$(dirname "$0")/../.."
 into=.tools/hashicorp-mutants
 library=src/github.com/hashicorp/raft
 debian=$PWD/$into/debian/usr/share/gocode
+if is_planning; then
+    [ -d "$debian" ] || plan "$into" "hashicorp/raft 1.5, unpacked from Debian packages"
+    exit
+fi
 if [ ! -d "$debian" ]; then
     as_user mkdir -p "$into"
     begin_part "$into/debian"

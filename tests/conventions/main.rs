@@ -2,4 +2,5 @@
 
 mod cycles;
 mod docs;
+mod makefile;
 mod tidy;

@@ -11,8 +11,7 @@ cd "$(dirname "$0")/../.."
 [ -x .tools/cni/bin/busybox ] ||
     unpack_deb own .tools/cni bin/busybox busybox-static containernetworking-plugins tini
 [ ! -x .tools/kubernetes/bin/kubelet ] || exit 0
-command -v micromamba >/dev/null ||
-    die "setup: Kubernetes and Compose come from conda-forge, which needs micromamba."
-say "setup: installing Kubernetes, CoreDNS and Compose into .tools/kubernetes"
-as_user micromamba create -q -y -p "$PWD/.tools/kubernetes" -c conda-forge --override-channels \
-    kubernetes-server=1.34 kubernetes-client=1.34 docker-compose coredns
+can_use_conda kubernetes ||
+    die "setup: Kubernetes and Compose come from conda-forge, which needs micromamba," \
+        "and their checksums in $(conda_pins kubernetes)."
+from_conda kubernetes 'Kubernetes, CoreDNS and Compose'

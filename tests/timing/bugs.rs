@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 
 fn bugs(raftq: &Path, directory: &Scratch, witness: &str, bugs: &[&str]) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } =
-        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tools/bugs.sh"))
+        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tools/experiments/bugs.sh"))
             .arg(raftq)
             .arg(directory.path())
             .arg(witness)

@@ -6,7 +6,7 @@
 # All times are that of the last commit, and no path of this machine is in the programs, so that
 # packages do not depend on when and where they are built.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . tools/lib.sh
 [ "$(uname -m)" = x86_64 ] || die "dist: packages are made on an x86-64 machine."
 target=$1

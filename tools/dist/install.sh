@@ -2,7 +2,7 @@
 # install.sh BUILT FOLDER: copies raftq and its driver for NATS from BUILT into FOLDER.
 # install.sh - FOLDER: removes them from FOLDER.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . tools/lib.sh
 built=$1 folder=$2
 

@@ -2,7 +2,7 @@
 # pictures.sh BINARIES: makes the README's pictures from a real run: its report in a browser, and
 # `raftq watch` in the middle of the run. Needs root and `make setup-dev`.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . tools/lib.sh
 bin=$1
 folder=$(mktemp -d -t raftq-XXXXXX)

@@ -9,7 +9,7 @@
 set -eu
 raftq=$1 out=$2 witness=$3
 shift 3
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 case $witness in
 clients) list=tests/data/bugs.tsv others='processes|recovers|rejoins|available|invariants' ;;
 wire) list=tests/data/bugs-wire.tsv others='processes|linearizable|durable|set|append|counter|stale reads' ;;

@@ -124,7 +124,7 @@ def measure(finds):
 
 def main():
     raftq, out, name = sys.argv[1], Path(sys.argv[2]), sys.argv[3]
-    os.chdir(Path(__file__).resolve().parent.parent)
+    os.chdir(Path(__file__).resolve().parents[2])
     if name == "all":
         names = sorted(path.parent.name for path in Path("finds").glob("*/find.json"))
         return measure([Find(name, raftq, out) for name in names])

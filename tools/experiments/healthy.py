@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 
 # The time limit of a run, in seconds.
 RUN_MAX = 400
@@ -64,7 +64,8 @@ def command(raftq: Path, directory: Path, seed: int, case: Case) -> list[str | P
     """Writes the files of a run, and returns its command."""
     out = directory / "out"
     if case.way != "run":
-        nodes: list[str | Path] = [sys.executable, "-B", ROOT / "tools/healthy_nodes.py", raftq]
+        script = ROOT / "tools/experiments/healthy_nodes.py"
+        nodes: list[str | Path] = [sys.executable, "-B", script, raftq]
         nodes += [directory, *case]
         return nodes if case.way == "attach" else [raftq, "exec", "--out", out, "--", *nodes]
     workload = WORKLOADS.get(case.adapter, "register")

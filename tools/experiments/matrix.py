@@ -158,7 +158,7 @@ def table(names, columns, adapters):
 def main():
     raftq, out, path = sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])
     names = sys.argv[4:]
-    os.chdir(Path(__file__).resolve().parent.parent)
+    os.chdir(Path(__file__).resolve().parents[2])
     out.mkdir(parents=True, exist_ok=True)
     wrong = []
     columns = {adapter: [] for adapter in ADAPTERS}

@@ -125,7 +125,7 @@ def checked_again(raftq, out, runs):
 
 def main():
     raftq, out, count = sys.argv[1], Path(sys.argv[2]), int(sys.argv[3])
-    os.chdir(Path(__file__).resolve().parent.parent)
+    os.chdir(Path(__file__).resolve().parents[2])
     out.mkdir(parents=True, exist_ok=True)
     systems = sys.argv[4:] or adapters()
     runs, seen = {}, collections.defaultdict(collections.Counter)

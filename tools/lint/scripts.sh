@@ -3,10 +3,10 @@
 # tests/. Files in tools/unlinted.txt are older than these checks, and are left out. The clients,
 # their examples and their tests are checked in all three languages, with types.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 scripts() {
-    find adapters bench clients examples finds harness src tests tools -name "*.$1" \
+    find adapters bench clients crates examples finds fuzz harness src tests tools -name "*.$1" \
         -not -path '*/target/*' -not -path '*/.venv/*' | grep -vxFf tools/unlinted.txt || true
 }
 
@@ -20,7 +20,6 @@ tools/keys.py | diff docs/keys.md - || {
     exit 1
 }
 
-tools/clients.sh
 more=tests/systems/test_code
 cache=$(mktemp -d)
 trap 'rm -rf "$cache"' EXIT

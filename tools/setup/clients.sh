@@ -3,7 +3,7 @@
 # no network and run as another user, so Python packages and crates are put into .tools/clients.
 # shellcheck disable=SC2154 # begin_part sets $part.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
 . tools/lib.sh
 # shellcheck source=/dev/null
@@ -16,23 +16,12 @@ has curl curl
 [ -x /usr/bin/python3 ] || install_packages python3
 
 # What the tests of gRPC and RESP call.
-if [ ! -d .tools/grpcio ]; then
-    say "setup: unpacking grpcio into .tools/grpcio"
-    begin_part .tools/grpcio
-    pip install --target "$part/root" grpcio-tools==1.71.0 grpcio-reflection==1.71.0
-    end_part "$part/root" .tools/grpcio
-fi
+unpack_wheels grpcio grpcio
 # Debian's redis-server is a link to this program, and a service.
 has redis-check-rdb redis-tools
 
-if [ ! -d .tools/xdist ]; then
-    say "setup: unpacking pytest-xdist into .tools/xdist"
-    begin_part .tools/xdist
-    pip install --target "$part/root" --no-deps pytest-xdist==3.8.0 execnet==2.1.1
-    chmod -R a+rX "$part/root"
-    end_part "$part/root" .tools/xdist
-fi
-if [ ! -d .tools/gocode ]; then
+unpack_wheels xdist pytest-xdist
+if [ ! -d .tools/gocode ] && ! plan .tools/gocode "hashicorp/raft, unpacked from Debian packages"; then
     say "setup: unpacking the sources of hashicorp/raft into .tools/gocode"
     begin_part .tools/gocode
     get_debs own golang-github-hashicorp-raft-dev golang-github-armon-go-metrics-dev \
@@ -45,9 +34,11 @@ fi
 
 lock=examples/cargo-test/Cargo.lock
 if cmp -s "$lock" .tools/clients/Cargo.lock; then exit 0; fi
+has_pip
+if plan .tools/clients "pytest from PyPI, and the crates of the Rust client"; then exit 0; fi
 say "setup: unpacking pytest and the crates of the Rust client into .tools/clients"
 begin_part .tools/clients
-pip install --target "$part/root/python" pytest==8.4.2 flit_core==3.12.0 pip==25.2
+pip pytest install --only-binary :all: --target "$part/root/python"
 as_user cargo vendor --quiet --locked --manifest-path "${lock%.lock}.toml" "$part/root/crates"
 as_user cp "$lock" "$part/root"
 chmod -R a+rX "$part/root"

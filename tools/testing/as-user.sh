@@ -3,7 +3,7 @@
 # leave its own files in the tree.
 set -eu
 # shellcheck source=/dev/null
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../lib.sh"
 # nextest sets it, no test needs it, and each program would search it for its libraries.
 [ -z "${NEXTEST:-}" ] || unset LD_LIBRARY_PATH
 as_user "$@"

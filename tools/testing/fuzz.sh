@@ -3,7 +3,7 @@
 # per processor at a time. The corpus is kept in target/fuzz/corpus. A failing input is saved in
 # fuzz/inputs, which the tests repeat: commit it with its fix.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . tools/lib.sh
 seconds=$1
 shift

@@ -1,5 +1,5 @@
 #!/bin/sh
-# awake.sh COMMAND...: runs it while idle CPUs poll instead of sleeping, if the caller is root.
+# keep-cpus-awake.sh COMMAND...: runs it while idle CPUs poll instead of sleeping, if the caller is root.
 #
 # A virtual CPU that sleeps goes back to its host, and on a busy host it wakes up milliseconds late.
 # Tests would take that for a delay of raftq. The request ends with this script, when the file is

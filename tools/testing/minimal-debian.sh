@@ -1,9 +1,9 @@
 #!/bin/bash
-# bare.sh ROOT COMMAND...: runs the command as root in a minimal system of this machine's release,
+# minimal-debian.sh ROOT COMMAND...: runs the command as root in a minimal system of this machine's release,
 # which has only Rust, make and a copy of the project's files. ROOT is created unless it exists.
 # Mirrors, proxies and certificates are those of this machine.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
 . tools/lib.sh
 # shellcheck source=/dev/null
@@ -43,7 +43,7 @@ create() {
 if [ "${RAFTQ_BARE:-}" != inside ]; then
     [ -d "$root/raftq" ] || create
     as_user git ls-files -z | tar -c --null -T - | tar -x --no-same-owner -C "$root/raftq"
-    RAFTQ_BARE=inside exec unshare --mount --pid --fork --kill-child tools/bare.sh "$root" "$@"
+    RAFTQ_BARE=inside exec unshare --mount --pid --fork --kill-child tools/testing/minimal-debian.sh "$root" "$@"
 fi
 
 # These mounts end with the namespace.

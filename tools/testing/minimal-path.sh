@@ -1,12 +1,12 @@
 #!/bin/bash
-# bare-path.sh DIRECTORY: fills it with links to the binaries that a minimal Debian has after
-# `make setup-test`. With that PATH, a test fails if it uses any other binary.
+# minimal-path.sh DIRECTORY GROUP: fills it with links to the binaries that a minimal Debian has
+# after `tools/setup.sh GROUP`. With that PATH, a test fails if it uses any other binary.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
 . tools/lib.sh
 
-wanted=$(tools/setup.sh test --list)
+wanted=$(tools/setup.sh --list "$2")
 names=$(
     {
         dpkg-query -Wf '${Essential} ${binary:Package}\n' | sed -n 's/^yes //p'
@@ -14,8 +14,7 @@ names=$(
         cut -d: -f1 <<<"$wanted"
     } | xargs dpkg -L 2>/dev/null | sed -nE 's,^(/usr)?/s?bin/,,p'
     cut -d: -f2 <<<"$wanted"
-    # The setup accepts these from the PATH.
-    printf '%s\n' sudo etcd etcdctl nats-server
+    echo sudo
 )
 # Such as awk for mawk, and iptables for iptables-nft.
 aliases=$(find /etc/alternatives -type l -printf '%f %l\n' |
