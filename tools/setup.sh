@@ -35,10 +35,10 @@ wanted() {
         host) programs="$programs iptables:iptables-restore nftables:nft iproute2:ip make:make" ;;
         test)
             programs="$programs e2fsprogs:mkfs.ext4 xfsprogs:mkfs.xfs xz-utils:xz python3:python3"
-            programs="$programs procps:ps"
+            programs="$programs procps:ps curl:curl"
             ;;
         user) programs="$programs e2fsprogs:mkfs.ext4 python3:python3" ;;
-        long) programs="$programs curl:curl tshark:tshark" ;;
+        long) programs="$programs tshark:tshark" ;;
         dev)
             programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
             programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"

@@ -114,7 +114,7 @@ fn a_body_of_more_than_sixteen_megabytes_is_unknown() {
 fn a_refused_connection_is_surely_not_done() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let port = listener.local_addr().expect("bound").port();
-    drop(listener);
+    stop_listening(listener);
     let adapter = read(&own(WRITE), &[]).expect("an adapter");
     let found = session(&adapter, port).call(&write(), LIMIT);
     assert!(is_not_done(&found), "{found:?}");

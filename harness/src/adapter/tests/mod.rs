@@ -76,3 +76,9 @@ fn is_unknown(answer: &Result<Response, Failure>) -> bool {
 fn is_not_done(answer: &Result<Response, Failure>) -> bool {
     matches!(answer, Err(Failure::NotDone(_)))
 }
+
+/// Dropping it is not enough: a child of another test has a copy of the socket until its `exec`.
+fn stop_listening(listener: std::net::TcpListener) {
+    let socket = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener));
+    socket.shutdown(std::net::Shutdown::Both).expect("it listens");
+}

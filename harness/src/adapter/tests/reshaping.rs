@@ -113,6 +113,7 @@ fn a_line_is_unknown_once_it_was_sent() {
             assert_eq!(line, "SET k v\n");
             stream.write_all(response.as_bytes()).expect("a response");
         }
+        stop_listening(listener);
     });
     assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done));
     assert!(is_unknown(&session.call(&write(), LIMIT)));
@@ -131,6 +132,7 @@ fn mistakes_in_steps_have_their_position() {
 }
 
 #[test]
+#[ignore = "needs curl; make test runs it"]
 fn a_release_is_used_only_with_its_checksum() {
     use sha2::Digest as _;
     let binary = "\x7fELF and the rest";
