@@ -18,16 +18,16 @@ const LASTING: Nanos = Nanos::from_millis(200);
 
 /// The ports besides the peer ports at which nodes were connected to each other at the start.
 #[derive(Debug)]
-pub(crate) struct FallbackPorts(BTreeSet<u16>);
+pub struct FallbackPorts(BTreeSet<u16>);
 
 impl FallbackPorts {
     /// Looks at the sockets of the nodes, before a fault has made them try another port.
-    pub(crate) fn at_start(attached: &Attached) -> io::Result<Self> {
+    pub fn at_start(attached: &Attached) -> io::Result<Self> {
         Ok(Self(connections(attached)?.iter().map(|it| it.local.port).collect()))
     }
 
     /// Looks again after so many seconds.
-    pub(crate) fn gap(&self, attached: &Attached, seconds: f64) -> io::Result<Option<Gap>> {
+    pub fn gap(&self, attached: &Attached, seconds: f64) -> io::Result<Option<Gap>> {
         let had_fault = |from, to| {
             let link = LinkId::new(from, to, attached.table.nodes.len());
             let counts = &attached.counters.links[usize::from(link.0)];

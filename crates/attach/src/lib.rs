@@ -4,20 +4,20 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod attached;
-pub(crate) mod fallback_ports;
+pub mod fallback_ports;
 pub mod gaps;
 pub mod guardian;
 pub mod node_locations;
-pub(crate) mod node_starts;
-pub(crate) mod one_process;
+pub mod node_starts;
+pub mod one_process;
 pub mod outcome;
 pub mod peer_sockets;
-pub(crate) mod peer_traffic;
+pub mod peer_traffic;
 mod queues;
 pub mod remote_hosts;
 pub mod selecting;
 pub mod tls;
-pub(crate) mod unlisted_members;
+pub mod unlisted_members;
 
 use crate::attached::Attached;
 use attached::address_changes::Following;

@@ -18,19 +18,21 @@ const STEP: Duration = Duration::from_millis(20);
 /// The most wrappers between a node's command and its program.
 const DEPTH_MAX: usize = 8;
 
-pub(crate) struct NodeStarts {
+/// Probes nodes as they start.
+pub struct NodeStarts {
     secrets: Arc<PeerSecrets>,
     /// Whether a start has waited in vain, as for a node that is no Go program.
     was_in_vain: AtomicBool,
 }
 
 impl NodeStarts {
-    pub(crate) fn new(secrets: Arc<PeerSecrets>) -> Self {
+    /// Its probes deliver to `secrets`.
+    pub fn new(secrets: Arc<PeerSecrets>) -> Self {
         Self { secrets, was_in_vain: AtomicBool::new(false) }
     }
 
     /// Probes a process that is about to run `binary`, or else the program that this starts.
-    pub(crate) fn probe(&self, pid: u32, binary: &Path) -> Result<(), String> {
+    pub fn probe(&self, pid: u32, binary: &Path) -> Result<(), String> {
         if self.secrets.probe(pid, Some(binary)) == Ok(true) {
             return Ok(());
         }

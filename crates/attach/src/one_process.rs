@@ -13,13 +13,14 @@ use raftq_kernel::poll;
 const ENDING: Nanos = Nanos::from_millis(200);
 
 /// Whether the requests of a cluster's protocol show which node has sent them.
-pub(crate) fn names_senders(table: &Table) -> bool {
+#[must_use]
+pub fn names_senders(table: &Table) -> bool {
     table.protocol.is_some_and(|protocol| protocol.member_at().is_some())
 }
 
 /// Fails if a process listens for several nodes, unless each has an address of its own and dials
 /// from it.
-pub(crate) fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
+pub fn check(nodes: &[Node], plan: &Plan) -> Result<(), Error> {
     for site in plan.sites.iter().filter(|site| site.shared) {
         let node = |id: NodeId| &nodes[usize::from(id.0)];
         let members = site.local.iter().filter(|id| node(**id).name != CLIENTS);

@@ -100,7 +100,8 @@ impl Circumstances {
     }
 
     /// A gap for each node whose packets were not seen so far.
-    pub(crate) fn unseen_nodes(&self) -> Vec<Gap> {
+    #[must_use]
+    pub fn unseen_nodes(&self) -> Vec<Gap> {
         let Self { table, counters, arrived, .. } = self;
         let traffic = PeerTraffic { table, counters, arrived: arrived.as_deref() };
         traffic.obligations(&self.sockets).into_gaps(self.attached_s)
@@ -108,7 +109,8 @@ impl Circumstances {
 }
 
 /// Why the guardian has removed raftq's rules, if it has.
-pub(crate) fn stuck(attached: &Attached) -> Option<String> {
+#[must_use]
+pub fn stuck(attached: &Attached) -> Option<String> {
     let why = || format!("the guardian removed raftq's rules: {}", attached.heartbeat.why());
     attached.was_taken_away().then(why)
 }
@@ -202,7 +204,8 @@ pub fn of(mut run: Circumstances, detached: &Detached) -> Outcome {
     }
 }
 
-pub(crate) fn rules(table: &Table, counters: &Counters) -> Vec<RuleOutcome> {
+/// The counts of each rule of a table.
+pub fn rules(table: &Table, counters: &Counters) -> Vec<RuleOutcome> {
     let outcome = |(rule, counts): (
         &raftq_core::rules::table::Rule,
         &raftq_core::engine::counters::RuleCounts,
@@ -353,7 +356,8 @@ pub(crate) fn idle_rules(rules: &[RuleOutcome], seconds: f64) -> Vec<Gap> {
 }
 
 /// What is missing in the packet capture. It does not affect the verdict.
-pub(crate) fn uncaptured(captured: &Captured) -> Vec<String> {
+#[must_use]
+pub fn uncaptured(captured: &Captured) -> Vec<String> {
     let Captured { lost, left_out, untold, bytes, unwritten, .. } = captured;
     let mut missing = Vec::new();
     if let Some(why) = unwritten {

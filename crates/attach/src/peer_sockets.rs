@@ -28,7 +28,7 @@ pub struct PeerSockets(pub(super) BTreeMap<(NodeId, u16), PortState>);
 
 impl PeerSockets {
     /// Looks at these ports, as far as they are on this host.
-    pub(crate) fn look(&mut self, attached: &Attached, ports: &[(NodeId, u16)]) {
+    pub fn look(&mut self, attached: &Attached, ports: &[(NodeId, u16)]) {
         for &(node, port) in ports {
             if let Err(e) = self.look_at(attached, node, port) {
                 log::debug!("cannot list the sockets at port {port} ({e})");

@@ -15,20 +15,23 @@ use std::collections::BTreeSet;
 const UNANSWERED_MIN: u64 = 8;
 
 /// The packets between the nodes so far.
-pub(crate) struct PeerTraffic<'a> {
+pub struct PeerTraffic<'a> {
     pub(crate) table: &'a Table,
     pub(crate) counters: &'a Counters,
     pub(crate) arrived: Option<&'a Arrived>,
 }
 
 impl<'a> PeerTraffic<'a> {
-    pub(crate) fn of(attached: &'a Attached) -> Self {
+    /// The traffic that an attached raftq has counted.
+    #[must_use]
+    pub fn of(attached: &'a Attached) -> Self {
         let Attached { table, counters, arrived, .. } = attached;
         Self { table, counters, arrived: arrived.as_deref() }
     }
 
     /// The obligations of nodes and ports, with what was observed.
-    pub(crate) fn obligations(&self, sockets: &PeerSockets) -> Obligations {
+    #[must_use]
+    pub fn obligations(&self, sockets: &PeerSockets) -> Obligations {
         let mut all = Obligations::default();
         for node in self.required() {
             let name = &self.node(node).name;
@@ -46,14 +49,15 @@ impl<'a> PeerTraffic<'a> {
     }
 
     /// The nodes whose packets have to be seen.
-    pub(crate) fn required(&self) -> impl Iterator<Item = NodeId> {
+    pub fn required(&self) -> impl Iterator<Item = NodeId> {
         let count = Some(self.table.members().len()).filter(|count| *count > 1);
         let all = 0..count.unwrap_or_default();
         all.filter(|node| self.table.optional_nodes & 1 << node == 0).map(NodeId::at)
     }
 
     /// Their ports that no packet has used, and all ports of a node that may be down.
-    pub(crate) fn unused_ports(&self) -> Vec<(NodeId, u16)> {
+    #[must_use]
+    pub fn unused_ports(&self) -> Vec<(NodeId, u16)> {
         let all = self.required().flat_map(|node| self.ports(node).map(move |port| (node, port)));
         all.filter(|(node, port)| !self.is_used(*node, *port) || !self.has_run(*node)).collect()
     }

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 /// How long before a rule begins its links are selected. Changing the firewall takes some
 /// milliseconds, or longer on a busy host.
-pub(crate) const AHEAD: Nanos = Nanos::from_millis(500);
+pub const AHEAD: Nanos = Nanos::from_millis(500);
 
 /// Why all packets have to be queued. `None` if a selection is possible.
 pub(super) fn all_needed(table: &Table, plan: &Plan, options: &Options<'_>) -> Option<String> {
@@ -114,7 +114,7 @@ impl Attached {
     }
 
     /// Queues only packets of these links from now on.
-    pub(crate) fn select(&mut self, links: Links) -> Result<(), Error> {
+    pub fn select(&mut self, links: Links) -> Result<(), Error> {
         let is_more = self.selected.as_ref().is_some_and(|before| !links.is_within(before));
         let looks_up = is_more && self.plan.sites.iter().any(|site| site.shared);
         // Connections have come and gone unseen. What is known of them is looked up again, but not
@@ -156,7 +156,7 @@ impl Attached {
     /// The links that rules affected since `from`, or may affect soon after `now`; and when to ask
     /// again.
     #[must_use]
-    pub(crate) fn needed(&self, table: &Table, from: Nanos, now: Nanos) -> (Links, Nanos) {
+    pub fn needed(&self, table: &Table, from: Nanos, now: Nanos) -> (Links, Nanos) {
         // Behind a bridge raftq learns from packets of a node where to send it packets of its own.
         if self.plan.topology == Topology::Bridge && table.needs().injects {
             return (Links::all(table.nodes.len()), Nanos::MAX);
@@ -185,7 +185,7 @@ impl Attached {
     }
 
     /// Selects what a table needs before it comes into force at `t`.
-    pub(crate) fn prepare_for(&mut self, table: &Table, t: Nanos) -> Result<(), Error> {
+    pub fn prepare_for(&mut self, table: &Table, t: Nanos) -> Result<(), Error> {
         let Some(selected) = &self.selected else { return Ok(()) };
         let (mut links, _) = self.needed(table, t, t);
         let needs_messages = table.rules.iter().any(|rule| rule.always() == Some(Always::Messages));
@@ -209,12 +209,12 @@ impl Attached {
     }
 
     /// Lets the terms of leaders begin again, if all nodes have lost their data.
-    pub(crate) fn follow_wipes(&self) -> Result<(), Error> {
+    pub fn follow_wipes(&self) -> Result<(), Error> {
         if self.tally().is_some_and(Tally::take_wiped) { self.all_wiped() } else { Ok(()) }
     }
 
     /// Passes on to each reader of leaders that all nodes have lost their data.
-    pub(crate) fn all_wiped(&self) -> Result<(), Error> {
+    pub fn all_wiped(&self) -> Result<(), Error> {
         if let Some(copies) = &self.copies {
             copies.all_wiped();
         }

@@ -16,7 +16,7 @@ const REPORTED_MAX: usize = 8;
 
 /// What all looks together have shown.
 #[derive(Debug, Default)]
-pub(crate) struct UnlistedMembers {
+pub struct UnlistedMembers {
     /// What nodes have dialled, and looks like a peer.
     dialled: BTreeSet<Endpoint>,
     /// The addresses of nodes, and those that are translated to them.
@@ -25,7 +25,7 @@ pub(crate) struct UnlistedMembers {
 
 impl UnlistedMembers {
     /// Looks at the sockets of the nodes, if all are on this host and keep their addresses.
-    pub(crate) fn look(&mut self, attached: &Attached) -> io::Result<()> {
+    pub fn look(&mut self, attached: &Attached) -> io::Result<()> {
         let (table, mut homes) = (&attached.table, attached.homes());
         let members = &attached.nodes()[..table.members().len()];
         let homes = (0..members.len()).map(|node| homes.remove(&NodeId::at(node)).flatten());
@@ -67,7 +67,8 @@ impl UnlistedMembers {
     }
 
     /// A gap for each one that was found in so many seconds.
-    pub(crate) fn gaps(&self, seconds: f64) -> Vec<Gap> {
+    #[must_use]
+    pub fn gaps(&self, seconds: f64) -> Vec<Gap> {
         let gap = |at: &Endpoint| {
             let cause = format!(
                 "a node is connected to {}, which looks like a member, and no rule applies to it; \

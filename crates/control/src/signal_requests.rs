@@ -18,7 +18,7 @@ pub struct Embedding<'a> {
 }
 
 /// Prints why a signal has no effect.
-pub(crate) fn print_refusal(why: &str) {
+pub fn print_refusal(why: &str) {
     super::status::put(&format!("\nraftq: {why}\n"));
 }
 

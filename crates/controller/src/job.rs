@@ -18,7 +18,7 @@ pub enum Failure {
 pub type JobResult = Result<Option<String>, Failure>;
 
 /// The result of an action: done, maybe with a remark, or why it was not done.
-pub(crate) type Done = Result<Option<String>, String>;
+pub type Done = Result<Option<String>, String>;
 
 /// An action on a node, or its undoing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,8 @@ impl Job {
     }
 
     /// Whether it waits for the cluster, or for a node that may be slow.
-    pub(crate) fn is_slow(&self) -> bool {
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Wipe};
         if self.host.is_some() {
             return self.action == ProcessAction::Host(HostAction::Command);
@@ -93,7 +94,8 @@ pub(crate) fn ends_node(action: ProcessAction) -> bool {
 }
 
 /// Whether a fault ends a node, or may make it exit. What a command does is up to its author.
-pub(crate) fn may_end_node(fault: &Fault) -> bool {
+#[must_use]
+pub fn may_end_node(fault: &Fault) -> bool {
     let of_host = fault.host.as_ref().filter(|it| !matches!(it, HostFault::Command(_)));
     ends_node(fault.action) || of_host.is_some_and(|it| it.get().properties().may_be_fatal)
 }

@@ -7,7 +7,8 @@ use raftq_results::facts::Fact;
 
 /// The phases that began or ended after `from`, or since the start, and until `to`, in order of
 /// time. At the same moment, ends come first.
-pub(crate) fn between(table: &Table, from: Option<Nanos>, to: Nanos) -> Vec<Happened> {
+#[must_use]
+pub fn between(table: &Table, from: Option<Nanos>, to: Nanos) -> Vec<Happened> {
     let mut all = Vec::new();
     for phase in &table.phases {
         let edges = [(phase.end, false), (phase.start, true)];

@@ -5,7 +5,6 @@
 //! wiring          its connections to other threads
 //! packet_path     one packet, from its bytes to the answer
 //! lanes           a queue for whole packets, and one for single segments
-//! stored_packets  bytes of held packets and copies
 //! mailbox         orders to the loop, and its reports
 //! copies          reads packets that are not queued; arrived: their counts
 //! decoder_program the program that decodes those copies, if a description names one

@@ -137,16 +137,13 @@ pub fn known_connections(
 }
 
 /// Nodes that share their network stack with others.
-pub(crate) fn shared_nodes(plan: &Plan) -> Vec<NodeId> {
+#[must_use]
+pub fn shared_nodes(plan: &Plan) -> Vec<NodeId> {
     plan.sites.iter().filter(|site| site.shared).flat_map(|site| site.local.clone()).collect()
 }
 
 /// Opens the search for socket owners in every shared stack.
-pub(crate) fn open_stacks(
-    table: &Table,
-    plan: &Plan,
-    reads_senders: bool,
-) -> Result<Stacks, Error> {
+pub fn open_stacks(table: &Table, plan: &Plan, reads_senders: bool) -> Result<Stacks, Error> {
     let mut stacks = Stacks::new();
     for (i, site) in plan.sites.iter().enumerate().filter(|(_, site)| site.shared) {
         let owners = open_owners(table, site).map_err(|e| unasked(site, &e))?;
@@ -158,7 +155,7 @@ pub(crate) fn open_stacks(
 }
 
 /// Opens the search for socket owners in one stack.
-pub(crate) fn open_owners(table: &Table, site: &Site) -> io::Result<Owners> {
+pub fn open_owners(table: &Table, site: &Site) -> io::Result<Owners> {
     let nodes: Vec<(NodeId, Vec<Endpoint>)> = site
         .local
         .iter()
@@ -169,7 +166,9 @@ pub(crate) fn open_owners(table: &Table, site: &Site) -> io::Result<Owners> {
     site.ns.enter(|| Owners::open(nodes))?
 }
 
-pub(crate) fn unasked(site: &Site, e: &io::Error) -> Error {
+/// The error for a site whose sockets cannot be looked up.
+#[must_use]
+pub fn unasked(site: &Site, e: &io::Error) -> Error {
     Error::with_hint(
         format!("the senders in {} cannot be identified ({e})", site.ns.reference().label),
         "`raftq doctor` shows what is missing on this host",

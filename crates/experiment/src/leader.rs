@@ -45,7 +45,8 @@ impl Known {
 }
 
 /// Says where the leader is known from.
-pub(crate) const fn source(source: Option<LeaderSource>) -> &'static str {
+#[must_use]
+pub const fn source(source: Option<LeaderSource>) -> &'static str {
     match source {
         Some(LeaderSource::Status) => "the nodes report the leader in their status",
         Some(LeaderSource::Wire) => "the messages between the nodes show the leader",

@@ -16,9 +16,9 @@ mod fast_clocks;
 mod fault_phase;
 mod interrupt;
 pub mod judge;
-pub(crate) mod leader;
-pub(crate) mod loads;
-pub(crate) mod notes;
+pub mod leader;
+pub mod loads;
+pub mod notes;
 pub mod partitions;
 pub(crate) mod progress;
 mod recording;
@@ -29,7 +29,7 @@ pub mod replay;
 mod replicas;
 pub(crate) mod result_files;
 pub mod running;
-pub(crate) mod signal_watch;
+pub mod signal_watch;
 mod start;
 mod starved_host;
 pub mod verdict;
@@ -99,7 +99,6 @@ const BASELINE_MAX: Nanos = Nanos::from_secs(5);
 
 /// The phase in which the directory is made and the nodes are started.
 const STARTING: &str = "starting";
-
 
 /// An experiment, and its options.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]

@@ -299,7 +299,7 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
 }
 
 /// The operations that a workload needs, and the adapter does not have.
-pub(crate) fn missing(
+pub fn missing(
     adapter: &Adapter,
     workload: &'static dyn Workload,
     mix: &[(Function, u32)],
@@ -311,7 +311,7 @@ pub(crate) fn missing(
 }
 
 /// The operations and extras that a workload needs for these weights.
-pub(crate) fn needed(workload: &dyn Workload, mix: &[(Function, u32)]) -> Vec<&'static str> {
+pub fn needed(workload: &dyn Workload, mix: &[(Function, u32)]) -> Vec<&'static str> {
     let operations = workload.operations(mix).into_iter().map(Operation::word);
     operations.chain(workload.extras(mix).into_iter().map(Extra::word)).collect()
 }

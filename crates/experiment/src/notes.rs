@@ -5,7 +5,7 @@ use raftq_harness::adapter::LeaderSource;
 use raftq_harness::cluster::Cluster;
 
 /// Explains a violation after a restart.
-pub(crate) const IN_MEMORY: &str =
+pub const IN_MEMORY: &str =
     "no node has written a file into its data directory or its working directory";
 
 const NO_WRITE: &str = "the adapter has no `write`, so only elections were tested: a leader that a \

@@ -10,13 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A thread that watches for Ctrl-C while the main thread waits for something else, and then
 /// interrupts the waits of the harness. The fault phase reads signals itself.
-pub(crate) struct Listening {
+pub struct Listening {
     stop: Arc<AtomicBool>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
 impl Listening {
-    pub(crate) fn start(signals: &Arc<Signals>, phase: SignalPhase) -> Result<Self, Error> {
+    /// Starts to read the signals, with the meanings that they have in `phase`.
+    pub fn start(signals: &Arc<Signals>, phase: SignalPhase) -> Result<Self, Error> {
         let stop = Arc::new(AtomicBool::new(false));
         let (signals, stopped) = (Arc::clone(signals), Arc::clone(&stop));
         let listen = move || {

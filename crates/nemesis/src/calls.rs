@@ -27,7 +27,7 @@ impl Calls {
     }
 
     /// The same sessions, which report their operations.
-    pub(crate) fn observe(&self, sessions: &Sessions) -> Sessions {
+    pub fn observe(&self, sessions: &Sessions) -> Sessions {
         let (post, wanted) = (self.post.clone(), Arc::clone(&self.wanted));
         layered(sessions, move |node, request, call| {
             let report = |read, write| {
@@ -45,12 +45,13 @@ impl Calls {
     }
 
     /// Becomes readable when there are events.
-    pub(crate) fn bell(&self) -> BorrowedFd<'_> {
+    #[must_use]
+    pub fn bell(&self) -> BorrowedFd<'_> {
         self.inbox.bell.as_fd()
     }
 
     /// Takes the first event of each kind, and sets which are reported from now on.
-    pub(crate) fn take(&self, wanted: impl Iterator<Item = Event>) -> Vec<(Event, NodeId)> {
+    pub fn take(&self, wanted: impl Iterator<Item = Event>) -> Vec<(Event, NodeId)> {
         let wanted = wanted.fold(0, |bits, event| bits | 1 << event as u32);
         self.wanted.store(wanted, Ordering::Relaxed);
         self.inbox.open();

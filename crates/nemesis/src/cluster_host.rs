@@ -125,6 +125,7 @@ pub(super) fn announce_starts(cluster: &Cluster, to: &Attached) {
 }
 
 /// The calls that a fault needs from the system: a removal with an end adds the node again.
+#[must_use]
 pub fn needs(fault: &Fault) -> &'static [Admin] {
     match fault.action {
         ProcessAction::Add => &[Admin::Add],
@@ -147,7 +148,7 @@ fn missing_call(fault: &Fault, adapter: &Adapter) -> Option<Admin> {
 }
 
 /// Refuses the first fault that the system cannot do and that is not optional.
-pub(crate) fn check_offered(table: &Table, adapter: &Adapter) -> Result<(), String> {
+pub fn check_offered(table: &Table, adapter: &Adapter) -> Result<(), String> {
     for fault in table.faults.iter().filter(|fault| !fault.optional) {
         if let Some(call) = missing_call(fault, adapter) {
             return Err(format!(
@@ -161,7 +162,7 @@ pub(crate) fn check_offered(table: &Table, adapter: &Adapter) -> Result<(), Stri
 }
 
 /// Disables optional faults that the system cannot do. Returns a sentence about each.
-pub(crate) fn leave_out(table: &mut Table, adapter: &Adapter) -> Vec<String> {
+pub fn leave_out(table: &mut Table, adapter: &Adapter) -> Vec<String> {
     leave_out_if(table, |fault| {
         let call = missing_call(fault, adapter)?;
         Some(format!("the adapter {} does not offer `{call}`", adapter.name()))
@@ -169,10 +170,7 @@ pub(crate) fn leave_out(table: &mut Table, adapter: &Adapter) -> Vec<String> {
 }
 
 /// Disables the faults for which there is a reason. Returns a sentence about each.
-pub(crate) fn leave_out_if(
-    table: &mut Table,
-    reason: impl Fn(&Fault) -> Option<String>,
-) -> Vec<String> {
+pub fn leave_out_if(table: &mut Table, reason: impl Fn(&Fault) -> Option<String>) -> Vec<String> {
     let never = Window { lasts: Some(Nanos::ZERO), ..Window::ALWAYS };
     let mut left_out = Vec::new();
     for (i, fault) in table.faults.iter_mut().enumerate() {
@@ -195,8 +193,6 @@ mod tests {
     use raftq_controller::{Controller, Setup};
     use raftq_core::packet::NodeId;
     use raftq_core::rules::table::OpenSet;
-    use raftq_harness::system::Operation;
-    use std::collections::BTreeSet;
 
     fn table(action: ProcessAction, lasts: Option<Nanos>, optional: bool) -> Table {
         let window = Window { at: Nanos::from_secs(5), lasts, ..Window::ALWAYS };

@@ -76,7 +76,7 @@ pub struct Host {
     cluster: Option<Arc<Cluster>>,
     calls: Option<Arc<Calls>>,
     /// Set once the clients of an experiment run.
-    pub(crate) judge: OnceLock<Arc<dyn Judge>>,
+    pub judge: OnceLock<Arc<dyn Judge>>,
     /// Knows the leader, if the cluster was found by asking it.
     pub(super) found: Option<Arc<Found>>,
     /// The nodes, if raftq did not start them.
@@ -103,7 +103,7 @@ impl Host {
     }
 
     /// The same in an experiment, which records all changes of the nodes' processes.
-    pub(crate) fn in_experiment(
+    pub fn in_experiment(
         self,
         cluster: &Arc<Cluster>,
         recorder: &Arc<Recorder>,

@@ -7,7 +7,7 @@
 
 pub mod allowed_faults;
 pub mod calls;
-pub(crate) mod cluster_host;
+pub mod cluster_host;
 pub mod discovered;
 pub mod foreign;
 pub mod healer;
@@ -39,7 +39,7 @@ pub struct Hosted {
 }
 
 /// The work on the cluster that is under way.
-pub(crate) struct Nemesis<'a> {
+pub struct Nemesis<'a> {
     hosted: Option<&'a Hosted>,
     /// The commands of the first rules.
     commands: Vec<HostFault>,
@@ -54,7 +54,7 @@ pub(crate) struct Nemesis<'a> {
 
 impl<'a> Nemesis<'a> {
     /// For the first rules. Refuses them as [`Nemesis::admit`] does.
-    pub(crate) fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
+    pub fn new(table: &Table, hosted: Option<&'a Hosted>) -> Result<Self, Error> {
         let mut nemesis = Self {
             hosted,
             commands: commands(table).map(|(_, command)| command.clone()).collect(),
@@ -70,7 +70,7 @@ impl<'a> Nemesis<'a> {
 
     /// Refuses rules that need more of the cluster than raftq may do or can find out. Otherwise
     /// starts the threads that they need.
-    pub(crate) fn admit(&mut self, table: &Table) -> Result<(), Error> {
+    pub fn admit(&mut self, table: &Table) -> Result<(), Error> {
         // Access to the API must not be enough to run programs as root.
         if let Some((name, _)) = commands(table).find(|(_, it)| !self.commands.contains(it)) {
             let why = format!("`{name}` has a command that raftq was not started with");
@@ -94,48 +94,51 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Whether the nodes can be asked who leads.
-    pub(crate) fn can_ask(&self) -> bool {
+    pub fn can_ask(&self) -> bool {
         self.host().is_some_and(Host::knows_leader)
     }
 
     /// Whether only a minority of the nodes may be down at a time.
-    pub(crate) fn spares_majority(&self) -> bool {
+    #[must_use]
+    pub fn spares_majority(&self) -> bool {
         self.host().is_some_and(|host| host.allows.ends_only_minority())
     }
 
     /// A message showed a new leader.
-    pub(crate) fn leader_seen(&mut self, node: NodeId, term: u64) {
+    pub fn leader_seen(&mut self, node: NodeId, term: u64) {
         self.leadership.elected(node, term);
     }
 
     /// The leader, as far as it is known.
-    pub(crate) fn leader(&self) -> Option<Leader> {
+    #[must_use]
+    pub fn leader(&self) -> Option<Leader> {
         self.leadership.leader(self.host(), self.has_group)
     }
 
     /// Hands over the jobs of one activation.
-    pub(crate) fn order(&mut self, jobs: &[Job]) {
+    pub fn order(&mut self, jobs: &[Job]) {
         self.worker.as_mut().expect("their rule was admitted").order(jobs);
     }
 
     /// Begins to wait until all members are back.
-    pub(crate) fn heal(&mut self) {
+    pub fn heal(&mut self) {
         let healer = self.host().and_then(|host| host.heal(self.is_healing_stopped));
         self.healer = Some(healer.unwrap_or_else(|| Box::new(healer::WithoutClients)));
     }
 
     /// Lets that wait give up soon, and later ones too.
-    pub(crate) fn stop_healing(&mut self) {
+    pub fn stop_healing(&mut self) {
         self.is_healing_stopped = true;
     }
 
-    pub(crate) fn pause_load(&mut self, is_paused: bool) {
+    /// Pauses the clients of an experiment, or lets them go on.
+    pub fn pause_load(&mut self, is_paused: bool) {
         let judge = self.host().and_then(Host::judge).filter(|_| is_paused);
         self.load_pause = judge.map(|judge| judge.pause_load());
     }
 
     /// The rules end. Gives up the healing, and after an interruption all waits of jobs.
-    pub(crate) fn wind_down(&mut self, is_interrupted: bool) {
+    pub fn wind_down(&mut self, is_interrupted: bool) {
         if let Some(host) = self.host().filter(|_| is_interrupted || self.healer.is_some()) {
             host.give_up();
         }
@@ -143,7 +146,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// The next result of a job or of the healing, if there is one.
-    pub(crate) fn next_result(&mut self) -> Option<Input<'static>> {
+    pub fn next_result(&mut self) -> Option<Input<'static>> {
         if let Some(result) = self.healer.as_mut().and_then(|it| it.result(self.is_healing_stopped))
         {
             self.healer = None;

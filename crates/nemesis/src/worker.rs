@@ -43,7 +43,7 @@ struct Task {
 
 impl Host {
     /// Starts the threads that do jobs on so many nodes.
-    pub(crate) fn worker(self: &Arc<Self>, nodes: usize) -> Result<Box<dyn Jobs>, Error> {
+    pub fn worker(self: &Arc<Self>, nodes: usize) -> Result<Box<dyn Jobs>, Error> {
         if let Some(simulated) = &self.simulated {
             return Ok(simulated.worker());
         }

@@ -61,7 +61,8 @@ pub fn page(story: &Story) -> String {
 }
 
 /// Renders another page in the style of this one, without a script.
-pub(crate) fn plain(template: &str, view: &minijinja::Value) -> String {
+#[must_use]
+pub fn plain(template: &str, view: &minijinja::Value) -> String {
     html::render(template, context! { style => STYLE, style_hash => hash(STYLE), ..view.clone() })
 }
 

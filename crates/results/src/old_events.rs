@@ -53,7 +53,8 @@ impl OldEvents {
 }
 
 /// Whether an event in `done` of a summary is a fault that was done. Old summaries have no facts.
-pub(crate) fn is_done(event: &Happened) -> bool {
+#[must_use]
+pub fn is_done(event: &Happened) -> bool {
     let is_done = |fact: &Fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     event.fact.as_ref().map_or_else(|| event.what.contains(" done"), is_done)
 }

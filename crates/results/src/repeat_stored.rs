@@ -120,7 +120,7 @@ impl Repeat {
     }
 
     /// Writes the file into the directory of all runs. A reader never finds an incomplete file.
-    pub(crate) fn write(&self, directory: &Path) -> Result<(), String> {
+    pub fn write(&self, directory: &Path) -> Result<(), String> {
         let (path, new) = (directory.join(REPEAT), directory.join(".repeat.json"));
         let written = fs::write(&new, self.json()).and_then(|()| fs::rename(&new, &path));
         written.map_err(|e| format!("{}: {e}", path.display()))

@@ -3,7 +3,8 @@
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
 
 /// A table without lines; the first column is text, the others are numbers.
-pub(crate) fn table(width: u16, head: &[&str]) -> Table {
+#[must_use]
+pub fn table(width: u16, head: &[&str]) -> Table {
     let mut table = Table::new();
     table
         .load_style(presets::NOTHING)
@@ -18,6 +19,6 @@ pub(crate) fn table(width: u16, head: &[&str]) -> Table {
 }
 
 /// A cell of a column of numbers.
-pub(crate) fn right(value: impl std::fmt::Display) -> Cell {
+pub fn right(value: impl std::fmt::Display) -> Cell {
     Cell::new(value).set_alignment(CellAlignment::Right)
 }

@@ -9,7 +9,7 @@ use super::outcome::Outcome;
 use super::outcome::VIOLATED;
 use super::run_record::RUN;
 use super::timeline::Timeline;
-use super::verdicts::RunVerdict;
+use super::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
 use raftq_common::keyword::Keyword;
 use raftq_common::schema;
@@ -134,9 +134,10 @@ pub struct Summary {
     pub network: Outcome,
     /// The checks of each history, with their evidence.
     pub histories: Vec<(String, Judgement)>,
+    /// The run directory, for the printed result.
     #[serde(skip)]
     #[serde(rename = "folder")]
-    pub(crate) directory: String,
+    pub directory: String,
 }
 
 impl Summary {
@@ -147,7 +148,7 @@ impl Summary {
     }
 
     /// Writes `summary.json` into the run's directory.
-    pub(crate) fn write(&self, directory: &Path) -> raftq_common::Result<()> {
+    pub fn write(&self, directory: &Path) -> raftq_common::Result<()> {
         let path = directory.join(SUMMARY);
         fs::write(&path, self.json())
             .map_err(|e| raftq_common::Error::new(format!("{}: {e}", path.display())))

@@ -206,7 +206,7 @@ impl WireOutcome {
     }
 
     /// A wrong description proves nothing: all invariants are undecided, and alarms are warnings.
-    pub(crate) fn distrust(&mut self, why: &str) {
+    pub fn distrust(&mut self, why: &str) {
         self.warnings.append(&mut self.alarms);
         for one in &mut self.invariants {
             one.verdict = CheckVerdict::Undecided;

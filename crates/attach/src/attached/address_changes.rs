@@ -39,10 +39,10 @@ use std::net::IpAddr;
 use std::os::fd::AsFd as _;
 
 /// Used instead of a fault's index for a silence that no fault has ordered.
-pub(crate) const RESTART: u16 = u16::MAX;
+pub const RESTART: u16 = u16::MAX;
 
 /// The least time between two looks at the nodes.
-pub(crate) const LOOK_EVERY: Nanos = Nanos::from_millis(20);
+pub const LOOK_EVERY: Nanos = Nanos::from_millis(20);
 
 /// Opens the queues of a site again in another namespace, and replaces the former ones.
 pub(crate) type Reopen = Box<dyn Fn(&Site) -> Result<Reopened, Error> + Send>;
@@ -187,12 +187,14 @@ impl Attached {
     }
 
     /// Whether a container or pod may come back at any moment.
-    pub(crate) fn is_expecting(&self) -> bool {
+    #[must_use]
+    pub fn is_expecting(&self) -> bool {
         self.following.homes.is_expecting()
     }
 
     /// The namespace of each node that is watched; `None` for a node that has none at present.
-    pub(crate) fn homes(&self) -> BTreeMap<NodeId, Option<NetNs>> {
+    #[must_use]
+    pub fn homes(&self) -> BTreeMap<NodeId, Option<NetNs>> {
         self.following.homes.namespaces()
     }
 
@@ -234,7 +236,7 @@ impl Attached {
 
     /// A container or pod of any host has these addresses now. Without any it is silenced, and so
     /// is every unknown address.
-    pub(crate) fn relocate(&mut self, node: NodeId, addresses: &[IpAddr]) -> Result<(), Error> {
+    pub fn relocate(&mut self, node: NodeId, addresses: &[IpAddr]) -> Result<(), Error> {
         if self.is_elsewhere() {
             self.following.nodes[usize::from(node.0)].move_to(addresses);
             return Ok(());

@@ -12,7 +12,7 @@ use raftq_datapath::socket_lookup;
 
 impl Attached {
     /// Lets rules on the clients act at all ports that the nodes have now. Returns the new ones.
-    pub(crate) fn find_client_ports(&mut self) -> Result<Vec<(Endpoint, NodeId)>, Error> {
+    pub fn find_client_ports(&mut self) -> Result<Vec<(Endpoint, NodeId)>, Error> {
         let Some((clients, _)) = self.table.clients() else { return Ok(Vec::new()) };
         let is_theirs = |local: &[NodeId]| local.contains(&clients);
         let Some(site) = self.plan.sites.iter().find(|it| it.shared && is_theirs(&it.local)) else {

@@ -8,7 +8,7 @@ mod detach;
 mod local_clients;
 mod observing;
 
-pub(crate) mod address_changes;
+pub mod address_changes;
 
 use super::guardian::Guardian;
 use super::one_process;
@@ -75,9 +75,9 @@ pub struct Attached {
     /// When the rules' clock started; before that, when raftq began to observe.
     pub start: Nanos,
     /// How long raftq observed before the rules' clock started.
-    pub(crate) lead: Nanos,
+    pub lead: Nanos,
     /// Reports that came while another one was awaited, such as who leads.
-    pub(crate) early: Vec<Report>,
+    pub early: Vec<Report>,
     pub(crate) queue: QueueKind,
     /// Why raftq cannot send packets of its own, if it cannot.
     pub(crate) no_injection: Option<Error>,
@@ -93,7 +93,7 @@ pub struct Attached {
     /// program.
     pub(crate) complete: bool,
     /// Processes of the cluster that raftq has stopped. They are resumed before it detaches.
-    pub(crate) paused: Arc<Paused>,
+    pub paused: Arc<Paused>,
     pub(crate) losses: Vec<LossReader>,
     /// Losses of queues that were replaced.
     pub(crate) lost_before: Losses,
@@ -102,7 +102,8 @@ pub struct Attached {
     pub(crate) devices: Vec<BTreeSet<u32>>,
     pub(crate) names: Option<Names>,
     pub(crate) writer: Option<TraceWriter>,
-    pub(crate) watcher: Option<Watcher>,
+    /// Checks the Raft messages, if the table names a protocol.
+    pub watcher: Option<Watcher>,
     /// Why all packets are queued. `None` if only those of selected links are.
     pub queues_all: Option<String>,
     /// The links whose packets are queued; `None`: all.
@@ -111,9 +112,10 @@ pub struct Attached {
     pub(crate) listens: bool,
     /// What copies have shown.
     pub(crate) arrived: Option<Arc<Arrived>>,
-    pub(crate) copies: Option<Copies>,
+    /// Reads copies of the packets that are not queued.
+    pub copies: Option<Copies>,
     /// The state of other hosts, if the nodes are there.
-    pub(crate) elsewhere: Option<Live>,
+    pub elsewhere: Option<Live>,
     /// The longest that the verdict loop may take to respond to an order.
     pub(crate) timeout: Nanos,
     pub(crate) thread: Option<JoinHandle<io::Result<LoopResults>>>,
@@ -151,12 +153,12 @@ impl Attached {
     }
 
     /// Starts the rules' clock with a time that has just passed.
-    pub(crate) fn start_clock_at(&mut self, start: Nanos) -> Result<(), Error> {
+    pub fn start_clock_at(&mut self, start: Nanos) -> Result<(), Error> {
         self.start_clock_with(|_| Some(start))
     }
 
     /// Corrects the start of the rules' clock, which another host has set.
-    pub(crate) fn correct_clock(&mut self, start: Nanos) -> Result<(), Error> {
+    pub fn correct_clock(&mut self, start: Nanos) -> Result<(), Error> {
         self.start = start;
         if let Some(copies) = &self.copies {
             copies.start_clock(start);
@@ -189,7 +191,7 @@ impl Attached {
     }
 
     /// Fails if nodes in one process cannot be distinguished.
-    pub(crate) fn check_senders(&self) -> Result<(), Error> {
+    pub fn check_senders(&self) -> Result<(), Error> {
         if self.reads_senders() { Ok(()) } else { one_process::check(self.nodes(), &self.plan) }
     }
 
@@ -242,7 +244,7 @@ impl Attached {
     }
 
     /// Refuses a table for another cluster.
-    pub(crate) fn check_cluster(&self, table: &Table) -> Result<(), Error> {
+    pub fn check_cluster(&self, table: &Table) -> Result<(), Error> {
         let former = &self.table;
         if table.nodes != former.nodes {
             return Err(Error::with_hint(
@@ -260,7 +262,7 @@ impl Attached {
     }
 
     /// Refuses rules that need what the queues cannot do, which were set up for `first`.
-    pub(crate) fn check_needs(&self, table: &Table, first: &Table) -> Result<(), Error> {
+    pub fn check_needs(&self, table: &Table, first: &Table) -> Result<(), Error> {
         let recut = (table.needs_segments() && !first.needs_segments())
             || (table.needs().bytes && !first.needs().bytes);
         if self.queue == QueueKind::Nfq && recut {
@@ -456,12 +458,12 @@ impl Attached {
     }
 
     /// As [`Watcher::note_event`].
-    pub(crate) fn note_event(&self) {
+    pub fn note_event(&self) {
         self.watcher.iter().for_each(Watcher::note_event);
     }
 
     /// Sends an order to the loop.
-    pub(crate) fn order(&self, order: Order) -> Result<(), Error> {
+    pub fn order(&self, order: Order) -> Result<(), Error> {
         let ended = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         self.orders.send(order).map_err(|_| untaken(ended()))
     }

@@ -14,7 +14,7 @@ const AHEAD: Nanos = Nanos::from_millis(150);
 impl Attached {
     /// Lets all packets pass, and reads their messages, whose times count from `origin`. A later
     /// call corrects that time.
-    pub(crate) fn observe_from(&mut self, origin: Nanos) -> Result<(), Error> {
+    pub fn observe_from(&mut self, origin: Nanos) -> Result<(), Error> {
         if let Some(watcher) = &self.watcher {
             watcher.origin().read_from(origin);
         }
@@ -40,7 +40,7 @@ impl Attached {
 
     /// Starts the rules' clock on this host: now, or at a time after [`Attached::observe_from`]
     /// that has just passed.
-    pub(crate) fn start_rules_after(&mut self, lead: Option<Nanos>) -> Result<(), Error> {
+    pub fn start_rules_after(&mut self, lead: Option<Nanos>) -> Result<(), Error> {
         self.start_clock_with(|attached| {
             attached.set_start(lead.map_or_else(clock::now_ns, |lead| attached.start + lead));
             Some(attached.start)
@@ -56,12 +56,12 @@ impl Attached {
 
     /// Ends all rules and releases held packets, but goes on reading messages. Returns when that
     /// happened.
-    pub(crate) fn lift_rules(&mut self) -> Result<Nanos, Error> {
+    pub fn lift_rules(&mut self) -> Result<Nanos, Error> {
         self.release().inspect(|at| self.stop_counting(*at))
     }
 
     /// Packets that arrive after the end of the rules do not count, also if they are not queued.
-    pub(crate) fn stop_counting(&self, at: Nanos) {
+    pub fn stop_counting(&self, at: Nanos) {
         self.copies.iter().for_each(|copies| copies.lift_rules(at));
     }
 

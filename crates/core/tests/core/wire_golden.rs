@@ -5,7 +5,7 @@
 use raftq_core::wire::protocols;
 
 use raftq_core::wire::Kind;
-use raftq_testkit_core::captures::{capture, directory, golden, names, read};
+use raftq_testkit_core::captures::{capture, golden, names, read};
 use std::collections::HashSet;
 use std::fs;
 

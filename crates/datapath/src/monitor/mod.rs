@@ -22,7 +22,7 @@ pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
 use raftq_common::time::Nanos;
 use raftq_core::observe::file::Header;
-use raftq_core::observe::{Alarm, Event, Invariant, Observer, Seen, Watched};
+use raftq_core::observe::{Event, Invariant, Observer, Seen};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::wire::{Balance, Coverage, Entry, Origin, Protocol};

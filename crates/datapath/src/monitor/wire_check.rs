@@ -5,7 +5,7 @@
 
 use super::WatcherResults;
 use raftq_common::time::Nanos;
-use raftq_harness::{input, text};
+use raftq_common::{input, text};
 use raftq_results::stored_run::{End, Lines, MessageFile, decompressed};
 use raftq_results::wire_outcome::WireOutcome;
 use std::io::{self, BufRead, Cursor, Read};

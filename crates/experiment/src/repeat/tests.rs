@@ -3,6 +3,8 @@
 use super::*;
 use crate::verdict::SUMMARY;
 use quick_junit::XmlString;
+use raftq_results::outcome::{NEVER_MATCHED, UNDECIDED, VIOLATED};
+use raftq_results::repeat_stored::severer;
 use std::fs;
 
 /// The result of the next run.

@@ -8,7 +8,8 @@ use raftq_results::run_record::Checked;
 use raftq_results::verdicts::CheckVerdict;
 
 /// The gaps of a run or a session. `span` is as in [`Gap::new`].
-pub(crate) fn gaps(paths: &[NotFound], span: (f64, f64)) -> Vec<Gap> {
+#[must_use]
+pub fn gaps(paths: &[NotFound], span: (f64, f64)) -> Vec<Gap> {
     let mut all = Obligations::default();
     for NotFound { path, cause, .. } in paths {
         let declared = Declared::AdapterPath(path.clone());

@@ -9,7 +9,7 @@
 //! elections.rs  limits on elections and terms
 //! ```
 
-pub(crate) mod adapter_paths;
+pub mod adapter_paths;
 pub(super) mod claims;
 mod elections;
 mod histories;
@@ -30,11 +30,11 @@ use raftq_harness::starvation::LoadHistory;
 use raftq_harness::workloads::Workload;
 use raftq_nemesis::Happened;
 use raftq_results::gap::{Gap, Missing};
-use raftq_results::outcome::{Outcome, VIOLATED};
-use raftq_results::run_record::{Checked, RUN, RunRecord};
+use raftq_results::outcome::Outcome;
+use raftq_results::run_record::{Checked, RunRecord};
 use raftq_results::sampler::Reported;
 use raftq_results::timeline::Timeline;
-use raftq_results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_results::verdicts::CheckVerdict;
 
 pub use raftq_results::verdict_stored::{
     CUT_SHORT, Finding, Recovery, SUMMARY, Summary, VERSION, schema,

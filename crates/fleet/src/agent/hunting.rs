@@ -164,11 +164,7 @@ impl Worker {
 }
 
 /// The process that runs a scenario, into `run` in a directory.
-pub(crate) fn launch(
-    scenario: &Path,
-    directory: &Path,
-    pace: Option<Pace>,
-) -> Result<Launch, Error> {
+pub fn launch(scenario: &Path, directory: &Path, pace: Option<Pace>) -> Result<Launch, Error> {
     let mut args: Vec<OsString> =
         ["run", "--quiet", "--capture=none", "--out"].map(Into::into).into();
     args.extend([directory.join("run").into(), scenario.into()]);
@@ -192,6 +188,6 @@ pub(crate) fn launch(
 
 /// How many clusters a host runs at a time, unless the user says otherwise.
 #[must_use]
-pub(crate) fn default_jobs() -> usize {
+pub fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(16)
 }

@@ -16,7 +16,7 @@
 mod admission;
 mod current_run;
 mod experiment;
-pub(crate) mod hunting;
+pub mod hunting;
 mod limits;
 mod remote_session;
 mod replays;

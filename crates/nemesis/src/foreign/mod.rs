@@ -115,7 +115,7 @@ impl Foreign {
     }
 
     /// Carries out the request of a controller. A container may start only after this returns.
-    pub(crate) fn serve(&self, node: usize, request: &NodeRequest) -> Done {
+    pub fn serve(&self, node: usize, request: &NodeRequest) -> Done {
         match request {
             NodeRequest::Act(claim, action) => self.act_here(*claim, node, action, false),
             NodeRequest::Loss => Ok(loss::here(&self.site()?.0, node)),
