@@ -73,6 +73,8 @@ class Page:
             # A key that one of several alternatives requires is not required by the others.
             required = form.get("required", []) if len(maps) == 1 else []
             for key, value in form["properties"].items():
+                if not text(value):
+                    raise SystemExit(f"{FILES[file]}: `{key}` of {title} needs a description")
                 default = value.get("default")
                 default = "" if default in (None, "", [], {}) else code(default)
                 kind = self.kind(value, file, f"{title} {key}")

@@ -6,9 +6,8 @@ use raftq_common::check::CheckName;
 use raftq_common::host_fault::FileSystem;
 use raftq_common::time::Nanos;
 use raftq_core::rules::{At, Probe};
-use raftq_core::yaml::word::{Word, all_words};
-use raftq_harness::workloads::{self, Unit};
-use serde_json::json;
+use raftq_core::yaml::word::Word;
+use raftq_harness::workloads;
 use std::path::PathBuf;
 
 /// A duration and its place.
@@ -142,79 +141,4 @@ pub(super) fn check_words() -> impl Iterator<Item = (&'static str, CheckWord)> +
     let named = GENERAL.iter().chain(own.filter(|check| !GENERAL.contains(check)));
     let named = named.map(|check| (check.word(), CheckWord::Named(check.asked_as())));
     std::iter::once(("default", CheckWord::Default)).chain(named)
-}
-
-/// The JSON schema of scenario files, for editors. `rules` refers to the schema of rule files.
-#[must_use]
-pub fn schema() -> String {
-    let duration = json!({ "type": "string", "pattern": "^[0-9]", "examples": ["10s", "500ms"] });
-    let rules = json!({ "$ref": "../../rules/schema.json#/properties/rules" });
-    let whole = |least: u32| json!({ "type": "integer", "minimum": least });
-    let names: Vec<_> = workloads::ALL.iter().map(|workload| workload.name()).collect();
-    let mut load = json!({
-        "type": "object", "additionalProperties": false, "required": ["workload"],
-        "properties": {
-            "workload": { "enum": names },
-            "clients": whole(1), "rate": whole(1), "keys": whole(1), "per_key": whole(1),
-            "skew": { "type": "number", "minimum": 0 },
-            "mix": { "type": "object", "additionalProperties": whole(0) },
-            "value_size": { "type": ["string", "integer"], "examples": ["64KiB"] },
-            "think": duration, "timeout": duration, "sticky": { "enum": [true, false, "half"] },
-        },
-    });
-    for setting in workloads::ALL.iter().flat_map(|workload| workload.description().settings) {
-        load["properties"][setting.key] = match setting.unit {
-            Unit::Count(_) => whole(1),
-            Unit::Duration => duration.clone(),
-        };
-    }
-    let cluster = json!({
-        "type": "object", "additionalProperties": false, "required": ["adapter"],
-        "properties": {
-            "adapter": { "type": "string" }, "variant": { "type": "string" }, "nodes": whole(1),
-            "upgrade_to": { "type": "string" }, "group": { "type": "string" },
-            "optional": { "type": ["string", "array"], "items": { "type": "string" } },
-            "protocol": { "type": ["string", "object"] },
-            "topology": { "enum": all_words::<TopologyWord>() },
-            "disk": { "enum": DISKS.map(|(word, _)| word) },
-            "sync_after_start": { "type": "boolean" },
-            "args": { "type": "array", "items": { "type": "string" } },
-        },
-    });
-    let only = |key: &str, value| {
-        let properties = json!({ key: value });
-        json!({ "type": "object", "additionalProperties": false, "properties": properties })
-    };
-    let progress = only("within", &duration);
-    let elections = json!({
-        "type": "object", "additionalProperties": false,
-        "properties": {
-            "at_most": whole(0), "term_growth": whole(0),
-            "from": { "oneOf": [duration, { "const": "healing" }] },
-        },
-    });
-    let words = json!({ "enum": check_words().map(|(word, _)| word).collect::<Vec<_>>() });
-    let check =
-        json!({ "anyOf": [words, only("progress", &progress), only("elections", &elections)] });
-    let schema = json!({
-        "$schema": "http://json-schema.org/draft-07/schema#",
-        "title": "raftq scenario",
-        "type": "object", "additionalProperties": false, "required": ["cluster"],
-        "properties": {
-            "about": { "type": "string" }, "cluster": cluster, "seed": whole(0),
-            "load": { "oneOf": [load, { "type": "array", "items": load, "minItems": 1 }] },
-            "warm_up": duration, "lasts": duration, "settle": duration,
-            "groups": { "$ref": "../../rules/schema.json#/properties/groups" },
-            "nodes": { "$ref": "../../rules/schema.json#/properties/nodes" },
-            "phases": { "$ref": "../../rules/schema.json#/properties/phases" },
-            "rules": { "oneOf": [{ "type": "string" }, rules] },
-            "steps": { "$ref": "../../rules/schema.json#/properties/steps" },
-            "rounds": whole(1), "optional_steps": { "type": "boolean" },
-            "checks": { "type": "array", "items": check }, "progress": progress,
-            "elections": elections,
-            "probe": { "$ref": "../../rules/schema.json#/properties/probe" },
-            "recovers_within": duration, "available_within": duration,
-        },
-    });
-    serde_json::to_string_pretty(&schema).unwrap_or_default() + "\n"
 }

@@ -6,13 +6,14 @@
 //! files (`yaml/reader.rs`), so that every mistake is shown with its line, all at once.
 //!
 //! `file.rs` has the values as written, `parse.rs` reads them; [`Scenario`] is their meaning.
-//! `tree.rs` gives them to programs that change scenarios.
+//! `tree.rs` gives them to programs that change scenarios. `schema.rs` describes them for editors.
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 mod file;
 mod limits;
 mod parse;
+mod schema;
 mod tree;
 
 use file::{CheckWord, RulesAt, ScenarioFile};
@@ -36,7 +37,8 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-pub use file::{CountedFrom, ElectionLimits, TopologyWord, schema};
+pub use file::{CountedFrom, ElectionLimits, TopologyWord};
+pub use schema::schema;
 
 /// Limit of nodes that raftq starts: each needs an address, and two cores must carry the network.
 pub const NODES_MAX: u32 = 30;

@@ -209,6 +209,8 @@ pub enum Durability {
 pub struct Setting {
     /// The key.
     pub key: &'static str,
+    /// What it sets, as a sentence for editors and `docs/keys.md`.
+    pub about: &'static str,
     /// The kind of its value.
     pub unit: Unit,
     /// Its value if the scenario has none.

@@ -18,7 +18,12 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The most steps of a transaction.
-const SIZE: Setting = Setting { key: "txn_size", unit: Unit::Count(100), default: 4 };
+const SIZE: Setting = Setting {
+    key: "txn_size",
+    about: "The largest number of steps in a transaction.",
+    unit: Unit::Count(100),
+    default: 4,
+};
 
 /// Appends to and reads several lists in one transaction.
 #[derive(Debug)]

@@ -27,9 +27,18 @@ const COMPACT: Function = Function::of_workload("compact");
 /// The beginning of the keys that are watched.
 const WATCHED: &str = "watch/";
 
-const WATCHERS: Setting = Setting { key: "watchers", unit: Unit::Count(5000), default: 3 };
-const WATCH_FOR: Setting =
-    Setting { key: "watch_for", unit: Unit::Duration, default: 1_000_000_000 };
+const WATCHERS: Setting = Setting {
+    key: "watchers",
+    about: "The number of additional clients that watch all keys.",
+    unit: Unit::Count(5000),
+    default: 3,
+};
+const WATCH_FOR: Setting = Setting {
+    key: "watch_for",
+    about: "How long a watcher stays with a node before it moves to the next.",
+    unit: Unit::Duration,
+    default: 1_000_000_000,
+};
 
 /// Changes keys, watches their changes, and reads them at a revision.
 #[derive(Debug)]

@@ -20,7 +20,12 @@ const KEYS: &[&str] = &["chance", "correlation", "bytes", "checksum"];
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "corrupt",
     alone: WithoutValue::Needs("corrupt: 1%"),
-    value: Some(ValueForm { read, schema: short_or_long::<Chance, CorruptFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Changes the payload of this share of the packets.",
+        read,
+        schema: short_or_long::<Chance, CorruptFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// Which packets get a changed payload, and how.

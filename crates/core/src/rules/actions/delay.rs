@@ -25,7 +25,12 @@ const KEYS: &[&str] = &["by", "jitter", "distribution", "table", "correlation", 
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "delay",
     alone: WithoutValue::Needs("delay: 20ms"),
-    value: Some(ValueForm { read, schema: short_or_long::<Nanos, DelayFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Delays the packet by this time, in addition to earlier delays.",
+        read,
+        schema: short_or_long::<Nanos, DelayFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// How `delay` delays.

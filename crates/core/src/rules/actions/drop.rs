@@ -20,6 +20,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
         "`drop`: the packet is dropped; TCP sends it again.",
     ),
     value: Some(ValueForm {
+        about: "Drops the packet. TCP sends it again.",
         read,
         schema: |generator| generator.subschema_for::<DropFields>(),
         keys: &[KEYS],

@@ -26,6 +26,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "duplicate",
     alone: WithoutValue::Needs("duplicate: 1%"),
     value: Some(ValueForm {
+        about: "Delivers copies of this share of the packets.",
         read,
         schema: short_or_long::<Chance, DuplicateFields>,
         keys: &[KEYS],

@@ -28,6 +28,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
          of the connection.",
     ),
     value: Some(ValueForm {
+        about: "Holds the packet, and all behind it in its direction of the connection.",
         read: |reader, node| fields(reader, node, false),
         schema: |generator| generator.subschema_for::<HoldFields>(),
         keys: &[KEYS, &["end_of"]],
@@ -42,6 +43,7 @@ pub(super) const LATE: Grammar = Grammar {
          on. When the rule ends, the receiver reads the old data after newer data.",
     ),
     value: Some(ValueForm {
+        about: "As `hold`, but resets the sender, so that newer data can arrive first.",
         read: |reader, node| fields(reader, node, true),
         schema: |generator| generator.subschema_for::<HoldFields>(),
         keys: &[KEYS, &["end_of"]],
@@ -81,7 +83,12 @@ forms!(UntilSchema, "Until", |generator| json_schema!({
         generator.subschema_for::<Event>(),
         {
             "type": "object",
-            "properties": { "end_of": { "type": "string" } },
+            "properties": {
+                "end_of": {
+                    "description": "The name of the rule whose end releases the packets.",
+                    "type": "string",
+                },
+            },
             "required": ["end_of"],
             "additionalProperties": false,
         },

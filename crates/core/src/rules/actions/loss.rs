@@ -24,6 +24,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "loss",
     alone: WithoutValue::Needs("loss: 1%"),
     value: Some(ValueForm {
+        about: "Drops this share of the packets, at random.",
         read,
         schema: short_or_long::<Chance, LossFields>,
         keys: &[KEYS, GEMODEL_KEYS, STATE_KEYS],

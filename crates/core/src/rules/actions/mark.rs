@@ -17,7 +17,12 @@ const KEYS: &[&str] = &["set", "mask"];
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "mark",
     alone: WithoutValue::Needs("mark: 0x10"),
-    value: Some(ValueForm { read, schema: short_or_long::<u32, MarkFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Sets the firewall mark of the packet.",
+        read,
+        schema: short_or_long::<u32, MarkFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// The packet mark, and which of its bits are set.

@@ -308,6 +308,8 @@ enum WithoutValue {
 
 /// The value of an action.
 struct ValueForm {
+    /// What the action does with this value, for editors and `docs/keys.md`.
+    about: &'static str,
     read: fn(&mut Reader<'_>, &Node) -> Option<Written>,
     schema: fn(&mut SchemaGenerator) -> Schema,
     /// The keys of each map that can be in the value.
@@ -469,7 +471,9 @@ forms!(Written, "Action", |generator| {
         }),
     ];
     forms.extend(grammars().filter_map(|action| {
-        let value = (action.value.as_ref()?.schema)(generator);
+        let form = action.value.as_ref()?;
+        let schema = (form.schema)(generator);
+        let value = json_schema!({ "description": form.about, "allOf": [schema] });
         Some(json_schema!({
             "type": "object",
             "properties": { action.word: value },

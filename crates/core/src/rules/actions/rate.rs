@@ -26,7 +26,12 @@ const RATE_LIMIT: Nanos = Nanos::from_secs(1);
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "rate",
     alone: WithoutValue::Needs("rate: 100mbit"),
-    value: Some(ValueForm { read, schema: short_or_long::<Bits, RateFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Limits the bandwidth.",
+        read,
+        schema: short_or_long::<Bits, RateFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// A limit on bandwidth.

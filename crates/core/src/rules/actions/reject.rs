@@ -21,7 +21,12 @@ pub(super) const GRAMMAR: Grammar = Grammar {
         || Written::Done(Action::Reject(Reject::default())),
         "`reject`: the packet is dropped, and its sender gets an ICMP error.",
     ),
-    value: Some(ValueForm { read, schema: short_or_long::<Reject, RejectFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Drops the packet, and sends this error to its sender.",
+        read,
+        schema: short_or_long::<Reject, RejectFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// The error that the sender receives.

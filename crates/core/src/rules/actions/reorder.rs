@@ -19,7 +19,12 @@ const KEYS: &[&str] = &["chance", "correlation", "gap"];
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "reorder",
     alone: WithoutValue::Needs("reorder: 25%"),
-    value: Some(ValueForm { read, schema: short_or_long::<Chance, ReorderFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Lets this share of the packets skip the earlier delays.",
+        read,
+        schema: short_or_long::<Chance, ReorderFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// Which packets skip the delays that are listed before this action.

@@ -24,7 +24,12 @@ const KEYS: &[&str] = &["every", "jitter", "distribution", "packets", "bytes"];
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "slot",
     alone: WithoutValue::Needs("slot: 20ms"),
-    value: Some(ValueForm { read, schema: short_or_long::<Range, SlotFields>, keys: &[KEYS] }),
+    value: Some(ValueForm {
+        about: "Delivers packets in batches, each after a wait of this length.",
+        read,
+        schema: short_or_long::<Range, SlotFields>,
+        keys: &[KEYS],
+    }),
 };
 
 /// Delivery in batches: packets wait for the next slot.

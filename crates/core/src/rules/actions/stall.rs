@@ -23,6 +23,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
          are not affected.",
     ),
     value: Some(ValueForm {
+        about: "Drops all further data in this direction of the TCP connection.",
         read,
         schema: |generator| generator.subschema_for::<StallFields>(),
         keys: &[KEYS],

@@ -212,8 +212,9 @@ pub(super) struct RuleEntry {
     #[schemars(with = "Actions", required)]
     pub(super) r#do: Vec<At<Written>>,
     /// The phase of the rule. The times of the rule count from the start of the phase, and the rule
-    /// ends with the phase at the latest. Without `at` it starts with the phase. Without `for` it
-    /// lasts until the phase ends.
+    /// is cut short at its end. A node fault that is slow to take effect may outlast the phase by
+    /// as long. Without `at` the rule starts with the phase. Without `for` it lasts until the phase
+    /// ends.
     #[schemars(with = "Option<String>")]
     pub(super) r#in: Option<At<String>>,
     /// When the rule becomes active, counted from the moment the rules came into force, or from the

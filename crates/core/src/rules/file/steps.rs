@@ -196,12 +196,15 @@ fn until(reader: &mut Reader<'_>, node: &Node) -> Option<At<Awaited>> {
 forms!(StepEntry, "Step", |generator| {
     let nodes = generator.subschema_for::<NodeSet>();
     let sides = generator.subschema_for::<(NodeSet, NodeSet)>();
+    let with = |of: &Schema, about: &str| json_schema!({ "description": about, "allOf": [of] });
+    let from = with(&nodes, "The senders. Default: `any`.");
+    let to = with(&nodes, "The receivers. Default: `any`.");
+    let between = with(&sides, "Both directions between two sets. Replaces `from` and `to`.");
     let mut packet = Where::json_schema(generator).to_value();
-    for (key, schema) in SIDES.iter().zip([&nodes, &nodes, &sides]) {
+    for (key, schema) in SIDES.iter().zip([&from, &to, &between]) {
         packet["properties"][*key] = schema.clone().to_value();
     }
     packet["description"] = "A packet or a message, with the conditions of `where`.".into();
-    let with = |of: &Schema, about: &str| json_schema!({ "description": about, "allOf": [of] });
     let (time, name) = (generator.subschema_for::<Nanos>(), json_schema!({ "type": "string" }));
     let fields = json_schema!({
         "type": "object",
@@ -217,13 +220,18 @@ forms!(StepEntry, "Step", |generator| {
                 "type": "object",
                 "additionalProperties": nodes,
             },
-            "from": nodes,
-            "to": nodes,
-            "between": sides,
-            "node": nodes,
+            "from": from,
+            "to": to,
+            "between": between,
+            "node": with(&nodes, "The nodes on which an action such as `kill` is performed."),
             "via": with(&nodes, "The node that is asked for the change, once."),
-            "where": generator.subschema_for::<Where>(),
-            "do": generator.subschema_for::<Actions>(),
+            "where": with(&generator.subschema_for::<Where>(), "Which packets. Default: all."),
+            "do": {
+                "description": "One action, or a list of actions in order. They end with the \
+                                step if it waits, or else at an `end`, a `heal` or the end of all \
+                                steps.",
+                "allOf": [generator.subschema_for::<Actions>()],
+            },
             "load": { "description": "The clients send no request.", "const": PAUSE },
             "until": {
                 "description": "What ends the step, and with it its rule or fault.",
@@ -235,7 +243,10 @@ forms!(StepEntry, "Step", |generator| {
             },
             "within": with(&time, "The time limit of `until` or `expect`."),
             "for": with(&time, "The length of a step without `until`."),
-            "optional": { "type": "boolean" },
+            "optional": {
+                "description": "Whether the step may act on no packet or node. Default: `false`.",
+                "type": "boolean",
+            },
         },
     });
     let heal = "Ends everything, and waits until all members have caught up.";

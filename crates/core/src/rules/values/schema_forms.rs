@@ -70,7 +70,13 @@ forms!(SetWord, "SetWord", |_generator| json_schema!({
         { "type": ["string", "integer"] },
         {
             "type": "object",
-            "properties": { "leader": { "enum": ["current"] } },
+            "properties": {
+                "leader": {
+                    "description": "The leader at each moment; no node while none is known. In a \
+                                    step it does not follow elections.",
+                    "enum": ["current"],
+                },
+            },
             "required": ["leader"],
             "additionalProperties": false,
         },

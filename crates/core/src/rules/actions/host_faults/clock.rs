@@ -22,6 +22,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "clock",
     alone: WithoutValue::Needs("clock: { jump: +30s }"),
     value: Some(ValueForm {
+        about: "Makes the node's clock jump, drift or alternate between two times.",
         read,
         schema: |all| json_schema!({ "anyOf": [{ "const": "strobe" }, schema(all)] }),
         keys: &[KEYS, STROBE],

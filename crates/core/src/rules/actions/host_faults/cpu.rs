@@ -21,6 +21,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "cpu",
     alone: WithoutValue::Needs("cpu: 10%"),
     value: Some(ValueForm {
+        about: "Limits the node to this share of one CPU (at least 1%), or pauses it regularly.",
         read,
         schema: |all| json_schema!({ "anyOf": [all.subschema_for::<Chance>(), schema(all)] }),
         keys: &[PAUSES],

@@ -21,6 +21,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "disk",
     alone: WithoutValue::Needs("disk: full"),
     value: Some(ValueForm {
+        about: "Fills, blocks, slows, fails or damages the node's disk.",
         read,
         schema: |all| json_schema!({ "anyOf": [{ "enum": all_words::<Kind>() }, schema(all)] }),
         keys: &[DISK, HANG, SLOW, ERROR, DAMAGE],

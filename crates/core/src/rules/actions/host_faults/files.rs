@@ -10,6 +10,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "files",
     alone: WithoutValue::Needs("files: 32"),
     value: Some(ValueForm {
+        about: "Sets the node's soft limit on open files. Files that are open stay open.",
         read: |reader, node| {
             Some(Written::Host(HostFault::Files(Files(reader.count(node)?.value.into()))))
         },

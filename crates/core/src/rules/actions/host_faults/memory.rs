@@ -14,7 +14,12 @@ use serde::{Deserialize, Serialize};
 pub(super) const GRAMMAR: Grammar = Grammar {
     word: "memory",
     alone: WithoutValue::Needs("memory: 64MB"),
-    value: Some(ValueForm { read, schema: SchemaGenerator::subschema_for::<Size>, keys: &[] }),
+    value: Some(ValueForm {
+        about: "Limits the node to this much memory, without swap.",
+        read,
+        schema: SchemaGenerator::subschema_for::<Size>,
+        keys: &[],
+    }),
 };
 
 /// The most bytes of memory.

@@ -13,7 +13,12 @@ pub(super) const GRAMMAR: Grammar = Grammar {
         || Written::Host(HostFault::PowerFailure(PowerFailure { torn: false })),
         "`power_failure`: a crash after which the node's disk has only what was synced.",
     ),
-    value: Some(ValueForm { read, schema, keys: &[TORN] }),
+    value: Some(ValueForm {
+        about: "Crashes the node, and loses what it has not synced to its disk.",
+        read,
+        schema,
+        keys: &[TORN],
+    }),
 };
 
 /// The disk loses what was not synced.
