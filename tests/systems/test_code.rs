@@ -1,12 +1,13 @@
 //! `raftq exec`, the clients in `clients/` and their examples, as an ordinary user without a
-//! network. `tools/clients.sh` installs what they need. `test_code/` has further tests in the
+//! network. `make setup-dev` installs what they need. `test_code/` has further tests in the
 //! language of each client.
 
 use raftq_common::clock::wait_for;
 use raftq_testkit::api::must_be_described;
+use raftq_testkit::containers::succeed;
 use raftq_testkit::experiment::root;
 use raftq_testkit::network::{LIMIT, STEP};
-use raftq_testkit::{RAFTQ, cli};
+use raftq_testkit::{RAFTQ, cli, go};
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -20,10 +21,10 @@ const HOME: &str = "/dev/shm/home";
 const PREPARE: &str = r#"
     test "$RAFTQ_SANDBOX" = inside
     mkdir -p /dev/shm/tools /dev/shm/rust /dev/shm/bin "$1/.cargo"
-    mount --bind -o ro .tools/clients /dev/shm/tools || { echo run tools/clients.sh; exit 1; }
+    mount --bind -o ro .tools/clients /dev/shm/tools || { echo run make setup-dev; exit 1; }
     for more in xdist gocode; do
         mkdir /dev/shm/$more
-        mount --bind -o ro .tools/$more /dev/shm/$more || { echo run tools/clients.sh; exit 1; }
+        mount --bind -o ro .tools/$more /dev/shm/$more || { echo run make setup-dev; exit 1; }
     done
     mount --bind -o ro "${2%/bin/cargo}" /dev/shm/rust
     cp "$3" /dev/shm/bin/raftq
@@ -35,6 +36,17 @@ const PREPARE: &str = r#"
     printf '#!/bin/sh\nexec python3 -m pytest "$@"\n' >/dev/shm/bin/pytest
     chmod -R 755 /dev/shm/bin
     chown -R 4000:4000 "$1"
+"#;
+
+/// Gives the user a copy of Go's build cache. Outputs (`-d`) are large and never change, so links
+/// are enough for them.
+const COPY_GO_CACHE: &str = r#"
+    mkdir -p /dev/shm/go-build "$1/.cache/go-build"
+    mount --bind -o ro "$2" /dev/shm/go-build
+    cd /dev/shm/go-build
+    cp -rs "$PWD"/?? "$1/.cache/go-build"
+    find . -name '*-a' -exec cp --parents --remove-destination -t "$1/.cache/go-build" {} +
+    chown -hR 4000:4000 "$1/.cache"
 "#;
 
 const REPOSITORY: &str = "git init -q -b main && git add clients examples && \
@@ -51,6 +63,11 @@ fn prepare() {
     must(".", REPOSITORY);
 }
 
+fn prepare_with_go() {
+    prepare();
+    succeed(Command::new("sh").args(["-ec", COPY_GO_CACHE, "sh", HOME, &go::cache()]));
+}
+
 /// Runs a script as the user. Returns its exit code and its output.
 fn run(directory: &str, script: &str) -> (i32, String) {
     let mut command = Command::new("setpriv");
@@ -63,6 +80,8 @@ fn run(directory: &str, script: &str) -> (i32, String) {
         ("PYTHONPATH", &format!("/dev/shm/tools/python:{HOME}/site")),
         ("CARGO_TARGET_DIR", &format!("{HOME}/target")),
         ("CARGO_PROFILE_DEV_DEBUG", "false"),
+        // `make lint` does that. It would analyze the standard library again.
+        ("GOFLAGS", "-vet=off"),
     ]);
     let (code, out, err) = cli::printed(&mut command);
     (code.expect("the shell was not killed"), out + &err)
@@ -153,12 +172,12 @@ sys.exit(pytest.main())'";
 
 #[test]
 fn nodes_of_hashicorp_in_one_process_are_distinguished_by_their_requests() {
-    prepare();
+    prepare_with_go();
     let build = "
         mkdir -p go/src/example.org go/src/hashicorp
         cp -r clients/go go/src/example.org/raftq
         cp more/hashicorp_test.go go/src/hashicorp
-        GO111MODULE=off GOPATH=~/go:/dev/shm/gocode go test -vet=off -c hashicorp
+        GO111MODULE=off GOPATH=~/go:/dev/shm/gocode go test -c hashicorp
     ";
     must(".", build);
     must_hold(".", "./hashicorp.test -test.run 'Attached|Skipped'", 2);
@@ -169,7 +188,7 @@ fn nodes_of_hashicorp_in_one_process_are_distinguished_by_their_requests() {
 
 #[test]
 fn the_go_example_works_with_a_directory_and_a_git_url() {
-    prepare();
+    prepare_with_go();
     let example = "examples/go-test";
     must_pass_and_find_the_bug(example, "go test", "--- FAIL: TestANodeThatMissed");
     let from_git = r#"

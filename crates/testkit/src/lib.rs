@@ -10,6 +10,7 @@
 //! experiment   `raftq run` as a child process; summary: checks its `summary.json`
 //! etcd         a real etcd cluster; etcd_wire: the same with its messages read
 //! containers   a cluster in podman; fleet: several hosts on one machine
+//! go           a shared build cache
 //! ```
 //!
 //! Without root:
@@ -36,6 +37,7 @@ pub mod etcd_wire;
 pub mod experiment;
 pub mod firewall;
 pub mod fleet;
+pub mod go;
 pub mod lost;
 pub mod measure;
 pub mod metrics;

@@ -24,8 +24,8 @@ impl Project {
     }
 
     fn with_go() -> Self {
-        let (project, cache) = (Self::new(), env!("CARGO_TARGET_TMPDIR"));
-        project.says(&format!("GOCACHE={cache}/go go build -o server raft.go wire.go"), 0, &[]);
+        let (project, cache) = (Self::new(), raftq_testkit::go::cache());
+        project.says(&format!("GOCACHE={cache} go build -o server raft.go wire.go"), 0, &[]);
         project
     }
 
