@@ -2,7 +2,6 @@
 //! trace, a second raftq, other programs that change the firewall, and refusals.
 
 use nix::sys::signal::Signal;
-use raftq_common::clock::{now, since};
 use raftq_harness::netns::Namespace;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::measure::await_matched;
@@ -14,7 +13,6 @@ use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 const UDP: (&str, Family) = ("udp", Family::V4);
 
@@ -126,7 +124,8 @@ fn a_broken_file_leaves_the_former_rules_in_force() {
     must_be_cut(&mut asker);
     fs::remove_file(raftq.rules()).expect("it exists");
     raftq.process().signal(Signal::SIGHUP).expect("SIGHUP");
-    raftq.await_line("rules.yaml");
+    raftq.await_line("rules.yaml: there is no such file");
+    raftq.await_nth("the old ones stay active", 1);
     must_be_cut(&mut asker);
     raftq.reload(NOTHING);
     must_be_healed(&mut asker);
@@ -239,24 +238,6 @@ fn a_rule_that_never_matched_is_reported() {
     let ending = Raftq::attach(&net, later, &["--json"]).interrupt();
     assert_eq!(ending.code, 3, "{ending}");
     assert!(ending.stderr.contains("it never became active"), "{ending}");
-}
-
-#[test]
-fn it_ends_when_its_time_is_over() {
-    let (net, _server) = pair();
-    let mut asker = asker(&net);
-    let (start, start_us) = (now(), now_us());
-    let raftq = Raftq::attach(&net, CUT, &["--json", "--for", "1s"]);
-    let cut_us = now_us();
-    let ending = raftq.end();
-    assert!(since(start) >= Duration::from_secs(1));
-    // The cut is judged afterwards: a stalled test may miss all of it.
-    let events = await_more(&mut asker, What::TimedOut, 1, start_us);
-    let answered = between(&events, What::Answered, cut_us, start_us + 1_000_000);
-    assert!(answered.len() <= 1, "{answered:?} were answered");
-    must_be_healed(&mut asker);
-    ending.must_be_clean(0);
-    assert!(ending.json["seconds"].as_f64() >= Some(1.0), "{ending}");
 }
 
 #[test]

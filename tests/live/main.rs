@@ -31,4 +31,3 @@ mod site_record;
 mod steps;
 mod switch;
 mod switch_api;
-mod times;

@@ -1,15 +1,13 @@
-//! Who may switch rules, the ways to do it, and what happens to clients that send errors, hang, or
-//! call at the last moment.
+//! Who may switch rules, the ways to do it, and what happens to clients that send errors, or call
+//! at the last moment.
 
 use nix::sys::signal::Signal;
-use raftq_common::clock::{now, since, wait_for};
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::api::{call, must_be_described};
 use raftq_testkit::network::{Before, LIMIT, Net, RAFTQ, Raftq, STEP, Shape};
-use raftq_testkit::switching::{
-    WAITS, asker, must_be_cut, must_be_healed, must_switch, pair, socket, sockets,
-};
-use serde_json::{Value, json};
+use raftq_testkit::switching::{WAITS, asker, must_be_cut, must_be_healed, pair, socket, sockets};
+use serde_json::Value;
 use std::fs::{self, Permissions};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -18,7 +16,6 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::Duration;
 
 /// Runs `raftq rules ...` with the run directory of that raftq.
 fn command(raftq: &Raftq<'_>, args: &[&str]) -> Output {
@@ -29,37 +26,6 @@ fn command(raftq: &Raftq<'_>, args: &[&str]) -> Output {
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
-}
-
-#[test]
-fn a_stuck_client_delays_neither_others_nor_the_end() {
-    let (net, _server) = pair();
-    let mut asker = asker(&net);
-    let mut raftq = Raftq::attach(&net, WAITS, &["--json"]);
-    let socket = socket(&raftq);
-    let half = b"POST /v1/rules/cut%20it HTTP/1.1\r\nContent-Length: 50\r\n\r\n{";
-    let stuck: Vec<UnixStream> = (0..40)
-        .map(|i| {
-            let mut stream = UnixStream::connect(&socket).expect("it listens");
-            let said = if i % 2 == 0 { &b""[..] } else { &half[..] };
-            // Writing may fail: the oldest connections were closed to make room for others.
-            let _ = stream.write_all(said);
-            stream
-        })
-        .collect();
-    let start = now();
-    must_switch(&socket, "cut%20it", &json!({ "switch": "on" }));
-    // Waiting for a stuck client would take 5 s.
-    assert!(since(start) < Duration::from_secs(3), "{:?}", since(start));
-    must_be_cut(&mut asker);
-    let start = now();
-    raftq.process().signal(Signal::SIGINT).expect("SIGINT");
-    raftq.process().wait(LIMIT).expect("it ends");
-    // Before the firewalls are compared, which takes its own time.
-    assert!(since(start) < Duration::from_secs(3), "{:?}", since(start));
-    raftq.end().must_be_clean(0);
-    must_be_healed(&mut asker);
-    drop(stuck);
 }
 
 #[test]

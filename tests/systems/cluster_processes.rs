@@ -99,21 +99,17 @@ fn an_unexpected_death_is_reported_when_it_happens() {
     let (cluster, _directory) = start(Topology::Addresses127);
     let (sender, reports) = channel();
     cluster.on_death(move |death| {
-        let _ = sender.send((death.clone(), now()));
+        let _ = sender.send(death.clone());
     });
     cluster.kill(0).expect("ordered");
     cluster.restart(0).expect("and undone");
     cluster.wait_for_leader(LIMIT).expect("a leader");
     // The script itself, not one of its children.
     let script = families()[0].iter().copied().min().expect("n2's script");
-    let at = now();
     kill(Pid::from_raw(i32::try_from(script).expect("a pid")), Signal::SIGKILL).expect("killed");
-    let (death, received) = reports.recv_timeout(LIMIT).expect("it is reported");
+    let death = reports.recv_timeout(LIMIT).expect("it is reported");
     assert_eq!((death.node, death.name.as_str()), (1, "n2"));
     assert!(death.how.starts_with("signal: 9"), "{}", death.how);
-    // On an idle machine it takes tens of milliseconds.
-    let took = received.saturating_sub(at);
-    assert!(took < Duration::from_millis(500), "{took:?}");
     assert_eq!(families().len(), 2, "its children ended with it");
     assert!(reports.try_recv().is_err(), "once, and only what was not ordered");
     assert_eq!(cluster.died(), [death]);

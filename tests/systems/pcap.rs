@@ -219,7 +219,10 @@ fn a_packet_whose_sender_is_asked_for_names_its_rule_as_well() {
             let ends = ("udp", family);
             let mut asker = net.talk("ask", ends, (0, 1), "--count 6000 --every 20ms");
             await_more(&mut asker, What::Answered, 1, 0);
+            // The first packet has to be a request, and not the response to an earlier one.
+            asker.process().pause().expect("SIGSTOP");
             let capturing = Capturing::attach(&net, rules, &[]);
+            asker.process().resume().expect("SIGCONT");
             await_more(&mut asker, What::Answered, 50, now_us());
             // Packets that are still held when raftq ends leave early.
             drop(asker);
@@ -233,9 +236,7 @@ fn a_packet_whose_sender_is_asked_for_names_its_rule_as_well() {
             // On a busy machine the response may come too late, when all earlier packets have
             // already passed.
             let too_late = ending.total("unattributed") > 0;
-            // raftq may attach between a request and its response, which is then the one to wait.
-            let is_second = slow[0].id % (1 << 32) != 1;
-            assert!(waited.count() > 0 || too_late || is_second, "{what}");
+            assert!(waited.count() > 0 || too_late, "{what}");
             delays_agree(&slow, &lines, &what);
         }
     }

@@ -1,12 +1,11 @@
 //! Whole experiments with the real program: runs that pass, violations that are detected, and that
 //! nothing is left behind after errors.
 
-use crate::verdict::detail;
 use nix::sys::signal::Signal;
 use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{
-    LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run, run_lightly, run_text,
+    LIMIT, RAFTQ, Run, SHORT, STEP, clean, root, run_lightly, run_text,
 };
 use raftq_testkit::summary::stored;
 use std::fs;
@@ -14,25 +13,21 @@ use std::process::Command;
 
 #[test]
 fn a_healthy_cluster_holds_and_its_directory_has_everything() {
-    let ran = run("sanity.yaml", &[]);
-    assert!(matches!(ran.code, Some(0 | 2)), "{}", ran.said());
-    // A host that stalls for 250 ms leaves `available` undecided.
-    let is_starved = detail(&ran, "available").contains("the host was starved");
-    let (code, verdict) = if is_starved { (2, "undecided") } else { (0, "holds") };
-    assert_eq!(ran.code, Some(code), "{}", ran.said());
-    assert_eq!(ran.check("available"), verdict, "{}", ran.said());
+    // The measured limit of 250 ms needs an idle machine: see `timing/liveness.rs`.
+    let sanity = fs::read_to_string(root().join("tests/scenarios/sanity.yaml")).expect("a file");
+    let ran = run_text(&format!("{sanity}available_within: 20s\n"), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
     for file in ["history.jsonl", "events.jsonl", "scenario.yaml", "seed", "nodes/n1.log"] {
         assert!(ran.out.join(file).is_file(), "{file} is missing");
     }
-    for check in ["linearizable", "durable", "recovers"] {
+    for check in ["linearizable", "durable", "recovers", "available"] {
         assert_eq!(ran.check(check), "holds", "{check}");
     }
     let summary = stored(&ran.out);
-    assert_eq!(summary.verdict.word(), verdict);
+    assert_eq!(summary.verdict.word(), "holds");
     let junit = fs::read_to_string(ran.out.join("junit.xml")).expect("a suite");
     let junit = quick_junit::Report::deserialize_from_str(&junit).expect("JUnit's XML");
-    assert_eq!((junit.failures, junit.tests), (0, summary.findings.len() + 2));
-    assert_eq!(junit.errors > 0, is_starved, "{}", ran.said());
+    assert_eq!((junit.failures, junit.errors, junit.tests), (0, 0, summary.findings.len() + 2));
     // `raftq check` gives the same verdict from the file alone.
     let again = Command::new(RAFTQ).arg("check").arg(ran.out.join("history.jsonl")).output();
     let again = again.expect("raftq runs");

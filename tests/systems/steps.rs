@@ -1,6 +1,5 @@
 //! Steps in experiments, on the example server.
 
-use crate::verdict::{detail, exceeds_limit};
 use raftq_testkit::experiment::{Ran, root, run_text};
 use serde_json::Value;
 use std::fs;
@@ -80,21 +79,7 @@ fn no_commit_is_demanded_after_a_change_of_members_has_failed() {
 ";
     let ran = run(&with_steps(steps), &[]);
     assert_eq!(ran.check("progress"), "undecided", "{}", ran.said());
-    assert!(detail(&ran, "progress").contains("change of members had failed"), "{}", ran.said());
-}
-
-#[test]
-fn a_commit_that_is_expected_and_does_not_come_is_no_success() {
-    // Writes still succeed while the nodes are being stopped.
-    for fault in ["pause", "stop"] {
-        let step = format!("{{ node: followers, do: {fault}, expect: commit, within: 2s }}");
-        let ran = run(&with_steps(&format!("  - {step}\n  - {{ for: 1h }}\n")), &[]);
-        exceeds_limit(&ran, "progress", "no write succeeded for ");
-        // The time is measured, so a stall of the host adds to it.
-        let said = detail(&ran, "progress");
-        let waited = said.split(' ').find_map(|word| word.parse::<f64>().ok());
-        assert!(waited.is_some_and(|seconds| (2.0..6.0).contains(&seconds)), "{said}");
-    }
+    assert!(ran.detail("progress").contains("change of members had failed"), "{}", ran.said());
 }
 
 #[test]
@@ -152,8 +137,5 @@ fn a_member_that_does_not_catch_up_after_an_episode_violates_rejoins() {
     let steps =
         "  - { name: invariants, node: random follower, do: replace }\n  - heal\nrounds: 5\n";
     let ran = run(&with_steps(steps), &["--node-arg=--bug=readd-keeps-progress"]);
-    let said = ran.said();
-    let is_excused = said.contains("undecided rejoins") && said.contains("starved");
-    assert!(said.contains("violated  rejoins") || is_excused, "{said}");
-    assert!(said.contains("raftq waited"), "{said}");
+    ran.must_violate("rejoins", "raftq waited");
 }

@@ -329,9 +329,12 @@ fn by_itself(etcd: &Etcd, leads: usize) {
     view.until("dropped packets", |rows| (rule_row(rows, "cut")?.2 > 0).then_some(()));
     view.press(" ");
     view.await_words("\"cut\" is off since ");
+    view.terminal.resize((LARGE.0, 100)).expect("there is room for the whole result");
     view.press("q");
     let screen = view.must_end(0);
-    assert!(screen.contains("Seen on the wire:"), "the result is shown:\n{screen}");
+    for words in ["cut", "Seen on the wire:"] {
+        assert!(screen.contains(words), "the result has `{words}`:\n{screen}");
+    }
     nothing_is_left(&screen);
 
     // All packets pass, and messages are still read.

@@ -1,8 +1,11 @@
 //! The verdict loop gets no CPU time, or the whole raftq is paused, while packets of a
 //! cluster wait: raftq ends within 5 s, leaves the firewall as before, and reports the cause.
+//! A cluster that gets no CPU time is not blamed for it.
 
 use nix::sys::signal::Signal;
-use raftq_common::clock::{now, wait_for};
+use raftq_common::clock::{now, pause, wait_for};
+use raftq_harness::owner::runs;
+use raftq_testkit::experiment::{SHORT, start_text};
 use raftq_testkit::shutdown::{DELAY, Lab, Raftq, SOON, STEP};
 use std::process::{Child, Command};
 use std::time::Duration;
@@ -47,16 +50,23 @@ impl Drop for Burner {
 /// Attaches a raftq with all its threads on the last CPU.
 fn on_one_cpu(lab: &Lab) -> (Raftq, String) {
     let raftq = Raftq::attach(lab, &lab.rules_file(DELAY));
-    let all = std::thread::available_parallelism().expect("a number");
-    let last = (all.get() - 1).to_string();
-    let pid = raftq.process.pid().to_string();
+    let cpu = last_cpu();
+    pin(raftq.process.pid(), &cpu);
+    (raftq, cpu)
+}
+
+fn last_cpu() -> String {
+    (std::thread::available_parallelism().expect("a number").get() - 1).to_string()
+}
+
+/// Moves all threads of a process to one CPU, unless it has ended.
+fn pin(pid: u32, cpu: &str) {
     // `taskset` fails if a thread ends meanwhile, as short-lived threads do during the start.
     wait_for("all threads on one CPU", SOON, STEP, || {
-        let moved = Command::new("taskset").args(["-a", "-c", "-p", &last, &pid]).output();
-        moved.expect("util-linux is installed").status.success().then_some(())
+        let moved = Command::new("taskset").args(["-acp", cpu, &pid.to_string()]).output();
+        (moved.expect("util-linux is installed").status.success() || !runs(pid)).then_some(())
     })
-    .expect("raftq runs");
-    (raftq, last)
+    .expect("they can be moved");
 }
 
 #[test]
@@ -105,4 +115,22 @@ fn a_raftq_that_stood_still_ends_at_once_and_says_for_how_long() {
     let said = raftq.process.stderr();
     assert!(said.contains("raftq did not run for") && !said.contains("bug"), "{said}");
     lab.await_nothing_left();
+}
+
+#[test]
+fn an_outage_of_a_node_without_a_cpu_is_undecided() {
+    let scenario = SHORT.replace("lasts: 500ms", "lasts: 4s\navailable_within: 500ms");
+    let mut run = start_text(&scenario, &["--nodes=1"]);
+    run.await_word("attached to ");
+    let cpu = last_cpu();
+    for pid in run.processes() {
+        pin(pid, &cpu);
+    }
+    // The kernel lets ordinary threads run once in a second, so one outage is nearly that long.
+    let burner = Burner::start(&cpu);
+    pause(Duration::from_secs(2));
+    drop(burner);
+    let ran = run.ends();
+    assert_eq!((ran.code, &*ran.check("available")), (Some(2), "undecided"), "{}", ran.said());
+    assert!(ran.detail("available").contains("the host was starved for"), "{}", ran.said());
 }

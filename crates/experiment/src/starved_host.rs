@@ -15,3 +15,26 @@ pub(super) fn weigh(
     }
     (CheckVerdict::Violated, sentence)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use CheckVerdict::{Undecided, Violated};
+
+    #[test]
+    fn the_host_is_blamed_only_if_it_was_starved_for_all_the_time_over_the_limit() {
+        for (took, starved_ns, expected) in [
+            (10, 0, Violated),
+            (20, 0, Violated),
+            (20, 9, Violated),
+            (20, 10, Undecided),
+            (20, 20, Undecided),
+        ] {
+            let starved = Starved { of_ns: took, starved_ns, ..Starved::default() };
+            let (verdict, detail) = weigh("late".into(), took, 10, &starved);
+            assert_eq!(verdict, expected, "{starved:?}");
+            let has_figures = detail.starts_with("late, but the host was starved for");
+            assert_eq!(has_figures, expected == Undecided, "{detail}");
+        }
+    }
+}

@@ -175,6 +175,26 @@ impl Ran {
         one.map_or("absent", |f| f["verdict"].as_str().expect("a word")).to_owned()
     }
 
+    /// The details of all findings of a check.
+    #[must_use]
+    pub fn detail(&self, check: &str) -> String {
+        let summary = self.summary();
+        let findings = summary["findings"].as_array().expect("findings").iter();
+        let own = findings.filter(|finding| finding["check"] == check);
+        own.filter_map(|finding| finding["detail"].as_str()).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Asserts that a check is violated, with these words.
+    ///
+    /// raftq subtracts starved time before it applies a limit, and waits up to twice as long for a
+    /// recovery. Outside of `tests/timing/`, an outage has to last several times its limit, or
+    /// forever.
+    #[track_caller]
+    pub fn must_violate(&self, check: &str, words: &str) {
+        assert_eq!((self.code, &*self.check(check)), (Some(1), "violated"), "{}", self.said());
+        assert!(self.detail(check).contains(words), "{words}: {}", self.said());
+    }
+
     /// All its output.
     #[must_use]
     pub fn said(&self) -> String {

@@ -1,6 +1,7 @@
 //! Checks that the probe reports what happens to its sockets, over TCP and UDP, IPv4 and IPv6.
 
 use raftq_harness::netns::{BridgeOptions, Bridged};
+use raftq_testkit::network::now_us;
 use raftq_testkit::probe::{Event, Probe, What, numbers};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -35,13 +36,22 @@ fn every_question_is_answered_on_every_transport_and_family() {
             Probe::listen(&net.nodes()[1], "serve", transport, at).expect("it listens");
         let to = at.to_string();
         let args = ["ask", transport, &to, "--count", "20", "--every", "1ms", "--size", "200"];
+        let started_us = now_us();
         let asker = Probe::start(&net.nodes()[0], &args).expect("it starts");
         let events = asker.finish(LIMIT).expect("it ends");
         let all: Vec<u32> = (0..20).collect();
         assert_eq!(numbers(&events, What::Answered), all, "{transport} {address}");
-        let mut answers = events.iter().filter(|event| event.what == What::Answered);
-        assert!(answers.all(|answer| answer.us > Some(0)), "each has its round trip: {events:?}");
         reports(&mut server, What::Asked, &all);
+        // A round trip begins after the previous one, and before the server sees the request.
+        let (at_server, mut previous_us) = (server.events(), started_us);
+        let requests = at_server.iter().filter(|event| event.what == What::Asked);
+        let responses = events.iter().filter(|event| event.what == What::Answered);
+        for (request, response) in requests.zip(responses) {
+            let sent_us = response.at_us - response.us.expect("a round trip");
+            let seen_us = request.at_us.min(response.at_us);
+            assert!((previous_us..seen_us).contains(&sent_us), "{request:?} {response:?}");
+            previous_us = response.at_us;
+        }
     }
 }
 
@@ -82,6 +92,8 @@ fn a_peer_that_stalls_makes_answers_late_and_nothing_else() {
         late.is_some() && numbers(events, What::Answered).last().copied() > late
     };
     let events = asker.wait_until("late answers", LIMIT, has_gone_on).expect("it goes on");
+    let late = events.iter().find(|event| event.what == What::Late).expect("a late response");
+    assert!(late.us >= Some(50_000), "its round trip includes the timeout: {late:?}");
     let mut answered = numbers(&events, What::Answered);
     answered.extend(numbers(&events, What::Late));
     answered.sort_unstable();

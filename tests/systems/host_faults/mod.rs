@@ -47,25 +47,24 @@ lasts: 3s";
 #[test]
 fn a_clock_fault_blames_only_the_program_that_has_a_bug() {
     let adapter = raftq_testkit::experiment::root().join("tests/systems/host_faults/ticking.yaml");
-    let ran = |clock: &str, mode: &str| {
+    let ran = |clock: &str, mode: &str, within: &str| {
         let text = format!(
             "cluster: {{ adapter: {}, nodes: 1 }}
 load: {{ workload: register, clients: 1, rate: 10, timeout: 500ms }}
 rules: [{{ node: n1, do: {{ clock: {{ {clock} }} }}, at: 200ms, for: 3s }}]
-checks: [available]\navailable_within: 2s\nwarm_up: 200ms\nsettle: 300ms\n",
+checks: [available]\navailable_within: {within}\nwarm_up: 200ms\nsettle: 300ms\n",
             adapter.display()
         );
         run_text(&text, &[&format!("--node-arg={mode}")])
     };
-    must_end(&ran("jump: +30s, which: monotonic", "late-wait"), 0, "available");
-    must_end(&ran("jump: +1h", "wall-timer"), 2, "a time of the wall clock (timerfd_settime)");
-    // On a busy host that is undecided.
-    let hung = ran("jump: -1h", "wall-wait");
-    assert!(
-        hung.check("available") != "holds" && hung.said().contains("no node took a write"),
-        "{}",
-        hung.said()
+    must_end(&ran("jump: +30s, which: monotonic", "late-wait", "2s"), 0, "available");
+    must_end(
+        &ran("jump: +1h", "wall-timer", "2s"),
+        2,
+        "a time of the wall clock (timerfd_settime)",
     );
+    let hung = ran("jump: -1h", "wall-wait", "500ms");
+    hung.must_violate("available", "no node took a write");
 }
 
 #[test]
@@ -99,7 +98,7 @@ fn the_loss_of_all_data_is_a_finding_of_its_own() {
 
 #[test]
 fn progress_needs_writes_on_a_node_that_reaches_a_majority() {
-    let ran = |within: &str, lasts: &str| {
+    let ran = |within: &str, lasts: &str, args: &[&str]| {
         let rules = format!(
             "nodes: {{ bridge: random 1 of followers }}
 checks: [{{ progress: {{ within: {within} }} }}]
@@ -107,17 +106,13 @@ rules:
   - {{ between: [leader, bridge], do: accept, at: 200ms, for: {lasts} }}
   - {{ between: [leader, rest], do: drop, at: 200ms, for: {lasts} }}"
         );
-        run_text(&scenario("adapter: embedded, nodes: 4", &rules), &[])
+        run_text(&scenario("adapter: embedded, nodes: 4", &rules), args)
     };
-    must_end(&ran("6s", "7s"), 0, "nodes that reach a majority");
-    // An election takes longer. On a busy host that is undecided.
-    let slow = ran("200ms", "2s");
-    assert!(
-        slow.check("progress") != "holds" && slow.stdout.contains("took no write"),
-        "{}",
-        slow.said()
-    );
-    must_end(&ran("3s", "500ms"), 2, "no partition or outage that left a majority lasted");
+    must_end(&ran("6s", "7s", &[]), 0, "nodes that reach a majority");
+    // An election takes five times the limit.
+    let slow = ran("200ms", "2s", &["--node-arg=--election-ms=1000"]);
+    slow.must_violate("progress", "took no write");
+    must_end(&ran("3s", "500ms", &[]), 2, "no partition or outage that left a majority lasted");
 }
 
 #[test]

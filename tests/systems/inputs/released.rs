@@ -7,6 +7,11 @@ use tempfile::TempDir;
 #[test]
 fn a_released_run_is_repeated() {
     let scratch = unpacked("run-embedded.tar.gz");
+    // This rule meets a packet only if the elections make n1 send to n2.
+    let path = scratch.path().join("run-embedded/scenario.yaml");
+    let scenario = std::fs::read_to_string(&path).expect("a scenario");
+    std::fs::write(path, scenario.replace("name: late,", "name: late, optional: true,"))
+        .expect("it is a copy");
     let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
         .arg("replay")
         .arg(scratch.path().join("run-embedded"))
@@ -15,8 +20,8 @@ fn a_released_run_is_repeated() {
         .output()
         .expect("raftq runs");
     let text = String::from_utf8_lossy(&raftq.stdout);
-    // One rule matches packets only if n1 is not cut off, and a run on a busy host is undecided.
-    assert!(matches!(raftq.status.code(), Some(0 | 2 | 3)), "{raftq:?}");
+    assert_eq!(raftq.status.code(), Some(0), "{raftq:?}");
+    assert!(text.contains("verdict: holds, as before"), "{text}");
     assert!(
         text.contains("Repeated from") && text.contains("clients made in both are the same"),
         "{text}"

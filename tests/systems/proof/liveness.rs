@@ -1,6 +1,5 @@
 //! A limit that is written is applied, and liveness is judged from the writes that were sent.
 
-use crate::verdict::{detail, exceeds_limit};
 use raftq_testkit::experiment::{Ran, root, run_text};
 use std::fs;
 
@@ -31,7 +30,8 @@ fn run_example((from, to): (&str, &str), rest: &str) -> Ran {
 fn elections_of_an_internal_group_count_if_it_is_named() {
     let rest = "steps: [{ node: leader, do: stop, until: leader_elected }]\nelections: {}";
     let ran = run("adapter: nats, nodes: 5, group: _meta_", rest);
-    exceeds_limit(&ran, "elections", "`at_most` is 0");
+    // Only an exceeded limit is named. `timing/liveness.rs` tests the verdict that follows.
+    assert!(ran.detail("elections").contains("`at_most` is 0"), "{}", ran.said());
 }
 
 #[test]
@@ -39,7 +39,9 @@ fn an_adapter_replaces_only_the_default_limit() {
     let slow = ("  join_args:", "  recovers_within: 30s\n  join_args:");
     let kill = "rules: [{ node: any, do: kill, for: 200ms }]\n";
     let ran = run_example(slow, &format!("{kill}recovers_within: 100ms"));
-    exceeds_limit(&ran, "recovers", "0.1 s are allowed");
+    assert_eq!(ran.summary()["recovery"]["limit_ns"], 100_000_000);
+    // Only an exceeded limit is named. `timing/liveness.rs` tests the verdict that follows.
+    assert!(ran.detail("recovers").contains("0.1 s are allowed"), "{}", ran.said());
     let ran = run_example(slow, kill);
     assert_eq!(ran.summary()["recovery"]["limit_ns"], 30_000_000_000_u64);
 }
@@ -49,7 +51,7 @@ fn a_limit_turns_its_check_on() {
     let rest = "rules: [{ between: [any, any], do: cut, for: 2s }]\n\
                 checks: [linearizable]\navailable_within: 200ms\nrecovers_within: 30s";
     let ran = run("adapter: embedded", rest);
-    exceeds_limit(&ran, "available", "0.20 s are allowed by the scenario");
+    ran.must_violate("available", "0.20 s are allowed by the scenario");
     assert_eq!(ran.check("recovers"), "holds", "{}", ran.said());
 }
 
@@ -89,7 +91,7 @@ fn a_slow_commit_is_seen_although_the_clients_give_up() {
     let rest = "steps: [{ do: { delay: 600ms }, expect: commit, within: 15s }]";
     let ran = run("adapter: embedded, args: [--election-ms=3000]", rest);
     assert_eq!(ran.check("progress"), "holds", "{}", ran.said());
-    assert!(!detail(&ran, "progress").contains("after 0."), "{}", ran.said());
+    assert!(!ran.detail("progress").contains("after 0."), "{}", ran.said());
 }
 
 /// The leader steps back one entry with each heartbeat, as the Raft paper describes.

@@ -1,6 +1,6 @@
 //! Removes each source of evidence in turn. None of these runs holds.
 
-use super::{EMBEDDED, detail, gaps, run_flawed};
+use super::{EMBEDDED, gaps, run_flawed};
 use nix::sys::signal::{Signal, kill};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
@@ -64,13 +64,13 @@ fn without_the_copies_of_a_node() {
 fn without_the_status_of_the_nodes() {
     let ran = run_flawed("no-status", "any", "");
     assert_eq!((ran.code, ran.check("rejoins").as_str()), (Some(2), "undecided"), "{}", ran.said());
-    assert!(detail(&ran, "rejoins").contains("n2 does not report its status"), "{}", ran.said());
+    assert!(ran.detail("rejoins").contains("n2 does not report its status"), "{}", ran.said());
 }
 
 #[test]
 fn without_a_node() {
     let rule = "  - { node: n3, do: kill, at: 500ms, for: 200ms }\n";
-    super::exceeds_limit(&run_flawed("sealed", "n3", rule), "rejoins", "n3 does not report");
+    run_flawed("sealed", "n3", rule).must_violate("rejoins", "n3 does not report");
 }
 
 #[test]
@@ -95,5 +95,5 @@ fn without_a_check_that_the_scenario_names() {
     let ran = run_flawed("none", "any", "checks: [linearizable, invariants]\n");
     assert_eq!(ran.code, Some(2), "{}", ran.said());
     assert_eq!([ran.check("linearizable"), ran.check("invariants")], ["holds", "undecided"]);
-    assert!(detail(&ran, "invariants").contains("has no `protocol`"), "{}", ran.said());
+    assert!(ran.detail("invariants").contains("has no `protocol`"), "{}", ran.said());
 }

@@ -1,25 +1,7 @@
-//! Limits on elections, progress with the members of the moment, and faults that raftq must not
-//! blame the system for.
+//! Progress with the members of the moment, and faults that raftq must not blame the system for.
 
-use super::{EMBEDDED, detail, exceeds_limit};
+use super::EMBEDDED;
 use raftq_testkit::experiment::run_text;
-
-#[test]
-fn a_follower_that_returns_causes_an_election_without_pre_vote() {
-    let scenario = "
-cluster: { adapter: etcd }
-load: { workload: register, clients: 1, rate: 10 }
-nodes: { victim: random 1 of followers }
-rules: [{ between: [victim, rest], do: { drop: { heal: reset } }, at: 0s, for: 5s }]
-settle: 500ms
-elections: { at_most: 0 }
-";
-    exceeds_limit(&run_text(scenario, &[]), "elections", "the term grew");
-    let with_pre_vote = run_text(scenario, &["--adapter", "etcd:v3.5"]);
-    let is_starved = detail(&with_pre_vote, "elections").contains("host stood still");
-    let expected = if is_starved { "undecided" } else { "holds" };
-    assert_eq!(with_pre_vote.check("elections"), expected, "{}", with_pre_vote.said());
-}
 
 #[test]
 fn progress_counts_the_members_of_the_moment_and_covers_a_kill() {
@@ -30,8 +12,8 @@ rules:
 progress: { within: 6s }
 ";
     let ran = run_text(&format!("{EMBEDDED}{rules}"), &["--nodes", "5"]);
-    assert_ne!(ran.check("progress"), "violated", "{}", ran.said());
-    assert!(detail(&ran, "progress").contains("majority (n2, n3)"), "{}", ran.said());
+    assert_eq!(ran.check("progress"), "holds", "{}", ran.said());
+    assert!(ran.detail("progress").contains("majority (n2, n3)"), "{}", ran.said());
 }
 
 #[test]
@@ -44,7 +26,7 @@ progress: { within: 1s }
 ";
     let ran = run_text(&format!("{EMBEDDED}{rules}"), &[]);
     assert_eq!(ran.check("progress"), "undecided", "{}", ran.said());
-    assert!(detail(&ran, "progress").contains("raftq itself slowed down"), "{}", ran.said());
+    assert!(ran.detail("progress").contains("raftq itself slowed down"), "{}", ran.said());
 }
 
 #[test]
@@ -59,5 +41,5 @@ settle: 1s
 ";
     let ran = run_text(scenario, &[]);
     assert_eq!((ran.code, ran.check("lock").as_str()), (Some(2), "undecided"), "{}", ran.said());
-    assert!(detail(&ran, "lock").contains("run fast"), "{}", ran.said());
+    assert!(ran.detail("lock").contains("run fast"), "{}", ran.said());
 }

@@ -34,26 +34,6 @@ rules:
     run_text(&scenario, &[])
 }
 
-/// The details of all findings of a check.
-pub(crate) fn detail(ran: &Ran, check: &str) -> String {
-    let summary = ran.summary();
-    let findings = summary["findings"].as_array().expect("findings").iter();
-    let own = findings.filter(|finding| finding["check"] == check);
-    own.filter_map(|finding| finding["detail"].as_str()).collect::<Vec<_>>().join("\n")
-}
-
-/// Checks that a limit on time was exceeded: violated, or undecided with the figures of a starved
-/// host.
-#[track_caller]
-pub(crate) fn exceeds_limit(ran: &Ran, check: &str, words: &str) {
-    let detail = detail(ran, check);
-    let is_starved = detail.contains("the host was starved") || detail.contains("host stood still");
-    let expected = if is_starved { "undecided" } else { "violated" };
-    assert_eq!(ran.check(check), expected, "{}", ran.said());
-    assert!(detail.contains(words), "{}", ran.said());
-    assert!(matches!(ran.code, Some(1 | 2)), "{}", ran.said());
-}
-
 /// The kinds of a run's gaps. Each has to have a cause and a time.
 fn gaps(summary: &serde_json::Value) -> Vec<String> {
     let kind = |gap: &serde_json::Value| {

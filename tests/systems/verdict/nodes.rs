@@ -1,6 +1,6 @@
 //! Every node has to come back, and only a fault that can end a process excuses an exit.
 
-use super::{EMBEDDED, detail, exceeds_limit, gaps, run_flawed};
+use super::{EMBEDDED, gaps, run_flawed};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_testkit::experiment::{Ran, run_text, start_text};
@@ -8,21 +8,21 @@ use std::time::Duration;
 
 #[test]
 fn a_node_that_stays_behind_is_named() {
-    exceeds_limit(&run_flawed("no-replica", "n2", ""), "rejoins", "n2 has not caught up");
+    run_flawed("no-replica", "n2", "").must_violate("rejoins", "n2 has not caught up");
 }
 
 #[test]
 fn a_node_that_takes_writes_is_not_accused_for_an_outdated_claim_to_lead() {
     let ran = run_flawed("names-n3", "[n2, n3]", "");
     assert_eq!((ran.code, ran.check("rejoins").as_str()), (Some(2), "undecided"), "{}", ran.said());
-    let said = detail(&ran, "rejoins");
+    let said = ran.detail("rejoins");
     assert!(said.contains("n1 does not follow n3") && said.contains("it takes writes"), "{said}");
 }
 
 #[test]
 fn one_write_after_healing_is_no_recovery() {
     let rule = "  - { node: n1, do: restart, at: 500ms }\nchecks: [recovers]\n";
-    exceeds_limit(&run_flawed("one-write", "n1", rule), "recovers", "did not go on succeeding");
+    run_flawed("one-write", "n1", rule).must_violate("recovers", "did not go on succeeding");
 }
 
 #[test]
@@ -40,7 +40,7 @@ rules:
 ";
     let ran = run_text(&format!("{EMBEDDED}{rules}"), &[]);
     assert_eq!([ran.check("processes"), ran.check("rejoins")], ["violated"; 2], "{}", ran.said());
-    assert!(detail(&ran, "rejoins").contains("n3 has exited"), "{}", ran.said());
+    assert!(ran.detail("rejoins").contains("n3 has exited"), "{}", ran.said());
 }
 
 /// A run with this fault on n3, which crashes so long after the words `when` were printed.

@@ -1,6 +1,6 @@
 //! The wire is read from before the nodes start until the final reads are over.
 
-use super::{EMBEDDED, detail};
+use super::EMBEDDED;
 use raftq_testkit::experiment::{RAFTQ, Ran, run_text};
 use serde_json::Value;
 use std::process::Command;
@@ -53,7 +53,7 @@ checks: [recovers]
     assert_eq!([ran.check("invariants"), ran.check("durable")], ["violated"; 2], "{}", ran.said());
     let again = Command::new(RAFTQ).arg("check").arg(ran.out.join("wire.jsonl")).output();
     let again = String::from_utf8(again.expect("raftq runs").stdout).expect("text");
-    let first = detail(&ran, "invariants");
+    let first = ran.detail("invariants");
     assert!(again.contains(first.split("; and ").next().expect("a sentence")), "{again}");
 }
 

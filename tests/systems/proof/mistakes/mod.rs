@@ -1,5 +1,6 @@
 //! No single mistake in a description, an adapter or a rule hides a bug, or accuses a correct
 //! server. Each test tries a seeded sample of the mistakes, and with `RAFTQ_MISTAKES=all` each one.
+//! The seed is the size of the changelog: the sample moves on, but a checkout repeats its result.
 
 mod changes;
 
@@ -11,9 +12,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// How many mistakes of each setup are tried by default.
-const SAMPLE: usize = 4;
+/// How many mistakes of each setup are run by default, not counting those that raftq rejects.
+const SAMPLE: usize = 2;
+
+/// The exit code for a file with errors.
+const REJECTED: i32 = 4;
 
 /// How many are tried at a time if all are. Most of the time they wait.
 const THREADS: usize = 3;
@@ -42,16 +47,19 @@ fn try_mistakes(
     assert!(all.len() > 50, "only {} mistakes", all.len());
     let wanted = std::env::var("RAFTQ_MISTAKES").ok();
     let count = wanted.as_ref().map_or(SAMPLE, |count| count.parse().unwrap_or(usize::MAX));
-    fastrand::Rng::with_seed(all.len() as u64).shuffle(&mut all);
-    all.truncate(count);
+    let seed = fs::metadata(root().join("CHANGELOG.md")).expect("a changelog").len();
+    fastrand::Rng::with_seed(seed).shuffle(&mut all);
     let (all, results) = (Mutex::new(all), Mutex::new(Vec::new()));
-    let next = || all.lock().expect("no panic").pop();
+    let accepted = AtomicUsize::new(0);
+    let next = || all.lock().expect("no panic").pop().filter(|_| accepted.load(Relaxed) < count);
     let work = || {
         while let Some((place, wrong)) = next() {
-            for bug in servers() {
+            let is_accepted = servers().all(|bug| {
                 let (code, said) = run(&wrong, bug);
                 results.lock().expect("no panic").push((place.clone(), bug, code, said));
-            }
+                bug.is_some() || code != REJECTED
+            });
+            accepted.fetch_add(usize::from(is_accepted), Relaxed);
         }
     };
     std::thread::scope(|scope| {
@@ -68,6 +76,7 @@ fn try_mistakes(
     }
     println!("runs by server and exit code: {counts:?}");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(accepted.into_inner() >= count.min(SAMPLE), "too many were rejected: {counts:?}");
 }
 
 fn read(path: &str) -> Value {

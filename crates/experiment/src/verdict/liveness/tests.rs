@@ -53,7 +53,7 @@ fn recovery_in_time_holds_and_a_late_one_is_a_violation_however_long_the_run_wen
 }
 
 #[test]
-fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
+fn a_missing_commit_is_a_violation_unless_the_host_or_the_load_explains_it() {
     let verdict = |found| {
         let (to, took) = (Nanos(9 * S), Nanos(8 * S));
         let missing = vec![super::super::Expected {
@@ -66,6 +66,8 @@ fn a_missing_commit_is_no_violation_if_no_write_ever_succeeded() {
         expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
     };
     assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
+    assert_eq!(verdict(found(None, busy(100, 2, 3))), Some(CheckVerdict::Violated), "1 s of 8");
+    assert_eq!(verdict(found(None, busy(100, 2, 4))), Some(CheckVerdict::Undecided), "2 s of 8");
     for (end, expected) in [(9 * S, CheckVerdict::Undecided), (S + 1000, CheckVerdict::Violated)] {
         let mut paused = found(None, idle());
         paused.availability.pauses = Pauses(vec![(0, end)]);
@@ -189,4 +191,38 @@ fn progress_is_not_violated_by_delays_of_raftq() {
     };
     assert_eq!([verdict(0, 32), verdict(20, 60)], [CheckVerdict::Violated; 2]);
     assert_eq!([verdict(20, 32), verdict(5_000, 600)], [CheckVerdict::Undecided; 2]);
+}
+
+#[test]
+fn progress_is_undecided_only_if_the_host_was_starved_during_the_partition() {
+    let verdict = |host| {
+        let able = Some(vec![(0, "n1".into())]);
+        let partitions = vec![Partition { from: 10 * S, to: 16 * S, able, delay: Nanos::ZERO }];
+        progress(&Findings { partitions, ..found(None, host) }, 3 * S, 20 * S).0
+    };
+    assert_eq!(verdict(busy(100, 10, 14)), CheckVerdict::Undecided);
+    for host in [idle(), busy(100, 10, 12), busy(100, 0, 10)] {
+        assert_eq!(verdict(host), CheckVerdict::Violated);
+    }
+}
+
+#[test]
+fn a_limit_from_a_starved_warm_up_decides_only_long_outages() {
+    let judged = |starved_p90_ns, seconds: u64| {
+        let warm_up = Baseline { writes: 8, p90_ns: S / 50, starved_p90_ns, ..Baseline::default() };
+        let limit = Limit::new(warm_up, 0, None);
+        let seen = Availability { limit, ..seen(vec![window(3, 3 + seconds)]) };
+        available(&seen, &idle(), (2 * S, 9 * S))
+    };
+    let (verdict, detail) = judged(S / 2, 2);
+    assert_eq!(verdict, CheckVerdict::Undecided);
+    assert!(detail.contains("starved while that was measured"), "{detail}");
+    assert_eq!([judged(S / 2, 3).0, judged(S / 50, 2).0], [CheckVerdict::Violated; 2]);
+}
+
+#[test]
+fn a_cluster_that_keeps_its_limits_holds_on_a_starved_host() {
+    let host = busy(100, 0, 9);
+    assert_eq!(available(&seen(vec![]), &host, (2 * S, 5 * S)).0, CheckVerdict::Holds);
+    assert_eq!(recovers(&found(recovery(Some(S), None), host)).0, CheckVerdict::Holds);
 }

@@ -1,8 +1,10 @@
 //! Phases and random times: packets are affected at the times that `raftq lint` prints, to the
 //! millisecond, and raftq reports the same times.
 
+use raftq_common::clock::{now, since};
 use raftq_testkit::network::{Family, LIMIT, Net, RAFTQ, Raftq, Shape, await_more, now_us};
 use raftq_testkit::probe::{Event, Probe, What, numbers};
+use raftq_testkit::switching::{asker, must_be_cut, must_be_healed, pair};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs;
@@ -132,4 +134,18 @@ fn packets_are_hit_when_lint_says() {
         let ends = if phase == "calm" { &[seconds(to)][..] } else { &[] };
         must_match("a phase ends", &words("ends"), ends);
     }
+}
+
+#[test]
+fn it_ends_when_its_time_is_over() {
+    let (net, _server) = pair();
+    let mut asker = asker(&net);
+    let (start, cut) = (now(), "rules: [{ between: [n1, n2], do: drop }]\n");
+    let raftq = Raftq::attach(&net, cut, &["--json", "--for", "1s"]);
+    must_be_cut(&mut asker);
+    let ending = raftq.end();
+    assert!(since(start).as_secs() >= 1);
+    must_be_healed(&mut asker);
+    ending.must_be_clean(0);
+    assert!(ending.json["seconds"].as_f64() >= Some(1.0), "{ending}");
 }
