@@ -1,5 +1,5 @@
-//! Measures the cost of reading a message: captures of real clusters pass through `raftq_core::wire`
-//! repeatedly.
+//! Measures the cost of reading a message: captures of real clusters pass through
+//! `raftq_core::wire` repeatedly.
 //!
 //! It uses the connections that a capture neither opens nor closes, with all their packets,
 //! including bare acknowledgements. In each round their bytes continue after those of the round

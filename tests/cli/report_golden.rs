@@ -1,5 +1,5 @@
-//! Trimmed directories of real runs give the stories in `tests/cli/golden/report/`. Missing or cut-off
-//! files are reported, and the rest is still shown.
+//! Trimmed directories of real runs give the stories in `tests/cli/golden/report/`. Missing or
+//! cut-off files are reported, and the rest is still shown.
 //!
 //! `UPDATE_GOLDEN=1` writes the current results; check the difference before you commit it.
 

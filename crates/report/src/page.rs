@@ -2,9 +2,10 @@
 //! part also needs no script.
 //!
 //! The verdict, the first violation, each check and the files are plain HTML. Everything else is
-//! drawn by `crates/report/assets/report.js` (built from `web/src/`, see `make page`) from the story, which the
-//! page contains as gzip in base64. The page's content security policy allows only that script and
-//! that style, by their hashes. So names and values from the run cannot act as code.
+//! drawn by `crates/report/assets/report.js` (built from `web/src/`, see `make page`) from the
+//! story, which the page contains as gzip in base64. The page's content security policy allows only
+//! that script and that style, by their hashes. So names and values from the run cannot act as
+//! code.
 
 use super::html;
 use super::lead::Lead;

@@ -1,4 +1,5 @@
-//! The engine's golden scripts: each file in `crates/core/tests/engine/` tests one claim, which is its name.
+//! The engine's golden scripts: each file in `crates/core/tests/engine/` tests one claim, which is
+//! its name.
 //!
 //! A script consists of a table, packets and times, with the result under each line. The language
 //! is described in `kit/engine/script.rs`. `UPDATE_GOLDEN=1` writes the current results; check

@@ -1,5 +1,5 @@
-//! Each file in `crates/core/tests/lint/` is a separate test of one claim about lint. The comments of a file
-//! list all expected diagnostics:
+//! Each file in `crates/core/tests/lint/` is a separate test of one claim about lint. The comments
+//! of a file list all expected diagnostics:
 //!
 //! ```text
 //! # set: victim=n2                     an argument, as for --set

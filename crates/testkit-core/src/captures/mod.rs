@@ -1,8 +1,8 @@
 //! Captures of real clusters, and the messages in them.
 //!
-//! `tests/data/pcaps/` has three nodes each of etcd 3.4 and 3.5, of tikv's raft-rs under a node like the
-//! embedded one, of the embedded one itself, and of others. Most were taken on a bridge, with the
-//! nodes at 10.77.0.1 to .3; those named `loopback` on one loopback.
+//! `tests/data/pcaps/` has three nodes each of etcd 3.4 and 3.5, of tikv's raft-rs under a node
+//! like the embedded one, of the embedded one itself, and of others. Most were taken on a bridge,
+//! with the nodes at 10.77.0.1 to .3; those named `loopback` on one loopback.
 //! `embedded-4-joins-leads-and-is-killed` was taken on one loopback, too: three nodes start, one of
 //! them receives 20 writes, a fourth is added, gets a snapshot and the leadership, and is killed by
 //! SIGKILL; its successor receives 5 writes.

@@ -1,5 +1,5 @@
-//! Compares frames with text files, one for each scene in `crates/watch/tests/golden/`. `UPDATE_GOLDEN=1`
-//! writes the current frames; read the difference before you keep it.
+//! Compares frames with text files, one for each scene in `crates/watch/tests/golden/`.
+//! `UPDATE_GOLDEN=1` writes the current frames; read the difference before you keep it.
 
 use super::*;
 use crate::view::{Measure, Severity};

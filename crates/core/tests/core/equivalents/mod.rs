@@ -2,8 +2,9 @@
 //! effect in simulation that the other tool's documentation describes for the option.
 //!
 //! The packets are made here, the engine and its clock are the real ones, and everything is seeded:
-//! a check always has the same result. Thresholds are those of `crates/core/tests/core/statistics/`: with any
-//! seed, a correct implementation passes in all but one of 10,000 cases.
+//! a check always has the same result. Thresholds are those of
+//! `crates/core/tests/core/statistics/`: with any seed, a correct implementation passes in all but
+//! one of 10,000 cases.
 //!
 //! ```text
 //! doc.rs     parses the tables;  figures.rs  changes rules, to test that it is noticed

@@ -1,10 +1,11 @@
 //! Tests each impairment against its definition, through the whole engine: compiles rules as
 //! written in files, and judges, holds and releases the packets of several connections one by one.
 //!
-//! `crates/core/tests/core/statistics/` tests the dice alone, with more precision. These tests check that the
-//! engine uses them correctly: the right draw for each packet, the right state for each connection,
-//! and the right delay or loss as the result. Thresholds are those of `crates/core/tests/core/statistics/`:
-//! with any seed, a correct implementation passes in all but one of 10,000 cases.
+//! `crates/core/tests/core/statistics/` tests the dice alone, with more precision. These tests
+//! check that the engine uses them correctly: the right draw for each packet, the right state for
+//! each connection, and the right delay or loss as the result. Thresholds are those of
+//! `crates/core/tests/core/statistics/`: with any seed, a correct implementation passes in all but
+//! one of 10,000 cases.
 //!
 //! ```text
 //! loss.rs        rates, runs, correlation, models, packets of several segments
