@@ -227,7 +227,9 @@ impl Activation {
             let is_short = self.is_counted && (has_length.is_some() || self.since.is_none());
             return is_short.then_some(Shortfall::CutShort { had, length, by });
         }
-        let is_idle = !self.is_on_nodes() && !self.has_acted && !self.plan.is_partial;
+        // The rest of a period may be over before its table is in force.
+        let had_no_time = self.plan.is_partial && self.since.is_none();
+        let is_idle = !self.is_on_nodes() && !self.has_acted && !had_no_time;
         is_idle.then_some(Shortfall::Idle)
     }
 }

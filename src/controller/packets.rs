@@ -30,7 +30,7 @@ impl Controller {
             self.count(id, edge.counts);
             self.ended_in_engine(id, edge.at, End::Completed);
         } else if self.records[id].in_engine().is_none() {
-            self.began_in_engine(i, edge.at, false, edge.leaderless);
+            self.began_in_engine(i, edge.at, edge.leaderless);
         }
     }
 
@@ -47,7 +47,7 @@ impl Controller {
                 self.effects.push(Effect::Print(at, rule.name.clone()));
             } else if self.records[id].in_engine().is_none() {
                 let follows = rule.sides.as_ref().is_some_and(OpenSides::follows);
-                self.began_in_engine(i, at, true, follows && self.observed.leader.is_none());
+                self.began_in_engine(i, at, follows && self.observed.leader.is_none());
             }
         }
         self.close_unborn(at);
@@ -98,7 +98,7 @@ impl Controller {
         if entry.serial.is_none() {
             let plan = match rule.on {
                 Some(_) => event_plan(record, rule, began, -1),
-                None => timed_plan(record, rule, at, true),
+                None => timed_plan(record, rule, at),
             };
             let own = &mut record.activation(serial).plan;
             (own.length, own.limit) = (plan.length, plan.limit);
@@ -129,13 +129,13 @@ impl Controller {
         }
     }
 
-    fn began_in_engine(&mut self, i: usize, at: Nanos, by_adoption: bool, is_leaderless: bool) {
+    fn began_in_engine(&mut self, i: usize, at: Nanos, is_leaderless: bool) {
         let (table, entry) = (Arc::clone(self.table_in_force()), self.tables.in_force.entries[i]);
         let (rule, record) = (&table.rules[i], &mut self.records[entry.id]);
         let serial = entry.serial.unwrap_or_else(|| {
             let (cause, plan) = match rule.on {
                 Some(_) => (Cause::Event, event_plan(record, rule, at, 0)),
-                None => (Cause::Schedule, timed_plan(record, rule, at, by_adoption)),
+                None => (Cause::Schedule, timed_plan(record, rule, at)),
             };
             self.tables.is_outdated |= cause == Cause::Event && supersede(record, at);
             record.begin(Activation::new(at, record.packet_target(), cause, plan))
@@ -248,7 +248,7 @@ fn take_counts(record: &mut Record, serial: u32, cut_short: bool) -> Fact {
 }
 
 /// The plan of the period in which the engine is at `at`. Moves the rule's agenda behind it.
-fn timed_plan(record: &mut Record, rule: &Rule, at: Nanos, is_partial: bool) -> Plan {
+fn timed_plan(record: &mut Record, rule: &Rule, at: Nanos) -> Plan {
     let Some(period) = rule.window.covering(at) else { return Plan::new(at, None) };
     let next = record.agenda.next.filter(|next| next.number <= period.number);
     if let Some(next) = next.filter(|_| rule.window == record.window()) {
@@ -256,7 +256,7 @@ fn timed_plan(record: &mut Record, rule: &Rule, at: Nanos, is_partial: bool) -> 
         record.miss(missed, next.start, "raftq did not run then");
         record.set_next(record.covering(period.end));
     }
-    Plan { ready: at, limit: period.end, is_partial, ..Plan::new(period.start, None) }
+    Plan { ready: at, limit: period.end, ..Plan::new(period.start, None) }
 }
 
 /// The plan of the next activation by an event, or with `offset` of an earlier one.
