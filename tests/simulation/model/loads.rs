@@ -227,8 +227,9 @@ impl Model<'_> {
         let all = || former.iter().map(|r| &self.rules[*r]);
         let is_same = all().all(|it| it.spec.written == spec.written && it.is_predictable());
         let has_started = all().any(|it| !it.activations.is_empty() || !it.is_predictable());
-        let (events, was_switched) =
-            (all().map(|it| it.events).max(), all().any(|it| it.was_switched));
+        // An event that has only armed a trigger has done nothing that could be repeated.
+        let events = all().map(|it| it.events).max().filter(|_| has_started);
+        let was_switched = all().any(|it| it.was_switched);
         let was_off = spec.fault.is_some() && all().any(|it| it.switch == To::Off);
         let has_removal = self.history.inputs.iter().any(|it| matches!(it.input, Input::Remove(_)));
         let stays_off = is_same
