@@ -176,9 +176,12 @@ impl Controller {
         };
         let why = if at >= activation.ends() { End::Completed } else { why };
         if activation.target == Target::Trigger {
-            // The starts that an event still owes are counted as faults.
             let has_fired = record.agenda.last_fault.is_some_and(|it| it >= activation.plan.start);
-            let has_acted = has_fired || activation.cause == Cause::Event;
+            // Until its phase ends, a further event may bring the faults that the rule still owes.
+            let has_expired = at >= activation.plan.limit
+                && record.starts_left(at) > 0
+                && record.spec.on().is_some_and(|on| !on.fires);
+            let has_acted = has_fired || (activation.cause == Cause::Event && !has_expired);
             record.activation(serial).has_acted = has_acted;
         }
         let (fact, name) = (take_counts(record, serial, is_cut_short), &record.announced_as);
