@@ -214,7 +214,9 @@ impl Model<'_> {
         let is_as_written =
             rule.is_predictable() && !rule.was_switched && self.history.stops.is_empty();
         let at = if spec.window.by_switch() { 0 } else { ms(spec.window.at) };
-        let first = rule.activations.first().map_or(at, |it| it.start.hi);
+        // A triggered fault starts with its packet, which may come in a later period.
+        let injected = rule.activations.iter().find(|it| !it.jobs.is_empty());
+        let first = injected.or(rule.activations.first()).map_or(at, |it| it.start.hi);
         needs.first_start = Span::new(
             if spec.is_timed() && !rule.was_edited { at } else { 0 },
             at.max(first.min(self.history.end)),
