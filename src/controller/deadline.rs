@@ -144,7 +144,8 @@ impl Controller {
             let end = it.plan.end_from(it.since.unwrap_or(it.began));
             outlook.counted = outlook.counted.max(if it.is_counted { end } else { Nanos::ZERO });
         } else if !(it.is_on_nodes() && ends_by_itself(record.fault().action)) {
-            outlook.has_endless_switch |= it.cause == Cause::Switch;
+            let is_used_up = it.target == Target::Trigger && !record.awaits_trigger(self.t);
+            outlook.has_endless_switch |= it.cause == Cause::Switch && !is_used_up;
             outlook.has_endless_rule |= it.cause != Cause::Switch && it.target != Target::Trigger;
         }
     }
