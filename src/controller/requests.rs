@@ -4,7 +4,7 @@ use super::activation::{Activation, Binding, Cause, End, Plan, State};
 use super::binding::bracketed;
 use super::deadline::EVIDENCE_MAX;
 use super::record::{Agenda, Origin, Presence, Record, RuleId, Switch};
-use super::schedule::rejoin;
+use super::schedule::{rejoin, skip_current};
 use super::{Controller, Effect, Refusal, Request, spec};
 use crate::rules::Table;
 use crate::rules::table::{NodeBits, PATTERNS_MAX, RANDOM_RULES_MAX};
@@ -70,6 +70,10 @@ impl Controller {
                 record.next_generation();
             }
             rejoin(record, self.t);
+            // A start that has passed during the switch does not repeat a fault.
+            if record.agenda.last_fault.is_some() {
+                skip_current(record, self.t);
+            }
         }
     }
 

@@ -182,7 +182,7 @@ impl Model<'_> {
         rule.cut(when);
         let has_fired =
             rule.spec.fault.is_some() && rule.activations.iter().any(|it| !it.jobs.is_empty());
-        let is_finished = has_fired && rule.was_loaded_while_off;
+        let is_finished = has_fired && (before == To::On || rule.was_loaded_while_off);
         if rule.spec.has("on") {
             match before {
                 To::Off if !is_finished => rule.events = 0,
