@@ -97,7 +97,9 @@ impl Controller {
         }
         self.records.open().any(|(other, it)| {
             let is_scheduled = it.cause == Cause::Schedule && it.binding.is_some();
-            if !is_scheduled || it.end.is_some() || it.plan.end() > next.start {
+            let is_earlier = is_scheduled && it.end.is_none() && it.plan.end() <= next.start;
+            // A trigger has no length to complete: it is armed until its next start.
+            if !is_earlier || it.target == Target::Trigger {
                 return false;
             }
             if std::ptr::eq(own, other) {
@@ -106,7 +108,7 @@ impl Controller {
             }
             // The delays of two repeating rules would add up.
             let both_repeat = own.window().every.and(other.window().every).is_some();
-            self.t < it.ends() && !both_repeat && it.target != Target::Trigger
+            self.t < it.ends() && !both_repeat
         })
     }
 
