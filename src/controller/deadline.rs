@@ -128,7 +128,9 @@ impl Controller {
     }
 
     fn end_of_window(&self, record: &Record, window: Window) -> Nanos {
+        let never_repeats = || window.every.is_some() && record.start_after(window.at).is_none();
         match &record.spec.fault {
+            Some(it) if it.action.undone_by().is_none() && never_repeats() => window.at,
             Some(it) if self.setup.leaves_to_supervisor(it.action) && !window.is_bounded() => {
                 window.at
             }
