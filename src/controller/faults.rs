@@ -95,6 +95,9 @@ impl Controller {
         let mut plan = Plan::new(at, fault_length(record, record.totals.faults, at));
         let switched = record.placed().filter(|it| it.cause == Cause::Switch);
         if let Some(switched) = switched.filter(|_| self.setup.can_undo(record.fault().action)) {
+            // A switch overrules the phase, which may be over.
+            let window = record.fault().window;
+            plan.length = window.lasts.map(|it| it + window.longer(record.totals.faults));
             plan.limit = switched.plan.end_from(switched.since.unwrap_or(at));
         }
         let cause = if switched.is_some() { Cause::Switch } else { Cause::Event };
