@@ -11,7 +11,7 @@
 use super::{LATE_MAX, Leader};
 use crate::engine::counters::RuleTally;
 use crate::rules::table::binding::Bound;
-use crate::rules::table::{Event, NodeBits};
+use crate::rules::table::{Event, NodeBits, OpenSides};
 use crate::time::Nanos;
 
 /// An activation may end this much too early, but by no more than a tenth of its length.
@@ -105,6 +105,8 @@ pub(super) struct Binding {
     pub(super) choice: u64,
     /// Its links and actions, unless they are those of the file.
     pub(super) bound: Option<Bound>,
+    /// Its sides, if it follows the leader and is switched on without its event.
+    pub(super) sides: Option<OpenSides>,
     /// The nodes of a fault.
     pub(super) nodes: NodeBits,
     /// The event that a breakpoint waits for.

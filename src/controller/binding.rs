@@ -6,7 +6,7 @@ use super::{Controller, Leader, Mode, Refusal};
 use crate::packet::{LinkId, NodeId};
 use crate::results::facts::Fact;
 use crate::rules::table::binding::{Bound, links};
-use crate::rules::table::{NodeBits, ResolvedSides};
+use crate::rules::table::{NodeBits, OpenSides, ResolvedSides, RoleWord};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The number that selects among nodes when a rule becomes active for the `n`-th time.
@@ -62,6 +62,9 @@ impl Controller {
             let links = Some(links(sides, &meant, all)).filter(|links| !links.is_empty());
             let links = links.ok_or_else(unknown)?;
             binding.bound = Some(Bound { links, actions: rule.actions.clone() });
+        } else if let Some(sides) = rule.sides.as_ref().filter(|_| rule.on.is_some()) {
+            let meant = ResolvedSides { leader: node, choice, ..ResolvedSides::default() };
+            binding.sides = Some(bind_fixed_roles(sides, &meant, all).ok_or_else(unknown)?);
         }
         Ok(binding)
     }
@@ -104,6 +107,18 @@ impl Controller {
     pub(super) fn node_names(&self, nodes: NodeBits) -> Vec<String> {
         each(nodes).map(|node| self.node_name(node).to_owned()).collect()
     }
+}
+
+/// Replaces all words but `current leader` by their nodes. `None` if these are unknown.
+fn bind_fixed_roles(sides: &OpenSides, meant: &ResolvedSides, nodes: usize) -> Option<OpenSides> {
+    let (mut sides, all) = (sides.clone(), (0..nodes).fold(0, |all, node| all | 1 << node));
+    for set in [&mut sides.from, &mut sides.to] {
+        if set.words.iter().any(|it| it.word != RoleWord::CurrentLeader) {
+            set.named = Some(set.bits(meant, all)).filter(|named| *named != 0)?;
+            set.words.retain(|it| it.word == RoleWord::CurrentLeader);
+        }
+    }
+    Some(sides)
 }
 
 /// A remark for the end of a sentence, if it is not empty.

@@ -133,6 +133,9 @@ fn place(rule: &mut Rule, activation: &Activation, file: &Table) {
         rule.actions.clone_from(&bound.actions);
         rule.sides.take_if(|sides| !sides.follows());
     }
+    if binding.sides.is_some() {
+        rule.sides.clone_from(&binding.sides);
+    }
     if let Some(event) = binding.event {
         let named = (0..file.members().len()).fold(0, |all, node| all | 1 << node);
         let all = OpenSet { named, ..OpenSet::default() };
