@@ -190,7 +190,9 @@ impl Model<'_> {
         for (rule, needs) in rules.iter().zip(needs) {
             let phase = Span::at(rule.spec.until());
             if needs.awaits >= least {
-                let limit = counted.max(Span::new(0, last_start.hi))
+                // An activation is over when it is undone.
+                let undone = self.quiet_after(counted.hi, |job| job.undo);
+                let limit = counted.max(Span::new(0, last_start.hi.max(undone)))
                     + Span::at(WAITING_MAX).or_later(rule.spec.after());
                 end =
                     end.max(if has_no_times && !is_experiment { phase } else { limit.min(phase) });

@@ -212,7 +212,8 @@ impl Model<'_> {
         }
         let (due, planned_end, length) = (when.lo, Some(planned.hi), Span::NEVER);
         // A fault may last for what is left, or for its whole length.
-        let more = if spec.fault.is_some() { when.hi - planned.lo } else { 0 };
+        let in_force = self.quiet_after(when.hi, |job| Some(job.action) == spec.action());
+        let more = if spec.fault.is_some() { in_force - planned.lo } else { 0 };
         let (end, is_counted) =
             (Span::at(planned.hi).or_later(more + self.margin), spec.is_finite());
         let it =
