@@ -146,6 +146,7 @@ impl Model<'_> {
             let is_at_once =
                 |it: &Spec| it.fault.is_some() && !it.has("every") && it.covering(0).is_some();
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
+                let is_by_load = self.files.iter().any(|(loaded, _)| loaded.lo == it.due);
                 let end = match planned {
                     _ if spec.has("on") => {
                         let start = Span::at(it.due + spec.after()).or_later(self.margin);
@@ -153,7 +154,7 @@ impl Model<'_> {
                         (start + spec.length).min(Span::at(spec.until()))
                     }
                     // A load has started it, and `for` counts from then.
-                    _ if it.due > 0 && is_at_once(&old) && is_at_once(spec) => {
+                    _ if is_by_load && is_at_once(&old) && is_at_once(spec) => {
                         (it.start + spec.length).min(Span::at(spec.until()))
                     }
                     Some(planned) => Span::at(planned.hi).or_later(it.start.hi - it.due),
