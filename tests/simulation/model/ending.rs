@@ -173,8 +173,11 @@ impl Model<'_> {
         let has_no_times = is_timed.not() >= least;
         let last_start = needs.iter().fold(changed, |end, it| end.max(it.first_start));
         let endless = if is_experiment { last_start + Span::at(ENDLESS) } else { Span::NEVER };
-        let is_empty = rules.is_empty()
-            && (least == Truth::Maybe || self.rules.is_empty() || loaded.hi >= changed.hi);
+        let is_added = |it: &Rule| it.origin == super::Origin::Client;
+        let is_empty = rules.iter().copied().all(is_added)
+            && (least == Truth::Maybe
+                || self.rules.iter().all(is_added)
+                || loaded.hi >= changed.hi);
         let planned = |it: &Rule| {
             it.spec.schedule(0).all(|it| it.lo == 0)
                 && self.is_instant(&it.spec)
@@ -294,6 +297,9 @@ impl Model<'_> {
     /// Adds what the activations of `rule` need. `is_final`: its fault cannot be undone.
     fn add_activations(&self, rule: &Rule, is_final: bool, needs: &mut Needs) {
         let spec = &rule.spec;
+        if let Some(end) = rule.on_until.filter(|_| rule.is_predictable()) {
+            needs.counted = needs.counted.max(end);
+        }
         for it in &rule.activations {
             if it.start.hi > self.history.end.min(it.due + WAITING_MAX) && it.planned_end.is_some()
             {

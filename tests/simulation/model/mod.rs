@@ -91,6 +91,8 @@ struct Rule {
     origin: Origin,
     since: Ms,
     switch: To,
+    /// The end of `rules on --for` of a trigger, whose fault may be over sooner.
+    on_until: Option<Span>,
     was_switched: bool,
     was_edited: bool,
     /// Scheduled starts before this time are dealt with.
@@ -353,6 +355,7 @@ impl Rule {
             origin,
             since,
             switch: To::Auto,
+            on_until: None,
             was_switched: false,
             was_edited: false,
             cursor: since,

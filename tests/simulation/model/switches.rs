@@ -122,6 +122,8 @@ impl Model<'_> {
         let to = if is_done == Truth::Yes { to } else { To::On };
         let rule = &mut self.rules[r];
         let (before, spec) = (std::mem::replace(&mut rule.switch, to), Rc::clone(&rule.spec));
+        let is_awaited = to == To::On && spec.is_triggered() && when.hi < self.closing.lo;
+        rule.on_until = lasts.filter(|_| is_awaited).map(|it| when + Span::at(it));
         rule.was_switched |= to != To::Auto;
         rule.allowance += u64::from(to == To::On);
         if to != To::Off && (spec.has("on") || spec.is_triggered()) {
