@@ -27,6 +27,8 @@ pub(super) struct Steps {
     roles: Roles,
     /// How many waits were checked.
     waits: usize,
+    /// The rules that have begun since the last wait.
+    fresh: Vec<usize>,
 }
 
 impl Default for Steps {
@@ -38,6 +40,7 @@ impl Default for Steps {
             are_stopped: false,
             roles: Roles::default(),
             waits: 0,
+            fresh: Vec::new(),
         }
     }
 }
@@ -103,7 +106,9 @@ impl Model<'_> {
             self.steps.roles.old = leader;
         }
         let in_force = rule.map_or(Some(now.lo), |r| self.begin_step(r, now))?;
+        self.steps.fresh.extend(rule);
         let Some(expected) = self.wait_of(step, now, in_force) else { return Some(now) };
+        self.steps.fresh.clear();
         let over = self.check_wait(step, expected)?;
         if self.starvations().chain(self.suspensions()).any(|it| it.lo <= over.hi + self.margin) {
             return None;
@@ -169,8 +174,9 @@ impl Model<'_> {
         let rule = &mut self.rules[r];
         let harm = rule.spec.fault.map(|it| it.1);
         for it in rule.activations.iter_mut().filter(|it| !it.is_cut && it.start.hi >= when.lo) {
-            // A fault that ends as it begins has done nothing.
-            let is_void = it.due == when.lo && matches!(harm, Some(Harm::Pauses | Harm::Impairs));
+            // A fault that ends before any step has waited has done nothing.
+            let is_void =
+                self.steps.fresh.contains(&r) && matches!(harm, Some(Harm::Pauses | Harm::Impairs));
             it.has_acted = it.has_acted.min(Truth::of(!is_void, false));
             self.violations.retain(|it| it.0 != Some(r));
         }
