@@ -170,6 +170,10 @@ impl Model<'_> {
         }
         let leader = match spec.written["on"].as_str() {
             Some("leader_elected" | "first_entry") => sender,
+            // An election in the same millisecond may be seen before or after the client.
+            _ if spec.follows_client() && self.last_leader(t) != 0 => {
+                self.last_leader(t) | self.last_leader(t + 1)
+            }
             _ => self.last_leader(t),
         };
         let is_vague = leader == 0
