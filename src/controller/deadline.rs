@@ -68,6 +68,15 @@ impl Controller {
         !is_busy && !is_draining && !self.records.visible().any(|it| self.is_awaited(it, since))
     }
 
+    /// Whether no rule or step needs the run beyond this time.
+    pub(super) fn has_nothing_after(&self, t: Nanos) -> bool {
+        let goes_on = |it: &Activation| it.is_wanted() && it.is_finite() && it.ends() > t;
+        self.planned_end().is_some_and(|end| end <= t)
+            && self.steps.done_at().is_some()
+            && !self.records.open().any(|(_, it)| goes_on(it))
+            && !self.records.visible().any(|it| self.is_required(it))
+    }
+
     fn end_by(&self, outlook: &Outlook) -> Option<Nanos> {
         let end = outlook.timed.unwrap_or_default().max(outlook.counted);
         let has_no_rules = self.records.visible().all(|it| it.origin == Origin::Client);

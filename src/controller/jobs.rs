@@ -109,6 +109,10 @@ impl Controller {
     /// undone.
     pub(super) fn note_ended_early(&mut self, id: RuleId, nodes: NodeBits, undo: bool) {
         use ProcessAction::{Pause, Restart, Resume, Start, Wipe};
+        // A fault without `for` ends with the run anyway.
+        if undo && self.has_nothing_after(self.t + TOGETHER) {
+            return;
+        }
         let (action, by) = (self.records[id].fault().action, self.records[id].name().to_owned());
         let stops = |it: ProcessAction| stops_process(it) || it.takes_host_down();
         for other in self.records.slots.clone().into_iter().filter(|other| *other != id) {
