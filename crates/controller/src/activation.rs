@@ -12,7 +12,7 @@ use super::{LATE_MAX, Leader};
 use raftq_common::time::Nanos;
 use raftq_core::engine::counters::RuleTally;
 use raftq_core::rules::table::binding::Bound;
-use raftq_core::rules::table::{Event, NodeBits};
+use raftq_core::rules::table::{Event, NodeBits, OpenSides};
 
 /// An activation may end this much too early, but by no more than a tenth of its length.
 const SLACK: Nanos = Nanos::from_millis(50);
@@ -105,6 +105,8 @@ pub(super) struct Binding {
     pub(super) choice: u64,
     /// Its links and actions, unless they are those of the file.
     pub(super) bound: Option<Bound>,
+    /// Its sides, if it follows the leader and is switched on without its event.
+    pub(super) sides: Option<OpenSides>,
     /// The nodes of a fault.
     pub(super) nodes: NodeBits,
     /// The event that a breakpoint waits for.
@@ -227,7 +229,9 @@ impl Activation {
             let is_short = self.is_counted && (has_length.is_some() || self.since.is_none());
             return is_short.then_some(Shortfall::CutShort { had, length, by });
         }
-        let is_idle = !self.is_on_nodes() && !self.has_acted && !self.plan.is_partial;
+        // The rest of a period may be over before its table is in force.
+        let had_no_time = self.plan.is_partial && self.since.is_none();
+        let is_idle = !self.is_on_nodes() && !self.has_acted && !had_no_time;
         is_idle.then_some(Shortfall::Idle)
     }
 }

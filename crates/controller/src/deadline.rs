@@ -68,6 +68,15 @@ impl Controller {
         !is_busy && !is_draining && !self.records.visible().any(|it| self.is_awaited(it, since))
     }
 
+    /// Whether no rule or step needs the run beyond this time.
+    pub(super) fn has_nothing_after(&self, t: Nanos) -> bool {
+        let goes_on = |it: &Activation| it.is_wanted() && it.is_finite() && it.ends() > t;
+        self.planned_end().is_some_and(|end| end <= t)
+            && self.steps.done_at().is_some()
+            && !self.records.open().any(|(_, it)| goes_on(it))
+            && !self.records.visible().any(|it| self.is_required(it))
+    }
+
     fn end_by(&self, outlook: &Outlook) -> Option<Nanos> {
         let end = outlook.timed.unwrap_or_default().max(outlook.counted);
         let has_no_rules = self.records.visible().all(|it| it.origin == Origin::Client);
@@ -128,7 +137,9 @@ impl Controller {
     }
 
     fn end_of_window(&self, record: &Record, window: Window) -> Nanos {
+        let never_repeats = || window.every.is_some() && record.start_after(window.at).is_none();
         match &record.spec.fault {
+            Some(it) if it.action.undone_by().is_none() && never_repeats() => window.at,
             Some(it) if self.setup.leaves_to_supervisor(it.action) && !window.is_bounded() => {
                 window.at
             }
@@ -144,7 +155,8 @@ impl Controller {
             let end = it.plan.end_from(it.since.unwrap_or(it.began));
             outlook.counted = outlook.counted.max(if it.is_counted { end } else { Nanos::ZERO });
         } else if !(it.is_on_nodes() && ends_by_itself(record.fault().action)) {
-            outlook.has_endless_switch |= it.cause == Cause::Switch;
+            let is_used_up = it.target == Target::Trigger && !record.awaits_trigger(self.t);
+            outlook.has_endless_switch |= it.cause == Cause::Switch && !is_used_up;
             outlook.has_endless_rule |= it.cause != Cause::Switch && it.target != Target::Trigger;
         }
     }

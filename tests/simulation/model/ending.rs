@@ -173,8 +173,11 @@ impl Model<'_> {
         let has_no_times = is_timed.not() >= least;
         let last_start = needs.iter().fold(changed, |end, it| end.max(it.first_start));
         let endless = if is_experiment { last_start + Span::at(ENDLESS) } else { Span::NEVER };
-        let is_empty = rules.is_empty()
-            && (least == Truth::Maybe || self.rules.is_empty() || loaded.hi >= changed.hi);
+        let is_added = |it: &Rule| it.origin == super::Origin::Client;
+        let is_empty = rules.iter().copied().all(is_added)
+            && (least == Truth::Maybe
+                || self.rules.iter().all(is_added)
+                || loaded.hi >= changed.hi);
         let planned = |it: &Rule| {
             it.spec.schedule(0).all(|it| it.lo == 0)
                 && self.is_instant(&it.spec)
@@ -190,7 +193,9 @@ impl Model<'_> {
         for (rule, needs) in rules.iter().zip(needs) {
             let phase = Span::at(rule.spec.until());
             if needs.awaits >= least {
-                let limit = counted.max(Span::new(0, last_start.hi))
+                // An activation is over when it is undone.
+                let undone = self.quiet_after(counted.hi, |job| job.undo);
+                let limit = counted.max(Span::new(0, last_start.hi.max(undone)))
                     + Span::at(WAITING_MAX).or_later(rule.spec.after());
                 end =
                     end.max(if has_no_times && !is_experiment { phase } else { limit.min(phase) });
@@ -214,7 +219,9 @@ impl Model<'_> {
         let is_as_written =
             rule.is_predictable() && !rule.was_switched && self.history.stops.is_empty();
         let at = if spec.window.by_switch() { 0 } else { ms(spec.window.at) };
-        let first = rule.activations.first().map_or(at, |it| it.start.hi);
+        // A triggered fault starts with its packet, which may come in a later period.
+        let injected = rule.activations.iter().find(|it| !it.jobs.is_empty());
+        let first = injected.or(rule.activations.first()).map_or(at, |it| it.start.hi);
         needs.first_start = Span::new(
             if spec.is_timed() && !rule.was_edited { at } else { 0 },
             at.max(first.min(self.history.end)),
@@ -290,6 +297,9 @@ impl Model<'_> {
     /// Adds what the activations of `rule` need. `is_final`: its fault cannot be undone.
     fn add_activations(&self, rule: &Rule, is_final: bool, needs: &mut Needs) {
         let spec = &rule.spec;
+        if let Some(end) = rule.on_until.filter(|_| rule.is_predictable()) {
+            needs.counted = needs.counted.max(end);
+        }
         for it in &rule.activations {
             if it.start.hi > self.history.end.min(it.due + WAITING_MAX) && it.planned_end.is_some()
             {

@@ -146,6 +146,7 @@ impl Model<'_> {
             let is_at_once =
                 |it: &Spec| it.fault.is_some() && !it.has("every") && it.covering(0).is_some();
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
+                let is_by_load = self.files.iter().any(|(loaded, _)| loaded.lo == it.due);
                 let end = match planned {
                     _ if spec.has("on") => {
                         let start = Span::at(it.due + spec.after()).or_later(self.margin);
@@ -153,7 +154,7 @@ impl Model<'_> {
                         (start + spec.length).min(Span::at(spec.until()))
                     }
                     // A load has started it, and `for` counts from then.
-                    _ if it.due > 0 && is_at_once(&old) && is_at_once(spec) => {
+                    _ if is_by_load && is_at_once(&old) && is_at_once(spec) => {
                         (it.start + spec.length).min(Span::at(spec.until()))
                     }
                     Some(planned) => Span::at(planned.hi).or_later(it.start.hi - it.due),
@@ -227,8 +228,9 @@ impl Model<'_> {
         let all = || former.iter().map(|r| &self.rules[*r]);
         let is_same = all().all(|it| it.spec.written == spec.written && it.is_predictable());
         let has_started = all().any(|it| !it.activations.is_empty() || !it.is_predictable());
-        let (events, was_switched) =
-            (all().map(|it| it.events).max(), all().any(|it| it.was_switched));
+        // An event that has only armed a trigger has done nothing that could be repeated.
+        let events = all().map(|it| it.events).max().filter(|_| has_started);
+        let was_switched = all().any(|it| it.was_switched);
         let was_off = spec.fault.is_some() && all().any(|it| it.switch == To::Off);
         let has_removal = self.history.inputs.iter().any(|it| matches!(it.input, Input::Remove(_)));
         let stays_off = is_same

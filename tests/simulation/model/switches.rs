@@ -122,6 +122,8 @@ impl Model<'_> {
         let to = if is_done == Truth::Yes { to } else { To::On };
         let rule = &mut self.rules[r];
         let (before, spec) = (std::mem::replace(&mut rule.switch, to), Rc::clone(&rule.spec));
+        let is_awaited = to == To::On && spec.is_triggered() && when.hi < self.closing.lo;
+        rule.on_until = lasts.filter(|_| is_awaited).map(|it| when + Span::at(it));
         rule.was_switched |= to != To::Auto;
         rule.allowance += u64::from(to == To::On);
         if to != To::Off && (spec.has("on") || spec.is_triggered()) {
@@ -182,7 +184,7 @@ impl Model<'_> {
         rule.cut(when);
         let has_fired =
             rule.spec.fault.is_some() && rule.activations.iter().any(|it| !it.jobs.is_empty());
-        let is_finished = has_fired && rule.was_loaded_while_off;
+        let is_finished = has_fired && (before == To::On || rule.was_loaded_while_off);
         if rule.spec.has("on") {
             match before {
                 To::Off if !is_finished => rule.events = 0,
@@ -212,7 +214,8 @@ impl Model<'_> {
         }
         let (due, planned_end, length) = (when.lo, Some(planned.hi), Span::NEVER);
         // A fault may last for what is left, or for its whole length.
-        let more = if spec.fault.is_some() { when.hi - planned.lo } else { 0 };
+        let in_force = self.quiet_after(when.hi, |job| Some(job.action) == spec.action());
+        let more = if spec.fault.is_some() { in_force - planned.lo } else { 0 };
         let (end, is_counted) =
             (Span::at(planned.hi).or_later(more + self.margin), spec.is_finite());
         let it =
