@@ -331,9 +331,12 @@ impl Layout {
         })
     }
 
-    /// Whether a rule applies to a link.
+    /// Whether a rule applies to a link. One that follows the leader has all its possible links.
     pub(super) fn covers(&self, rule: u16, link: LinkId) -> bool {
         self.list(link).all.binary_search(&rule).is_ok()
+            && self.steps[usize::from(rule)].special.as_ref().is_none_or(|special| {
+                special.sides.as_ref().is_some_and(OpenSides::follows) || special.covers(link)
+            })
     }
 
     /// When the next rule starts or ends, since the start.
