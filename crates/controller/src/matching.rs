@@ -91,7 +91,7 @@ fn is_version_of(new: &Spec, old: &Spec) -> bool {
     if !new.is_unnamed() || !old.is_unnamed() {
         return new.name == old.name;
     }
-    let is_open = |it: &Spec| it.has_roles() || it.is_triggered();
+    let is_open = |it: &Spec| it.has_roles() || it.is_triggered() || it.has_random_groups;
     let faults = new.fault.as_ref().zip(old.fault.as_ref());
     let share_node = faults.is_some_and(|(a, b)| a.nodes.iter().any(|it| b.nodes.contains(it)));
     ends_node(new) && (share_node || is_open(new) || is_open(old) || new.seed != old.seed)
@@ -172,4 +172,26 @@ pub(super) fn keep_numbers(records: &Records, specs: &mut [Spec], matches: &[Mat
         spec.name = name;
     }
     has_moved
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kill_of_a_random_group_is_an_edit_if_the_group_gets_another_node() {
+        let kill = |groups: &str| {
+            let text = format!(
+                "cluster: {{ nodes: {{ a: 10.0.0.1:1, b: 10.0.0.2:1, c: 10.0.0.3:1 }} }}\n\
+                 groups: {{ {groups} }}\n\
+                 rules: [{{ node: victim, do: kill }}]\n"
+            );
+            let table = raftq_core::rules::compile("rules", &text, &[]).expect("it is right").table;
+            crate::spec::all_of(&table).remove(0)
+        };
+        let (old, new) = (kill("victim: random 1"), kill("other: random 1, victim: random 1"));
+        assert!(old.behaviour() != new.behaviour(), "the victim is another node");
+        assert!(is_version_of(&new, &old));
+        assert!(!is_version_of(&kill("victim: b"), &kill("victim: a")));
+    }
 }

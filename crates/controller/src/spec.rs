@@ -23,6 +23,8 @@ pub(super) struct Spec {
     /// The range of its first start, if the file has `at` or `in`.
     pub(super) stated_start: Option<(Nanos, Nanos)>,
     pub(super) seed: u64,
+    /// Whether its file has a group that an edit elsewhere may give other nodes.
+    pub(super) has_random_groups: bool,
     pub(super) is_optional: bool,
     pub(super) is_of_step: bool,
 }
@@ -110,6 +112,7 @@ impl Spec {
             distributions: Vec::new(),
             stated_start: table.stated_starts.get(name).copied(),
             seed: table.seed,
+            has_random_groups: table.has_random_groups,
             is_optional: is_optional || (is_of_step && table.steps.are_optional),
             is_of_step,
         }

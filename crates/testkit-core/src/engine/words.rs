@@ -63,6 +63,7 @@ impl TableLines {
                 faults: faults(),
                 distributions: Vec::new(),
                 stated_starts: [].into(),
+                has_random_groups: false,
                 phases: Vec::new(),
                 probe: None,
                 steps: raftq_core::rules::table::steps::Steps::default(),

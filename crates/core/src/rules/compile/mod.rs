@@ -144,6 +144,7 @@ pub(super) fn table(
         faults,
         distributions: collected.tables,
         stated_starts: file.rules.iter().enumerate().filter_map(stated_start).collect(),
+        has_random_groups: sets.has_random_groups(),
         phases: phases.into_vec(),
         probe: file.probe.clone(),
     })

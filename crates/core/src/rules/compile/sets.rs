@@ -67,6 +67,12 @@ impl<'a> Sets<'a> {
         self.leader = self.leader.map(|_| NodeId::at(leader));
     }
 
+    /// Whether a group is drawn from all nodes.
+    pub(crate) fn has_random_groups(&self) -> bool {
+        let mut members = self.names.groups.values().flat_map(|group| group.members());
+        members.any(|(word, _)| matches!(RoleWord::parse(word), Some(RoleWord::Random(_))))
+    }
+
     /// The number of nodes.
     pub(crate) fn nodes(&self) -> usize {
         self.names.nodes.len()

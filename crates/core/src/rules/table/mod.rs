@@ -91,6 +91,9 @@ pub struct Table {
     /// For the name of each rule with `at` or `in`, the range from which its start was drawn.
     #[serde(default)]
     pub stated_starts: BTreeMap<String, (Nanos, Nanos)>,
+    /// Whether a group is `random`. Its nodes depend on the groups before it.
+    #[serde(default)]
+    pub has_random_groups: bool,
     /// The user's probe. It is never sent to another host.
     #[serde(skip)]
     pub probe: Option<Probe>,
