@@ -55,10 +55,17 @@ impl Engine {
             let step = plan.layout.steps.get(usize::from(rule));
             step.and_then(Step::holds).is_none() || plan.ended.binary_search(&rule).is_ok()
         };
+        // The packet that shows an event belongs to the activation that the event begins.
+        let is_current = |rule: u16, held: &Held| {
+            let step = plan.layout.steps.get(usize::from(rule)).filter(|it| it.holds().is_some());
+            step.and_then(|it| it.special.as_ref()?.began_after).is_some_and(|seq| seq < held.seq)
+        };
         // A reload may have given the rule other links.
         let ended = |held: &Held| {
-            held.by
-                .is_some_and(|rule| has_ended(rule) || !plan.layout.covers(rule, held.facts.link))
+            held.by.is_some_and(|rule| {
+                (has_ended(rule) && !is_current(rule, held))
+                    || !plan.layout.covers(rule, held.facts.link)
+            })
         };
         if !self.held.iter().any(ended) {
             return;
@@ -69,7 +76,7 @@ impl Engine {
                 let step = &layout.steps[usize::from(rule)];
                 let reversed = step.hold().is_some_and(|hold| hold.reversed);
                 if reversed && has_ended(rule) {
-                    reverse(all, rule);
+                    reverse(all, |Reverse(held)| held.by == Some(rule) && !is_current(rule, held));
                 }
             }
             all.sort_unstable_by_key(|Reverse(held)| held.seq);
@@ -97,8 +104,7 @@ impl Engine {
 }
 
 /// Reverses the order in which a rule's packets leave. `all` is in order of arrival.
-fn reverse(all: &mut [Reverse<Held>], rule: u16) {
-    let of_rule = |held: &Reverse<Held>| held.0.by == Some(rule);
+fn reverse(all: &mut [Reverse<Held>], of_rule: impl Fn(&Reverse<Held>) -> bool + Copy) {
     let (mut front, mut back) = (0, all.len());
     loop {
         let Some(first) = all[front..back].iter().position(of_rule) else { return };

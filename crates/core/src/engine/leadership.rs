@@ -217,6 +217,11 @@ impl Engine {
             let seed = table.seed;
             let choice = |n: u32| xxh3_64_with_seed(name, seed ^ u64::from(n));
             let edges = layout.event(rule, event, since, meant, &choice, by);
+            if edges[1].is_some()
+                && let Some(special) = &mut layout.steps[usize::from(rule)].special
+            {
+                special.began_after = Some(self.seq);
+            }
             for edge in edges.into_iter().flatten() {
                 self.plan.note_edge(Edge { at: t, ..edge });
                 if edge.active && since == t {

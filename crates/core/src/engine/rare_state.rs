@@ -30,6 +30,8 @@ pub(super) struct Special {
     pub(super) hold: Option<Hold>,
     /// Whether its hold has ended in this activation.
     pub(super) hold_over: bool,
+    /// The `seq` of the last packet that was held before an event began this activation.
+    pub(super) began_after: Option<u64>,
     /// How often the other rule that it waits for had ended, when this one became active.
     pub(super) endings: Option<u32>,
     pub(super) message: Option<MessageFilter>,
@@ -74,6 +76,7 @@ impl Special {
                 narrow: filter.narrow,
                 hold,
                 hold_over: false,
+                began_after: None,
                 endings: None,
                 message: filter.message,
                 nth: filter.every_nth.map_or(0, u64::from),
@@ -162,7 +165,7 @@ impl Special {
     /// Begins an activation.
     pub(super) fn begin(&mut self) {
         (self.seen, self.taken) = (0, 0);
-        (self.hold_over, self.endings) = (false, None);
+        (self.hold_over, self.endings, self.began_after) = (false, None, None);
         if let (Some(_), Some(planned)) = (self.on, self.planned) {
             self.bind(planned.meant);
         }
