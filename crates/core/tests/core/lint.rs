@@ -25,7 +25,7 @@ macro_rules! fixtures {
             for entry in fs::read_dir(directory()).expect("crates/core/tests/lint can be listed") {
                 let path = entry.expect("crates/core/tests/lint can be listed").path();
                 let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-                assert!(known.contains(&name), "add {name} to the list in crates/core/tests/core/lint.rs");
+                assert!(known.contains(&name), "add {name} to the list in tests/core/lint.rs");
             }
         }
     };
