@@ -14,7 +14,7 @@ load: { workload: register, clients: 2, rate: 100, timeout: 300ms }
 warm_up: 200ms
 settle: 200ms
 rules:
-  - { name: cut the leader off, between: [leader, rest], do: drop, at: 300ms, for: 2500ms }
+  - { name: cut the leader off, between: [leader, rest], do: drop, at: 1s, for: 2500ms }
 ";
 
 const NATS: &str = "\
@@ -116,8 +116,8 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
         let term = election["term"].as_u64().expect("a term");
         assert!(term > before, "{wire}");
         before = term;
-        // Events end with the rules, at 2.8 s, but the wire is read until the run ends.
-        if election["at_s"].as_f64() > Some(2.5) {
+        // Events end with the rules, at 3.5 s, but the wire is read until the run ends.
+        if election["at_s"].as_f64() > Some(3.2) {
             continue;
         }
         // The leader and the first candidate, as reported by the loop and by the watcher.
@@ -142,7 +142,7 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
     assert!(record.starts_with(r#"{"raftq_wire":3,"#));
     let totals = &ran.summary()["network"]["totals"];
     let [judged, all] = ["judged", "packets"].map(|it| totals[it].as_u64().expect("a number"));
-    assert!(0 < judged && judged < all, "the link between the followers is not queued: {totals}");
+    assert!(0 < judged && judged < all, "links are queued only shortly before the cut: {totals}");
 }
 
 #[test]
