@@ -143,10 +143,11 @@ impl Model<'_> {
         if is_open || spec.is_triggered() || !rule.is_predictable() {
             self.give_up(r, t);
         } else if is_active {
-            let is_at_once =
-                |it: &Spec| it.fault.is_some() && !it.has("every") && it.covering(0).is_some();
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
                 let is_by_load = self.files.iter().any(|(loaded, _)| loaded.lo == it.due);
+                let is_first = old.covering(it.due).is_some_and(|period| period.lo == 0);
+                let is_at_once = spec.fault.is_some() && is_first && spec.covering(0).is_some();
+                let own_end = (it.start + spec.length).min(Span::at(spec.until()));
                 let end = match planned {
                     _ if spec.has("on") => {
                         let start = Span::at(it.due + spec.after()).or_later(self.margin);
@@ -154,9 +155,7 @@ impl Model<'_> {
                         (start + spec.length).min(Span::at(spec.until()))
                     }
                     // A load has started it, and `for` counts from then.
-                    _ if is_by_load && is_at_once(&old) && is_at_once(spec) => {
-                        (it.start + spec.length).min(Span::at(spec.until()))
-                    }
+                    _ if is_by_load && is_at_once && own_end.hi > t => own_end,
                     Some(planned) => Span::at(planned.hi).or_later(it.start.hi - it.due),
                     None => when,
                 };
