@@ -145,8 +145,11 @@ impl Model<'_> {
         } else if is_active {
             for it in rule.activations.iter_mut().filter(|it| it.end.hi > t) {
                 let is_by_load = self.files.iter().any(|(loaded, _)| loaded.lo == it.due);
-                let is_first = old.covering(it.due).is_some_and(|period| period.lo == 0);
-                let is_at_once = spec.fault.is_some() && is_first && spec.covering(0).is_some();
+                let is_repetition =
+                    it.due > 0 && old.covering(it.due).is_some_and(|own| own.lo == it.due);
+                let is_at_once = spec.fault.is_some()
+                    && !is_repetition
+                    && old.covering(0).and(spec.covering(0)).is_some();
                 let own_end = (it.start + spec.length).min(Span::at(spec.until()));
                 let end = match planned {
                     _ if spec.has("on") => {
