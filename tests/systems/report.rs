@@ -18,6 +18,7 @@ const CUT: &str = "cut the leader off";
 const SLOW: &str = "slow";
 const KILL: &str = "kill the leader";
 
+/// Each activation of `slow` begins before the cut, which leaves it no packet if n1 leads.
 const SCENARIO: &str = "\
 cluster: { adapter: embedded, nodes: 3 }
 load: { workload: register, clients: 2, keys: 2, rate: 60, timeout: 400ms }
@@ -25,10 +26,10 @@ warm_up: 200ms
 settle: 200ms
 rules:
   - { name: cut the leader off, between: [leader, rest], do: { drop: { heal: reset } },
-      at: 300ms, for: 3s }
+      at: 1700ms, for: 3s }
   - { name: slow, from: n1, to: any, do: { delay: 2ms },
-      at: 100ms, for: 400ms, every: 1s, times: 3 }
-  - { name: kill the leader, node: leader, do: kill, at: 5s, for: 800ms }
+      at: 100ms, for: 500ms, every: 600ms, times: 3 }
+  - { name: kill the leader, node: leader, do: kill, at: 6400ms, for: 800ms }
 ";
 
 /// Runs `raftq report`. Returns its exit code and its output.
