@@ -27,9 +27,10 @@ def tick(pipe):
     """Runs in a process of its own, where no other thread reads the clock."""
     never, timer = ctypes.create_string_buffer(32), libc.timerfd_create(time.CLOCK_REALTIME, 0)
     libc.sem_init(never, 0, 0)
+    start = time.time_ns()  # Read once, so that a jump between two waits stops it, too.
     for n in range(1, 10**9):
         if mode == "wall-wait":  # A bug: it stands still when the wall clock is set back.
-            libc.sem_timedwait(never, in_100_ms(time.CLOCK_REALTIME))
+            libc.sem_timedwait(never, struct.pack("qq", *divmod(start + n * 100_000_000, 10**9)))
         elif mode == "wall-timer":
             libc.timerfd_settime(timer, 1, bytes(16) + in_100_ms(time.CLOCK_REALTIME), None)
             os.read(timer, 8)
