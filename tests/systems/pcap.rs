@@ -233,10 +233,7 @@ fn a_packet_whose_sender_is_asked_for_names_its_rule_as_well() {
             assert!(slow.len() >= 20, "{what}");
             assert_eq!(slow.len() as u64, ending.of_rule("slow", "acted"), "{what}");
             let waited = slow.iter().filter(|f| f.comment.contains("after looking up its sender"));
-            // On a busy machine the response may come too late, when all earlier packets have
-            // already passed.
-            let too_late = ending.total("unattributed") > 0;
-            assert!(waited.count() > 0 || too_late, "{what}");
+            assert!(waited.count() > 0, "{what}");
             delays_agree(&slow, &lines, &what);
         }
     }

@@ -187,8 +187,8 @@ impl Ran {
     /// Asserts that a check is violated, with these words.
     ///
     /// raftq subtracts starved time before it applies a limit, and waits up to twice as long for a
-    /// recovery. Outside of `tests/timing/`, an outage has to last several times its limit, or
-    /// forever.
+    /// recovery. Outside of `tests/timing/`, an outage has to last several times its limit. A test
+    /// of a failed recovery has to run alone; see `.config/nextest.toml`.
     #[track_caller]
     pub fn must_violate(&self, check: &str, words: &str) {
         assert_eq!((self.code, &*self.check(check)), (Some(1), "violated"), "{}", self.said());
