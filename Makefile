@@ -1,7 +1,8 @@
 # `make demo` and `make test` do all the set-up by themselves; as root or as a user with sudo.
 # docs/contributing.md explains the builds and the groups of tests.
 
-TARGET := $(or $(CARGO_TARGET_DIR),target)
+# For recipes: the shell expands it to one word, also if the path has spaces.
+TARGET := "$$(tools/target-dir.sh)"
 
 PREFIX ?= /usr/local
 
@@ -47,11 +48,11 @@ help:
 	@echo 'make find-NAME        a real bug of a released system, and a control without it; names are in finds/'
 	@echo 'make test             the quick tests; what needs root runs as root'
 	@echo 'make test-systems     whole clusters, outside servers, Docker, Kubernetes, ssh, browser, tutorial'
-	@echo 'make check            formatting, lints and the tests that need no root'
+	@echo 'make check            formatting, lints and the tests that need no root (needs setup-dev)'
 	@echo 'make bench            compare with a plain queue and with none'
 	@echo 'make dist             packages for machines without a compiler, into target/dist'
 	@echo 'make clean-host       remove what killed runs left on this host'
-	@printf '\n%s\n' 'Each lists what it has to install, and asks first. `make help-all` shows all targets.'
+	@printf '\n%s\n' 'Each lists what it has to install, and asks on a terminal. `make help-all` shows all targets.'
 
 help-all: help
 	@printf '\nSetup\n'
@@ -129,13 +130,13 @@ build-bench:
 	@tools/run.sh user cargo build --release --package raftq --package raftq-bench --bins
 
 install: build-raftq
-	@tools/dist/install.sh $(abspath $(TARGET))/release $(DESTDIR)$(PREFIX)/bin
+	@tools/dist/install.sh $(TARGET)/release "$(DESTDIR)$(PREFIX)/bin"
 
 uninstall:
-	@tools/dist/install.sh - $(DESTDIR)$(PREFIX)/bin
+	@tools/dist/install.sh - "$(DESTDIR)$(PREFIX)/bin"
 
 dist:
-	@tools/run.sh user tools/dist/dist.sh $(abspath $(TARGET))
+	@tools/run.sh user tools/dist/dist.sh $(TARGET)
 
 # With --examples, cargo chooses the features that it chooses for tests, so they reuse this build.
 demo:
@@ -148,12 +149,12 @@ demo-etcd:
 
 $(FINDS:%=find-%): find-%: build-raftq
 	@finds/get.sh $*
-	@tools/run.sh root tools/experiments/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds $* \
+	@tools/run.sh root tools/experiments/find.py $(TARGET)/release/raftq $(TARGET)/finds $* \
 		$(RUNS)
 
 finds: build-raftq
 	@finds/get.sh $(FINDS)
-	@tools/run.sh root tools/experiments/find.py $(abspath $(TARGET))/release/raftq $(abspath $(TARGET))/finds all
+	@tools/run.sh root tools/experiments/find.py $(TARGET)/release/raftq $(TARGET)/finds all
 
 test: tests-built
 	@$(MAKE) --no-print-directory --jobs=2 --old-file=needed test-quick test-docs
@@ -200,12 +201,12 @@ $(SCENARIOS:%=test-%) test-upgrade: test-%: $(if $(findstring openraft,$(RUN_ARG
 	@tools/run.sh root $(TARGET)/release/raftq run tests/scenarios/$*.yaml $(RUN_ARGS)
 
 test-bugs: build-raftq
-	@tools/run.sh root tools/experiments/bugs.sh $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/bugs clients $(BUGS)
+	@tools/run.sh root tools/experiments/bugs.sh $(TARGET)/release/raftq \
+		$(TARGET)/bugs clients $(BUGS)
 
 test-bugs-wire: build-raftq
-	@tools/run.sh root tools/experiments/bugs.sh $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/bugs-wire wire $(BUGS)
+	@tools/run.sh root tools/experiments/bugs.sh $(TARGET)/release/raftq \
+		$(TARGET)/bugs-wire wire $(BUGS)
 
 # After a failure the root stays, and tools/testing/minimal-debian.sh runs further commands in it.
 test-bare:
@@ -215,7 +216,7 @@ test-bare:
 	@tools/run.sh root rm -rf --one-file-system $(TARGET)/bare
 
 test-stock: $(if $(RAFTQ),,dist)
-	@tools/run.sh user tests/stock/run.sh $(abspath $(TARGET))/stock \
+	@tools/run.sh user tests/stock/run.sh $(TARGET)/stock \
 		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
 
 test-healthy: build
@@ -225,20 +226,20 @@ test-healthy: build
 
 test-busy: build
 	@finds/get.sh $(FINDS)
-	@tools/run.sh root tools/experiments/watched.py $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/busy $(or $(RUNS),200)
+	@tools/run.sh root tools/experiments/watched.py $(TARGET)/release/raftq \
+		$(TARGET)/busy $(or $(RUNS),200)
 
 test-all: build
 	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
-	@tools/run.sh root env JOBS=$(JOBS) tools/experiments/matrix.py $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/matrix docs/matrix.md $(SCENARIOS)
+	@tools/run.sh root env JOBS=$(JOBS) tools/experiments/matrix.py $(TARGET)/release/raftq \
+		$(TARGET)/matrix docs/matrix.md $(SCENARIOS)
 
 check: lint
 	@tools/test.sh rootless
 
 # Root only measures: files of its own in target/ would be in the user's way.
 bench: build-bench
-	@tools/run.sh user make --silent -C bench OUT=$(abspath $(TARGET))/bench
+	@tools/run.sh user make --silent -C bench OUT=$(TARGET)/bench
 	@tools/run.sh root env RAFTQ_BENCH_BUILT=1 bench/run
 
 bench-clients: build-bench
@@ -246,34 +247,34 @@ bench-clients: build-bench
 	@tools/run.sh root tools/sandbox.sh $(TARGET)/release/raftq-bench-requests
 
 bench-fleet: build-raftq
-	@tools/run.sh root tools/sandbox.sh bench/fleet $(abspath $(TARGET))/release/raftq $(HOSTS)
+	@tools/run.sh root tools/sandbox.sh bench/fleet $(TARGET)/release/raftq $(HOSTS)
 
 bench-disk: build-raftq
-	@tools/run.sh root tools/sandbox.sh bench/disk $(abspath $(TARGET))/release/raftq $(ROUNDS)
+	@tools/run.sh root tools/sandbox.sh bench/disk $(TARGET)/release/raftq $(ROUNDS)
 
 bench-long: build-raftq
-	@tools/run.sh root tools/sandbox.sh bench/long.py $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/long/$$(date +%Y%m%dT%H%M%S) --seconds $(or $(SECONDS),3600)
+	@tools/run.sh root tools/sandbox.sh bench/long.py $(TARGET)/release/raftq \
+		$(TARGET)/long/$$(date +%Y%m%dT%H%M%S) --seconds $(or $(SECONDS),3600)
 
 bench-hunt: build-raftq
 	@finds/get.sh $(FINDS)
-	@tools/run.sh root env JOBS=$(JOBS) bench/hunt $(abspath $(TARGET))/release/raftq \
-		$(abspath $(TARGET))/hunts $(or $(SEEDS),20) $(or $(LIMIT),45) $(BUGS)
+	@tools/run.sh root env JOBS=$(JOBS) bench/hunt $(TARGET)/release/raftq \
+		$(TARGET)/hunts $(or $(SEEDS),20) $(or $(LIMIT),45) $(BUGS)
 
 bench-bugs: build-raftq
-	@tools/run.sh root bench/hunt_bugs.py --raftq $(abspath $(TARGET))/release/raftq \
-		--out $(abspath $(TARGET))/hunt-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),90) \
+	@tools/run.sh root bench/hunt_bugs.py --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/hunt-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),90) \
 		--seeds $$(seq -s, $(or $(SEEDS),1)) --parallel $(or $(JOBS),1) $(BUGS)
 
 bench-mutants: build-raftq
 	@bench/mutants/build.sh
-	@tools/run.sh root bench/hunt_bugs.py --mutants --raftq $(abspath $(TARGET))/release/raftq \
-		--out $(abspath $(TARGET))/hunt-mutants/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),120) \
+	@tools/run.sh root bench/hunt_bugs.py --mutants --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/hunt-mutants/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),120) \
 		--seeds $$(seq -s, $(or $(SEEDS),3)) --parallel $(or $(JOBS),1) $(BUGS)
 
 bench-shrink: build-raftq
-	@tools/run.sh root bench/shrink_bugs.py --raftq $(abspath $(TARGET))/release/raftq \
-		--out $(abspath $(TARGET))/shrink-bugs/$$(date +%Y%m%dT%H%M%S) $(BUGS)
+	@tools/run.sh root bench/shrink_bugs.py --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/shrink-bugs/$$(date +%Y%m%dT%H%M%S) $(BUGS)
 
 bench-check: build-bench
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq
@@ -310,7 +311,7 @@ lint-web:
 
 pictures: build-raftq
 	@tools/run.sh user cargo build --release --package raftq-testkit --bin raftq-picture
-	@tools/run.sh root tools/docs/pictures.sh $(abspath $(TARGET))/release
+	@tools/run.sh root tools/docs/pictures.sh $(TARGET)/release
 
 page:
 	@tools/web.sh build

@@ -8,7 +8,8 @@
 # On Debian an ordinary user's PATH does not contain these, and root's under sudo has no cargo.
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 
-say() { printf '%s\n' "$*" >&2; }
+# say LINE...
+say() { printf '%s\n' "$@" >&2; }
 
 die() {
     say "$@"
@@ -22,7 +23,8 @@ as_root() {
     elif command -v sudo >/dev/null; then
         sudo -E env "PATH=$PATH" "$@"
     else
-        die "needs root for: $*" "Run it as root (there is no sudo here)."
+        die "needs root for: $*" "Run it as root (there is no sudo here)." \
+            'Without root, `cargo run -- demo` runs the demo, and `cargo test` most of the tests.'
     fi
 }
 

@@ -41,7 +41,7 @@ confirm() {
 need_apt() {
     command -v apt-get >/dev/null && return
     die "This machine has no apt-get, and these are missing: $*" \
-        "Install them with its own package manager; etcd and etcdctl can also be in the PATH."
+        "Install them with its own package manager, so that their binaries are in the PATH."
 }
 
 # Package lists that are missing or a week old name files that the servers no longer have.
@@ -52,7 +52,8 @@ refresh_lists() {
     fresh=$(find "$lists" -maxdepth 1 -name '*_Packages*' -mtime -7 2>/dev/null | head -n 1)
     if [ -n "$fresh" ] && [ "${1:-}" != force ]; then return 0; fi
     say "setup: apt-get update"
-    as_root apt-get -qq update
+    as_root apt-get -qq update ||
+        die "setup: \`apt-get update\` has failed. It needs root and a reachable mirror."
     refreshed=yes
 }
 
@@ -67,7 +68,8 @@ install_packages() {
         apt-get -qq -y --no-install-recommends install "$@" </dev/null >&2; then
         refresh_lists force
         as_root env DEBIAN_FRONTEND=noninteractive \
-            apt-get -qq -y --no-install-recommends install "$@" </dev/null >&2
+            apt-get -qq -y --no-install-recommends install "$@" </dev/null >&2 ||
+            die "setup: apt-get has failed. Install these as root, and try again: $*"
     fi
 }
 

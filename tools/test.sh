@@ -109,7 +109,8 @@ list() {
     case $group in
     default | rootless) quick user --list ;;
     all) list_profile default ;;
-    *) list_profile "$group" ;;
+    timing | systems | long) list_profile "$group" ;;
+    *) die "There is no group \`$group\`; write default, rootless, timing, systems, long or all." ;;
     esac
 }
 

@@ -1,5 +1,6 @@
 //! The Makefile keeps its released targets, and its setup asks before it installs anything.
 
+use serde_json::json;
 use std::fs::{self, File, Permissions};
 use std::io::{Read, Write};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -62,8 +63,34 @@ fn fill(bin: &Path) {
         ("cargo", "echo cargo 1.999.0"),
         ("sudo", r#"shift; exec "$@""#),
     ] {
-        fs::write(bin.join(name), format!("#!/bin/sh\n{script}\n")).expect("a file");
-        fs::set_permissions(bin.join(name), Permissions::from_mode(0o755)).expect("its mode");
+        stub(&bin.join(name), script);
+    }
+}
+
+fn stub(file: &Path, script: &str) {
+    fs::write(file, format!("#!/bin/sh\n{script}\n")).expect("a file");
+    fs::set_permissions(file, Permissions::from_mode(0o755)).expect("its mode");
+}
+
+#[test]
+#[ignore = "needs make; make test runs it"]
+fn install_and_uninstall_take_paths_with_spaces() {
+    let home = tempfile::tempdir().expect("a directory");
+    let (built, bin) = (home.path().join("my build"), home.path().join("my tools/bin"));
+    fs::create_dir_all(built.join("release")).expect("a directory");
+    for name in ["raftq", "raftq-nats"] {
+        fs::copy("/bin/true", built.join("release").join(name)).expect("a binary");
+    }
+    let stubs = home.path().join("stubs");
+    fs::create_dir(&stubs).expect("a directory");
+    stub(&stubs.join("cargo"), &format!("echo '{}'", json!({ "target_directory": built })));
+    stub(&stubs.join("sudo"), "false");
+    let path = format!("{}:/usr/bin:/bin", stubs.display());
+    for (target, files) in [("install", 2), ("uninstall", 0)] {
+        let mut command = make(&["--old-file=needed", target, "PREFIX=~/my tools"]);
+        let output = command.env("HOME", home.path()).env("PATH", &path).output().expect("make");
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(fs::read_dir(&bin).expect("it exists").count(), files, "{target}");
     }
 }
 

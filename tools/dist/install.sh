@@ -5,6 +5,8 @@ set -eu
 cd "$(dirname "$0")/../.."
 . tools/lib.sh
 built=$1 folder=$2
+# Only some shells expand PREFIX=~/.local.
+case $folder in \~/*) folder=$HOME/${folder#*/} ;; esac
 
 # Root is needed only if the folder, or the first one above it that exists, is not the user's.
 above=$folder

@@ -190,7 +190,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--path", default=os.environ["PATH"], help="PATH of the other tests")
     parser.add_argument("--rootless", action="store_true", help="leave out tests that need root")
     parser.add_argument("--list", action="store_true", help="only print the tests")
-    parser.add_argument("--no-capture", action="store_true", help="show all output")
+    parser.add_argument("--no-capture", "--nocapture", action="store_true", help="show all output")
     parser.add_argument("patterns", nargs="*", help="parts of the names of the tests to run")
     return parser.parse_args()
 
