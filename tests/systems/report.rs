@@ -18,7 +18,7 @@ const CUT: &str = "cut the leader off";
 const SLOW: &str = "slow";
 const KILL: &str = "kill the leader";
 
-/// Each activation of `slow` begins before the cut, which leaves it no packet if n1 leads.
+/// Each activation of `slow` begins before the cut. If n1 leads, the cut drops all its packets.
 const SCENARIO: &str = "\
 cluster: { adapter: embedded, nodes: 3 }
 load: { workload: register, clients: 2, keys: 2, rate: 60, timeout: 400ms }

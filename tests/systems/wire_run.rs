@@ -148,7 +148,7 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
 #[test]
 fn a_vote_that_is_forgotten_is_caught_while_it_runs_and_from_the_record() {
     // Whether the second candidate starts an election in the same term is random.
-    let caught = (1..=5).find_map(|seed| {
+    let caught = (1..=3).find_map(|seed| {
         let args = ["--node-arg=--bug=forget-vote", "--seed", &seed.to_string()];
         let ran = run("wire/votes.yaml", &args);
         let code = ran.code.unwrap_or_else(|| panic!("{}", ran.said()));
@@ -157,7 +157,7 @@ fn a_vote_that_is_forgotten_is_caught_while_it_runs_and_from_the_record() {
         let is_during_rules = wire["alarms"][0]["at_s"].as_f64().is_some_and(|at| at < 10.0);
         (code == 1 && is_during_rules).then_some((ran, wire))
     });
-    let (ran, wire) = caught.expect("one of five runs provokes it");
+    let (ran, wire) = caught.expect("one of three runs provokes it");
     assert_eq!(ran.check("invariants"), "violated");
     let summary = stored(&ran.out);
     assert!(summary.network.wire.is_some_and(|wire| !wire.alarms.is_empty()));
