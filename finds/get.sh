@@ -12,7 +12,7 @@ for name; do
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
     consul-* | nomad-* | ovsdb-* | rabbitmq-* | vault-*)
-        plan_get "${name%%-*}" || as_user "${CARGO_TARGET_DIR:-target}/release/raftq" get "${name%%-*}"
+        plan_get "${name%%-*}" || as_user "$(tools/target-dir.sh)/release/raftq" get "${name%%-*}"
         ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;
     pysyncobj-*) adapters/pysyncobj/setup.sh 0.3.14 ;;

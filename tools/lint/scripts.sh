@@ -41,5 +41,5 @@ if rustfmt --check --edition 2021 <"$more/client.rs" | grep .; then exit 1; fi
 cp examples/cargo-test/Cargo.lock clients/rust
 for crate in clients/rust examples/cargo-test; do
     cargo clippy --quiet --all-targets --manifest-path "$crate/Cargo.toml" \
-        --target-dir "${CARGO_TARGET_DIR:-target}/clients" -- -D warnings
+        --target-dir "$(tools/target-dir.sh)/clients" -- -D warnings
 done

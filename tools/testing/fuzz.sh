@@ -10,7 +10,7 @@ shift
 [ $# -gt 0 ] || set -- $(basename -s .rs fuzz/targets/*.rs)
 cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install --profile minimal nightly
 command -v cargo-fuzz >/dev/null || cargo install --quiet --locked cargo-fuzz
-out=${CARGO_TARGET_DIR:-target}/fuzz
+out=$(tools/target-dir.sh)/fuzz
 cargo run --quiet --package raftq-fuzz --bin fuzz-seeds "$out/corpus"
 
 # The sanitizers need a nightly compiler.
