@@ -14,6 +14,7 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod engine;
+pub mod membership;
 pub mod observe;
 pub mod packet;
 pub mod rules;
