@@ -4,6 +4,7 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod attached;
+mod closed_connections;
 pub mod fallback_ports;
 pub mod gaps;
 pub mod guardian;
@@ -205,6 +206,10 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     }
     if let (Some(reader), Some(secrets)) = (&mut message_reader, &options.secrets) {
         reader.reader().decrypt(Arc::clone(secrets));
+    }
+    if let Some(reader) = &mut message_reader {
+        let closed = closed_connections::find(&plan, &table.nodes);
+        closed.into_iter().for_each(|ends| reader.reader().ignore_closed(ends));
     }
     let (copies, queues_all) = match places {
         Ok(places) => {

@@ -23,6 +23,12 @@ fn older_connections_of_grpc_are_a_gap() {
 }
 
 #[test]
+fn retransmissions_of_an_earlier_cluster_are_not_judged() {
+    ends("orphan.py", &[], 0, &[]);
+    ends("orphan.py", &["control"], 1, &["both led in term 2"]);
+}
+
+#[test]
 fn one_short_unreadable_connection_is_a_gap() {
     ends("short_tls.py", &[], 2, &["from n3 to n2", "TLS"]);
     ends("short_tls.py", &["control"], 1, &[]);

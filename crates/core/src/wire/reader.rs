@@ -77,6 +77,8 @@ pub struct Reader {
     protocol: Protocol,
     secrets: Option<Arc<dyn Secrets>>,
     peers: FxHashSet<Endpoint>,
+    /// The connections that both ends had closed before reading began.
+    closed: FxHashSet<[Endpoint; 2]>,
     flows: Vec<Flow>,
     by_ends: HashMap<[Endpoint; 2], usize, FxBuildHasher>,
     next_id: u64,
@@ -108,6 +110,7 @@ impl Reader {
             protocol,
             secrets: None,
             peers: peers.iter().copied().collect(),
+            closed: FxHashSet::default(),
             flows: Vec::with_capacity(FLOWS_MAX),
             // Below half of its capacity the map cleans up after removals in place.
             by_ends: HashMap::with_capacity_and_hasher(FLOWS_MAX * 2, FxBuildHasher),
@@ -127,6 +130,12 @@ impl Reader {
     /// A node listens at these endpoints from now on.
     pub fn add_peers(&mut self, peers: &[Endpoint]) {
         self.peers.extend(peers);
+    }
+
+    /// Ignores a connection that both ends have closed, until a SYN opens it again. No node reads
+    /// its retransmissions, and they may come from an earlier cluster at the same addresses.
+    pub fn ignore_closed(&mut self, [one, other]: [Endpoint; 2]) {
+        self.closed.insert([one.min(other), one.max(other)]);
     }
 
     /// Decrypts the connections that begin from now on, if they use TLS.
@@ -325,7 +334,12 @@ impl Reader {
         {
             return Some(index);
         }
-        if segment.flags & SYN == 0 && (segment.flags & RST != 0 || segment.payload.is_empty()) {
+        if segment.flags & SYN != 0 {
+            self.closed.remove(&ends);
+        } else if segment.flags & RST != 0
+            || segment.payload.is_empty()
+            || (segment.flags != 0 && self.closed.contains(&ends))
+        {
             return None;
         }
         let flow = self.open(segment, way, ends);

@@ -83,6 +83,25 @@ impl Sockets {
         Ok(is_bound)
     }
 
+    /// Both ends of each closed connection that may still retransmit, but whose data no process of
+    /// this namespace can read.
+    pub fn orphaned(&mut self) -> io::Result<Vec<[Endpoint; 2]>> {
+        let sending = StateFlags::FIN_WAIT1 | StateFlags::CLOSING | StateFlags::LAST_ACK;
+        let (mut orphans, mut read) = (Vec::new(), BTreeSet::new());
+        self.0.all(Proto::Tcp, &(sending | StateFlags::FIN_WAIT2), |sock| {
+            if sock.inode == 0 {
+                orphans.push([sock.local, sock.remote]);
+            } else {
+                read.insert([sock.remote, sock.local]);
+            }
+        })?;
+        // These have no inode either while they wait to be accepted.
+        let open = StateFlags::SYN_RECV | StateFlags::ESTABLISHED | StateFlags::CLOSE_WAIT;
+        self.0.all(Proto::Tcp, &open, |sock| _ = read.insert([sock.remote, sock.local]))?;
+        orphans.retain(|ends| !read.contains(ends));
+        Ok(orphans)
+    }
+
     /// The own and the other end of each established connection that was accepted here.
     pub fn accepted(&mut self) -> io::Result<Vec<(SocketAddr, SocketAddr)>> {
         let mut ports = BTreeSet::new();
