@@ -200,16 +200,12 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let (tracer, writer, of_copies) = trace.map_or((None, None, None), |opened| {
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
-    let (mut message_reader, watcher) = open_watch(options.wire, &table)?.unzip();
+    let (mut message_reader, watcher) = open_watch(options.wire, &table, &plan)?.unzip();
     if let Some(reader) = message_reader.as_mut().filter(|_| places.is_ok()) {
         reader.start_program(&table)?;
     }
     if let (Some(reader), Some(secrets)) = (&mut message_reader, &options.secrets) {
         reader.reader().decrypt(Arc::clone(secrets));
-    }
-    if let Some(reader) = &mut message_reader {
-        let closed = closed_connections::find(&plan, &table.nodes);
-        closed.into_iter().for_each(|ends| reader.reader().ignore_closed(ends));
     }
     let (copies, queues_all) = match places {
         Ok(places) => {
@@ -327,8 +323,9 @@ fn open_trace(
 fn open_watch(
     copy: Option<monitor::Copy<'_>>,
     table: &Table,
+    plan: &Plan,
 ) -> Result<Option<(MessageReader, Watcher)>, Error> {
-    monitor::open(table, copy).map_err(|e| {
+    let mut opened = monitor::open(table, copy).map_err(|e| {
         let shown = match copy {
             Some(monitor::Copy::File(path, _)) => path,
             _ => Path::new("what is said on the wire"),
@@ -338,7 +335,13 @@ fn open_watch(
             format!("cannot read Raft messages in {shown} ({e})"),
             "name another file with --wire",
         )
-    })
+    })?;
+    if let Some((reader, _)) = &mut opened {
+        for ends in closed_connections::find(plan, &table.nodes) {
+            reader.reader().ignore_closed(ends);
+        }
+    }
+    Ok(opened)
 }
 
 fn no_memory(e: &io::Error) -> Error {
