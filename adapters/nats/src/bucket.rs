@@ -12,7 +12,7 @@
 use crate::line::{Hello, Outcome, Request};
 use crate::name::{decode, encode, filter};
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, Info, push, push::OrderedConfig};
-use async_nats::jetstream::context::{CreateStreamError, PublishError, PublishErrorKind};
+use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::stream::{Config, DirectGetErrorKind, DiscardPolicy, Stream};
 use async_nats::jetstream::{self, Context};
 use async_nats::{HeaderMap, Subject};
@@ -37,6 +37,9 @@ const REPLICAS_USUAL: usize = 3;
 /// The most consumers of the bucket; each listing and watch has one. Since NATS 2.15 the default is
 /// 1,000, and those that could not be deleted during a fault stay for up to 30 s.
 const CONSUMERS_MAX: i32 = 100_000;
+
+/// The size of the bucket in an account that requires one: twice what a run writes by default.
+const BYTES_MAX: i64 = 32_000_000;
 
 /// An upper limit for all answers; calls have their own shorter limits.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
@@ -135,7 +138,7 @@ impl Bucket {
     /// replicas if not every node can have one. The request is built by hand, since the client
     /// library first asks for the account, and cannot parse the responses of 2.9 servers.
     async fn create(&self, fewest: usize) -> Outcome {
-        let config = Config {
+        let mut config = Config {
             name: format!("KV_{}", self.name),
             description: Some(DESCRIPTION.into()),
             subjects: vec![self.subject(">")],
@@ -148,16 +151,20 @@ impl Bucket {
             allow_direct: true,
             ..Config::default()
         };
-        let mut created = self.context.create_stream(config.clone()).await;
-        let has_no_room = |it: &CreateStreamError| it.to_string().contains("no suitable peers");
-        if created.as_ref().is_err_and(has_no_room) && self.replicas > fewest {
-            let fewer = Config { num_replicas: fewest, ..config };
-            created = self.context.create_stream(fewer).await;
+        // Each refusal shows one limit of the account or of the cluster.
+        while let Err(error) = self.context.create_stream(config.clone()).await {
+            let says = |words| error.to_string().contains(words);
+            if says("no suitable peers") && config.num_replicas > fewest {
+                config.num_replicas = fewest;
+            } else if says("maximum consumers limit") && config.max_consumers > 0 {
+                config.max_consumers = -1;
+            } else if says("to have max bytes set") && config.max_bytes <= 0 {
+                config.max_bytes = BYTES_MAX;
+            } else {
+                return Outcome::unknown(chain(&error));
+            }
         }
-        match created {
-            Ok(_) => Outcome::Done,
-            Err(error) => Outcome::unknown(chain(&error)),
-        }
+        Outcome::Done
     }
 
     /// What the leader of the bucket reports of it; `None` if there is no such bucket.
