@@ -25,7 +25,8 @@ const SUFFIX: &str = ".service";
 
 /// The properties that raftq reads.
 const PROPERTIES: &str = "--property=Id,LoadState,MainPID,Transient,BoundBy,PrivateTmp,\
-                          RuntimeDirectory,RuntimeDirectoryPreserve";
+                          RuntimeDirectory,RuntimeDirectoryPreserve,RefuseManualStart,\
+                          FailureAction,SuccessAction,OnFailure,ExecStop,ExecStopPost,WatchdogUSec";
 
 /// A service, as it was when it was looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +63,13 @@ impl Unit {
     /// Reads the output of `systemctl show`.
     #[must_use]
     pub fn parse(text: &str) -> Self {
-        let pairs = text.lines().filter_map(|line| line.split_once('='));
-        Self(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+        let mut all = BTreeMap::<String, String>::new();
+        for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
+            // Each command of `ExecStop` has a line of its own.
+            let known = all.entry(key.to_owned()).or_default();
+            known.extend([if known.is_empty() { "" } else { " " }, value]);
+        }
+        Self(all)
     }
 
     /// Its full name.

@@ -32,6 +32,7 @@ use raftq_kernel::net::netns::NetNs;
 use raftq_kernel::net::topology;
 use raftq_kernel::poll;
 use raftq_kernel::recovery::paused::{Paused, Pidfd, Signal};
+use raftq_kernel::systemd::Unit;
 use runtimes::{Cause, Handle, Stopped, running, until_back};
 use serde::{Deserialize, Serialize};
 use site::Site;
@@ -142,6 +143,11 @@ impl Foreign {
         loss
     }
 
+    /// Why a pause would end a node of this host.
+    pub fn watchdog(&self, node: &Node) -> Option<String> {
+        units::watchdog(&Unit::named(node.unit().filter(|_| self.is_local())?).ok()?)
+    }
+
     /// What [`Foreign::loss`] has found for a node.
     pub(super) fn known_loss(&self, node: usize) -> Option<String> {
         lock(&self.losses).get(&node)?.clone()
@@ -202,7 +208,12 @@ impl Foreign {
             NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
                 Err("raftq did not start it".into())
             }
-            NodeAction::Pause => self.pause(&site, &paused, node),
+            NodeAction::Pause => {
+                match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
+                    Some(why) => Err(format!("{why}, and --disposable is not given")),
+                    None => self.pause(&site, &paused, node),
+                }
+            }
             NodeAction::Resume => self.resume(&paused, node),
             NodeAction::Inject(fault) => self.inject(&site, node, fault),
             NodeAction::End(rule) => self.heal(&site, node, rule),

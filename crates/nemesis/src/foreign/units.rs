@@ -11,6 +11,9 @@ const ONLY_THIS: &str = "--job-mode=ignore-requirements";
 /// A node may report its start only when its cluster has a leader, so that is not waited for.
 const START: [&str; 2] = ["start", "--no-block"];
 
+/// Words in commands that change the members, such as `consul leave` and `etcdctl member remove`.
+const LEAVING: [&str; 5] = ["leave", "remove", "forget", "decommission", "drain"];
+
 /// The unit of a node, if it is given by one. Fails unless stopping it ends only this node.
 pub(super) fn of(site: &Site, node: usize) -> Result<Option<Unit>, String> {
     let Some(name) = site.nodes[node].unit() else { return Ok(None) };
@@ -38,6 +41,19 @@ pub(super) fn loss(unit: &Unit, written: &[PathBuf]) -> Option<String> {
     if let Some(other) = unit.get("BoundBy").split_whitespace().next() {
         return Some(format!("{other} is bound to {name} (BindsTo=), and would stay down"));
     }
+    if unit.get("LoadState") == "masked" || unit.get("RefuseManualStart") == "yes" {
+        return Some(format!("{name} is masked or has RefuseManualStart=, and would stay down"));
+    }
+    let is_set = |key: &&str| !["", "none"].contains(&unit.get(key));
+    if let Some(key) = ["FailureAction", "SuccessAction", "OnFailure"].into_iter().find(is_set) {
+        return Some(format!("{name} has {key}={}", unit.get(key)));
+    }
+    let leaves = |key: &&str| {
+        unit.get(key).split(|c: char| !c.is_alphabetic()).any(|word| LEAVING.contains(&word))
+    };
+    if let Some(key) = ["ExecStop", "ExecStopPost"].into_iter().find(leaves) {
+        return Some(format!("{key}= of {name} seems to take the node out of its cluster"));
+    }
     let mut removed: Vec<(PathBuf, &str)> = Vec::new();
     if !["", "no"].contains(&unit.get("PrivateTmp")) {
         removed.extend(["/tmp", "/var/tmp"].map(|it| (it.into(), "PrivateTmp=")));
@@ -48,6 +64,12 @@ pub(super) fn loss(unit: &Unit, written: &[PathBuf]) -> Option<String> {
     }
     let (at, key) = removed.iter().find(|(at, _)| written.iter().any(|it| it.starts_with(at)))?;
     Some(format!("its data in {} is removed when {name} stops ({key})", at.display()))
+}
+
+/// Why a pause of the unit's node would end it.
+pub(super) fn watchdog(unit: &Unit) -> Option<String> {
+    let is_set = !["", "0", "infinity"].contains(&unit.get("WatchdogUSec"));
+    is_set.then(|| format!("systemd kills {} during a pause (WatchdogSec=)", unit.name()))
 }
 
 /// Resets the count of starts, at whose limit systemd gives up. That needs the same permission as
@@ -81,6 +103,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_watchdog_turns_a_pause_into_a_kill() {
+        let kills = |time| watchdog(&Unit::parse(&format!("WatchdogUSec={time}"))).is_some();
+        assert_eq!(["0", "infinity", "30s"].map(kills), [false, false, true]);
+    }
+
+    #[test]
     fn what_systemd_removes_with_a_unit_is_lost() {
         for (properties, file, lost) in [
             ("PrivateTmp=yes", "/var/lib/db/wal", None),
@@ -90,6 +118,16 @@ mod tests {
             ("RuntimeDirectory=db\nRuntimeDirectoryPreserve=yes", "/run/db/wal", None),
             ("Transient=yes", "/var/lib/db/wal", Some("is transient")),
             ("BoundBy=app.service", "/var/lib/db/wal", Some("app.service is bound")),
+            ("LoadState=masked", "/db", Some("would stay down")),
+            ("RefuseManualStart=yes", "/db", Some("would stay down")),
+            ("FailureAction=none\nOnFailure=\nExecStop={ argv[]=/bin/kill 1 ; }", "/db", None),
+            ("FailureAction=reboot", "/db", Some("has FailureAction=reboot")),
+            ("OnFailure=wipe.service", "/db", Some("has OnFailure=wipe.service")),
+            (
+                "ExecStop={ argv[]=consul leave ; }\nExecStop={ argv[]=true ; }",
+                "/db",
+                Some("out of"),
+            ),
         ] {
             let loss = loss(&Unit::parse(&format!("Id=db.service\n{properties}")), &[file.into()]);
             assert_eq!(loss.is_some(), lost.is_some(), "{properties}: {loss:?}");
