@@ -14,6 +14,10 @@ pub(in crate::adapter) struct ConnectFields {
     /// such as `ETCDCTL_CACERT: cacert`.
     #[serde(default)]
     pub(in crate::adapter) variables: BTreeMap<String, String>,
+    /// The variables by which that client chooses where its keys are, and which the adapter does
+    /// not follow. While one is set, raftq writes nothing.
+    #[serde(default)]
+    pub(in crate::adapter) unsupported_variables: Vec<String>,
     /// Further settings, with their defaults. Templates have them as `connect.NAME`.
     #[serde(default)]
     pub(in crate::adapter) options: BTreeMap<String, String>,

@@ -36,6 +36,9 @@ pub(super) use refusal::Refusal;
 pub use settings::Settings;
 pub(super) use tokens::NoToken;
 
+/// The settings that ask for TLS.
+const CERTIFICATES: [&str; 4] = ["cacert", "cert", "key", "server_name"];
+
 /// The connection of an adapter and its copies. It is set up when a running node is first called.
 pub(super) type Lazy = Arc<OnceLock<Result<Arc<Connection>>>>;
 
@@ -70,8 +73,12 @@ impl Connection {
         let fields = adapter.file.connect.clone();
         let set = fields.variables.iter().filter_map(|(name, setting)| {
             let value = variable(name).filter(|it| !it.is_empty())?;
-            let value =
-                if setting == "tls" { means_tls(&value).then(|| "true".into())? } else { value };
+            let value = if setting == "tls" {
+                // Certificates on the command line are meant for this cluster.
+                means_tls(&value).filter(|it| *it || !given.has_any(&CERTIFICATES))?.to_string()
+            } else {
+                value
+            };
             Some((name.clone(), (setting.clone(), value)))
         });
         let (mut variables, set): (Vec<String>, Vec<_>) = set.unzip();
@@ -81,11 +88,12 @@ impl Connection {
             settings.has_any(&[setting]) && !given.has_any(&[setting])
         });
         check_names(&settings, adapter)?;
+        check_used(given, adapter)?;
         let settings = settings.with_secrets()?;
         for secret in SECRETS.iter().filter_map(|[secret, _]| settings.get(secret)) {
             adapter.secrets.add_credential(secret);
         }
-        let has_certificates = settings.has_any(&["cacert", "cert", "key", "server_name"]);
+        let has_certificates = settings.has_any(&CERTIFICATES);
         let uses_tls = settings.get("tls").map_or(has_certificates, |it| it == "true");
         let [ca, cert, key] =
             ["cacert", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
@@ -131,10 +139,28 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Whether a variable that is a switch or a URL asks for TLS.
-fn means_tls(value: &str) -> bool {
+/// Whether a variable that is a switch or a URL asks for TLS. `None` if it leaves that open.
+fn means_tls(value: &str) -> Option<bool> {
     let value = value.to_ascii_lowercase();
-    value == "1" || ["true", "https://", "tls://"].iter().any(|it| value.starts_with(it))
+    let asks =
+        value == "1" || ["true", "https://", "tls://"].iter().any(|it| value.starts_with(it));
+    (asks || value.starts_with("http://")).then_some(asks)
+}
+
+/// Credentials that no request would have must not be ignored. A driver gets all settings.
+fn check_used(given: &Settings, adapter: &Inner) -> Result<()> {
+    let is_used = |name: &str| {
+        let forms = [format!(".{name}"), format!("['{name}']"), format!("[\"{name}\"]")];
+        adapter.file.driver.is_some()
+            || forms.iter().any(|it| adapter.source.text.contains(&format!("connect{it}")))
+    };
+    let mut all = ["user", "password", "token"].into_iter();
+    all.find(|name| given.get(name).is_some() && !is_used(name)).map_or(Ok(()), |name| {
+        Err(Error::input_with_hint(
+            format!("the adapter {} cannot log in with a {name}", adapter.source.name),
+            format!("leave the {name} out, or use `connect.{name}` in an adapter of your own"),
+        ))
+    })
 }
 
 /// A misspelled setting must not be ignored.
@@ -163,6 +189,25 @@ impl Adapter {
             Connection::new(&self.inner, &given, |name| std::env::var(name).ok()).map(Arc::new)
         };
         self.inner.connection.get_or_init(new).clone()
+    }
+
+    /// Fails if a variable would have the system's own client write to another place than raftq.
+    pub fn check_variables(&self) -> Result<()> {
+        let is_set = |name: &&String| std::env::var_os(name).is_some_and(|it| !it.is_empty());
+        self.inner.file.connect.unsupported_variables.iter().find(is_set).map_or(Ok(()), |name| {
+            Err(Error::input_with_hint(
+                format!("{} is set, and the adapter {} cannot use it", shown(name), self.name()),
+                "unset it to let raftq write to the default place; `raftq cut` writes nothing",
+            ))
+        })
+    }
+
+    /// Whether requests have a password or a token, and the user has not named their port.
+    #[must_use]
+    pub fn guesses_port_for_secrets(&self) -> bool {
+        let secrets = ["password", "token", "creds_file"];
+        given_port("client").is_none()
+            && self.connection().is_ok_and(|it| it.settings.has_any(&secrets))
     }
 
     /// `https` if the clients of a running cluster use it, or else `http`.

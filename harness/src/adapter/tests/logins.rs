@@ -67,3 +67,39 @@ fn a_listing_may_contain_the_word_that_is_the_password() {
         session(&etcd("me:test"), port).call(&Request::List { prefix: "t".into() }, LIMIT);
     assert_eq!(listing, Ok(Response::Listing(vec![("test".into(), String::new())])));
 }
+
+fn connection(adapter: &str, given: &[(&str, &str)], set: &[(&str, &str)]) -> Result<Connection> {
+    let given = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    let variable = |name: &str| set.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
+    Connection::new(&Adapter::load(adapter)?.inner, &Settings::of(given, "".as_ref())?, variable)
+}
+
+#[test]
+fn a_login_that_the_adapter_would_ignore_is_rejected() {
+    for (adapter, setting, is_used) in [
+        ("rabbitmq", "user", false),
+        ("consul", "user", false),
+        ("consul", "token", true),
+        ("etcd", "user", true),
+        ("nats", "token", true),
+    ] {
+        let error = connection(adapter, &[(setting, "me:hidden")], &[]).err().map(|e| e.message);
+        let refusal = format!("the adapter {adapter} cannot log in with a {setting}");
+        assert_eq!(error, (!is_used).then_some(refusal));
+    }
+}
+
+#[test]
+fn the_scheme_of_an_address_decides_about_tls_unless_an_option_does() {
+    let name = [("server_name", "nomad")];
+    for (address, given, uses_tls) in
+        [("http://a", &[][..], false), ("a:1", &[], true), ("http://a", &name, true)]
+    {
+        let set = [("NOMAD_ADDR", address), ("NOMAD_TLS_SERVER_NAME", "nomad")];
+        assert_eq!(
+            connection("nomad", given, &set).expect(address).uses_tls,
+            uses_tls,
+            "{address}"
+        );
+    }
+}
