@@ -182,7 +182,17 @@ impl Names {
     }
 }
 
-/// The port for clients of a node's container, if that is not the `usual` one: its only port
+/// Whether another process than the node listens at a port of its container, such as a sidecar.
+#[must_use]
+pub fn is_of_other_process(node: &Node, port: u16) -> bool {
+    let one = node.container().and_then(|name| container::by_name(name).ok()?);
+    one.zip(node.endpoints.first()).is_some_and(|(one, peer)| {
+        let own = one.processes_at(peer.port);
+        !own.is_empty() && one.processes_at(port).is_disjoint(&own)
+    })
+}
+
+/// The port for clients of a node's process, if that is not the `usual` one: its only port
 /// besides the peer port, or one close to the usual, as when the nodes have 4222, 4223 and 4224.
 #[must_use]
 pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
@@ -191,7 +201,8 @@ pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
     ports.retain(|port| node.endpoints.iter().all(|at| at.port != *port));
     let is_only = ports.len() == 1;
     let nearest = ports.into_iter().min_by_key(|port| port.abs_diff(usual))?;
-    (is_only || nearest.abs_diff(usual) <= NEAR).then_some(nearest)
+    let is_likely = is_only || nearest.abs_diff(usual) <= NEAR;
+    (is_likely && (nearest == usual || !is_of_other_process(node, nearest))).then_some(nearest)
 }
 
 /// A hint, after the one that an ordinary user needs first.

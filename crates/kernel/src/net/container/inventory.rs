@@ -147,11 +147,26 @@ impl Container {
     /// network.
     #[must_use]
     pub fn owns_port(&self, port: u16) -> bool {
+        let own = cgroups::members().into_iter().filter(|member| member.id == self.id);
+        !self.listening_among(own.map(|it| it.pid), port).is_empty()
+    }
+
+    /// The processes that listen at a port of its network, whichever container they are in.
+    #[must_use]
+    pub fn processes_at(&self, port: u16) -> BTreeSet<u32> {
+        let network = |pid: u32| netns::id_at(&netns::path_of_pid(pid));
+        let own = network(self.pid);
+        self.listening_among(raftq_common::process::all().filter(|pid| network(*pid) == own), port)
+    }
+
+    fn listening_among(&self, pids: impl Iterator<Item = u32>, port: u16) -> BTreeSet<u32> {
         let inodes = self.listeners(&Endpoint::all(&self.addresses(), [port]));
         let names: Vec<PathBuf> = inodes.iter().map(|it| format!("socket:[{it}]").into()).collect();
-        let own = cgroups::members().into_iter().filter(|member| member.id == self.id);
-        let fds = own.flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.pid))).flatten();
-        fds.flatten().any(|fd| fs::read_link(fd.path()).is_ok_and(|to| names.contains(&to)))
+        let listens = |pid: &u32| {
+            let mut fds = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+            fds.any(|fd| fs::read_link(fd.path()).is_ok_and(|to| names.contains(&to)))
+        };
+        pids.filter(listens).collect()
     }
 
     fn listeners(&self, ends: &[Endpoint]) -> BTreeSet<u32> {
