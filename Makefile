@@ -23,7 +23,7 @@ need.test := setup-test test test-quick tests-built
 need.user := setup finds $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
 	bench-mutants bench-shrink
-need.long := test-timing test-mistakes test-endings test-deaths
+need.long := test-timing test-mistakes test-endings test-deaths test-steady
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
 need.bare := test-bare
@@ -36,7 +36,7 @@ need.stock := test-stock
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,finds test-busy bench-hunt),$(FINDS:%=find-%),$(call goals,find-%)) \
-	$(if $(call goals,test-systems test-healthy test-all),$(DOWNLOADED:%=get-%))
+	$(if $(call goals,test-systems test-steady test-healthy test-all),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
 .PHONY: help help-all needed uninstall $(WITH_SETUP)
@@ -77,6 +77,7 @@ help-all: help
 	@echo 'make test-deaths      each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-mistakes    each wrong name, path, field and port in turn (MISTAKES=n: a sample)'
 	@echo 'make test-endings     each signal in each phase on a running cluster'
+	@echo 'make test-steady      cut, run and hunt on five running systems, healthy and degraded'
 	@echo 'make test-simulation  random rules and inputs in virtual time, for 30 minutes (SECONDS=n SEED=n)'
 	@echo 'make test-labs        only Docker and Kubernetes; nodes get 20 new addresses in a cut (TRIES=n)'
 	@echo 'make test-fleet       clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
@@ -183,6 +184,11 @@ test-mistakes:
 
 test-endings:
 	@RAFTQ_ENDINGS=all tools/test.sh long running::endings::
+
+test-steady:
+	@RAFTQ_BUILD=full tools/test.sh built
+	@tools/run.sh user $(TARGET)/systems/raftq get consul nomad vault
+	@RAFTQ_STEADY=all tools/test.sh long --no-capture running::states::
 
 test-simulation:
 	@tools/run.sh user env RAFTQ_SIMULATION_SECONDS=$(or $(SECONDS),1800) RAFTQ_SIMULATION_SEED=$(or $(SEED),0) \

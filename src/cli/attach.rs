@@ -3,6 +3,7 @@
 mod background;
 mod cut;
 mod discovery;
+mod steady;
 mod tls;
 
 pub(super) use background::OwnArgs;
@@ -14,6 +15,7 @@ use super::probe::ProbeArgs;
 use super::running::DeploymentArgs;
 use super::{bad_input, report};
 use clap::ValueEnum;
+use discovery::Discovered;
 use raftq_attach::{Options, QueueKind};
 use raftq_common::Error;
 use raftq_common::time::Nanos;
@@ -36,12 +38,14 @@ use raftq_nemesis::foreign::logs::NodeLogs;
 use raftq_nemesis::host::Host;
 use raftq_nemesis::permission::FaultFlags;
 use raftq_results::directory::is_free;
+use raftq_results::gap;
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, Outcome, UNDECIDED, VIOLATED};
 use raftq_results::ownership;
 use raftq_results::summary;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
+use steady::Baseline;
 
 /// How to attach, and to which cluster: the same with a view and without.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -290,34 +294,39 @@ struct AttachOutcome {
     found: Option<Arc<Found>>,
 }
 
+/// Compiles the rules, and prints their warnings or errors.
+fn first_table(args: &AttachArgs, asked: &Discovered) -> Result<(Table, Inputs), ExitCode> {
+    let (color, inputs) = (status::color(), discovery::read(args, asked));
+    let given = inputs.and_then(|inputs| Ok((args.compile(inputs.clone())?, inputs)));
+    let (compiled, inputs) = given.map_err(|report| {
+        match args.cut.and_then(|_| cut::needs_name(args, asked)) {
+            Some(advice) => status::put(&advice),
+            None => status::put_painted(&report.render(color)),
+        }
+        ExitCode::from(BAD_INPUT)
+    })?;
+    status::put_painted(&compiled.warnings.render(color));
+    if args.wire.is_some() && compiled.table.protocol.is_none() {
+        return Err(bad_input(
+            "raftq: --wire logs Raft messages, but the cluster has no protocol: add `protocol:` \
+             to `cluster`\n",
+        ));
+    }
+    Ok((compiled.table, inputs))
+}
+
 /// Reads all files, and calls `go` to attach. Earlier errors are printed.
 fn perform(
     args: &AttachArgs,
     go: impl FnOnce(Table, Run<'_>) -> Result<Outcome, Error>,
 ) -> Result<AttachOutcome, ExitCode> {
-    let color = status::color();
     args.refuse_overwriting().map_err(|e| super::failed(&e))?;
     let asked = discovery::find(args)?;
     let found = asked.found.clone();
     let read = || discovery::read(args, &asked);
-    let given = read().and_then(|inputs| Ok((args.compile(inputs.clone())?, inputs)));
-    let (table, inputs) = match given {
-        Ok((compiled, inputs)) => {
-            status::put_painted(&compiled.warnings.render(color));
-            if args.wire.is_some() && compiled.table.protocol.is_none() {
-                status::put(
-                    "raftq: --wire logs Raft messages, but the cluster has no protocol: add \
-                     `protocol:` to `cluster`\n",
-                );
-                return Err(ExitCode::from(BAD_INPUT));
-            }
-            (compiled.table, inputs)
-        }
-        Err(report) => {
-            status::put_painted(&report.render(color));
-            return Err(ExitCode::from(BAD_INPUT));
-        }
-    };
+    let (mut table, inputs) = first_table(args, &asked)?;
+    let baseline =
+        Baseline::record(args, found.as_ref(), &mut table).map_err(|e| super::failed(&e))?;
     let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
     let fleet = connect(args, &table)?;
     let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
@@ -326,7 +335,8 @@ fn perform(
     let session = open(args, &inputs, &table, found.as_ref())?;
     let allows = args.target.allows;
     let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
-    let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults);
+    let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults)
+        .with_steady_state(baseline.state.clone());
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
@@ -337,6 +347,11 @@ fn perform(
         }),
         None => raftq_attach::attach(table, options)
             .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
+    };
+    let attach = |table, options: &Options<'_>| {
+        let mut attached = attach(table, options)?;
+        attached.warnings.extend_from_slice(&baseline.warnings);
+        Ok(attached)
     };
     let title = args.rules.as_deref().map_or(String::new(), |path| path.display().to_string());
     let pcap = args.pcap.as_deref().or(session.as_ref().map(Session::pcap));
@@ -382,6 +397,7 @@ fn perform(
         fleet.collect(outcome);
     }
     if let (Some(found), Ok(outcome)) = (&found, &mut result) {
+        baseline.await_return(outcome);
         outcome.gaps.extend(adapter_paths::gaps(&found.not_found(), (0.0, outcome.seconds)));
     }
     if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {
@@ -426,6 +442,7 @@ impl AttachOutcome {
             summary::summary(&outcome, status::width())
         };
         let (mut code, first) = (outcome.exit_code, summary::first_violation(&outcome));
+        let urgent = if json { String::new() } else { gap::for_operator(&outcome.gaps) };
         match self.session.map(|session| session.close(outcome).1) {
             None if json => {}
             None => text.insert_str(0, &first),
@@ -441,7 +458,7 @@ impl AttachOutcome {
                 code = if code == VIOLATED { code } else { ENVIRONMENT };
             }
         }
-        status::print_result(json, &text);
+        status::print_result(json, &(urgent + &text));
         ExitCode::from(code)
     }
 }

@@ -129,7 +129,11 @@ pub(super) fn without_asking(
 
 /// The same as the text of a new file.
 pub(super) fn section(target: &Target, adapter: &Adapter, error: Error) -> Result<String, Error> {
-    let source = without_asking(target, adapter, error, |_| true)?;
+    without_asking(target, adapter, error, |_| true).map(|it| as_section(&it))
+}
+
+/// The cluster of a command line as the text of a new file.
+pub(super) fn as_section(source: &Source) -> String {
     let all: serde_json::Value = serde_json::from_str(source.text()).unwrap_or_default();
-    Ok(format!("cluster: {}\n", all["cluster"]))
+    format!("cluster: {}\n", all["cluster"])
 }

@@ -76,7 +76,11 @@ pub(super) fn run(args: &DoctorArgs) -> ExitCode {
 
 fn nodes(rules: &Path, args: &DoctorArgs) -> Result<Vec<Node>, Report> {
     let inputs = Inputs::read(rules, args.cluster.as_deref(), &args.sets)?;
-    Ok(Inputs { locator: Some(Names::new(false)), ..inputs }.compile()?.table.nodes)
+    // Only the nodes matter here, and an adapter may ask them who leads.
+    Ok(Inputs { locator: Some(Names::new(false)), knows_leader: true, ..inputs }
+        .compile()?
+        .table
+        .nodes)
 }
 
 /// Finds the nodes, and foreign rules that take their packets.

@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 /// Arguments of `raftq hunt`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(mut_group("running", |group| group.conflicts_with_all(["jobs", "node_args"])))]
+#[command(mut_group("running", |group| group.conflicts_with("node_args")))]
 pub(super) struct HuntArgs {
     /// An adapter, such as etcd; or a scenario file, whose cluster, clients and checks are kept
     #[arg(value_name = "SCENARIO|ADAPTER")]
@@ -98,6 +98,11 @@ struct Effort {
 pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     let file = args.target.rsplit('/').next().unwrap_or_default().replace(".yaml", "");
     let options = args.running.words();
+    if !options.is_empty() && args.effort.jobs > Some(1) {
+        return super::bad_input(
+            "raftq: a running cluster takes one run at a time; leave out --jobs\n",
+        );
+    }
     let named = options.iter().filter(|word| word.contains('=')).chain(&args.node_args);
     let name = format!("hunt {file} {}", named.cloned().collect::<Vec<_>>().join(" "));
     let words: Vec<&str> =

@@ -158,7 +158,17 @@ fn compile_offline(inputs: &Inputs) -> Result<Compiled, Report> {
     let compile = |pods| {
         let offline = Arc::new(Offline::new(&text, pods));
         let inputs = Inputs { locator: Some(Arc::<Offline>::clone(&offline)), ..inputs.clone() };
-        (inputs.compile(), offline.assumed().map(|pods| pods.join(", ")))
+        // A shipped adapter may ask containers who leads.
+        let if_asked = || {
+            let compiled = Inputs { knows_leader: true, ..inputs.clone() }.compile().ok()?;
+            let is_asked = compiled.table.requires_steady_state
+                && compiled.table.nodes.iter().all(|node| node.container().is_some());
+            is_asked.then_some(compiled)
+        };
+        (
+            inputs.clone().compile().or_else(|report| if_asked().ok_or(report)),
+            offline.assumed().map(|pods| pods.join(", ")),
+        )
     };
     let mut first = compile(3);
     if matches!(first, (Err(_), Some(_))) {

@@ -3,13 +3,14 @@
 mod protocol;
 
 use super::bad_input;
+use super::running::DeploymentArgs;
 use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_control::status;
 use raftq_discover::names::Names;
 use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::Adapter;
-use raftq_nemesis::discovered::restarts::stays_down;
+use raftq_nemesis::discovered::restarts::{ChosenBy, harm};
 use raftq_nemesis::discovered::target::Target;
 use raftq_nemesis::foreign::Foreign;
 use raftq_results::outcome::ENVIRONMENT;
@@ -28,6 +29,8 @@ groups:
 
 rules:
 ";
+const UNLESS_TLS: &str =
+    "  # Unless the peers use TLS, this checks Raft's invariants:\n  # protocol:";
 const SCENARIO: &str = include_str!("new/scenario.yaml");
 
 /// A system that needs so long to recover does not notice a short cut.
@@ -74,6 +77,8 @@ enum FileKind {
         /// Adapter for the system on this host, or at --attach: a name in adapters/, or a file
         #[arg(long, value_name = "NAME")]
         adapter: Option<String>,
+        #[command(flatten)]
+        deployment: DeploymentArgs,
     },
     /// An experiment
     Scenario {
@@ -101,8 +106,16 @@ enum FileKind {
 pub(super) fn run(args: &NewArgs) -> ExitCode {
     let (file, text) = match &args.what {
         FileKind::Rules { file, .. } if file.exists() => (file, String::new()),
+        FileKind::Rules { file, attach, adapter, deployment }
+            if deployment.target(attach, false).is_named() =>
+        {
+            match for_deployment(adapter.as_deref(), &deployment.target(attach, false)) {
+                Ok(text) => (file, text),
+                Err(error) => return super::failed(&error),
+            }
+        }
         FileKind::Rules { file, adapter: None, .. } => (file, for_this_host(choose(None))),
-        FileKind::Rules { file, attach, adapter: Some(adapter) } if attach.is_empty() => {
+        FileKind::Rules { file, attach, adapter: Some(adapter), .. } if attach.is_empty() => {
             let Some(seen) = choose(Some(adapter)) else {
                 let adapter = shown(adapter);
                 return bad_input(&format!(
@@ -111,7 +124,7 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
             };
             (file, for_this_host(Some(seen)))
         }
-        FileKind::Rules { file, attach, adapter: Some(adapter) } => {
+        FileKind::Rules { file, attach, adapter: Some(adapter), .. } => {
             match for_cluster(adapter, &Target { urls: attach.clone(), ..Target::default() }) {
                 Ok(text) => (file, text),
                 Err(error) => return super::failed(&error),
@@ -170,7 +183,7 @@ fn for_this_host(seen: Option<Seen>) -> String {
     let Some((what, adapter, target)) = seen.or_else(own) else {
         status::put(
             "raftq: warning: found no cluster on this host; replace the example addresses in the \
-             file, or use --adapter NAME --attach URL\n",
+             file, or use --adapter NAME --attach URL, or --compose . --port N\n",
         );
         return RULES.to_owned();
     };
@@ -188,16 +201,35 @@ fn for_this_host(seen: Option<Seen>) -> String {
 
 fn for_cluster(adapter: &str, target: &Target) -> Result<String, Error> {
     let adapter = Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))?;
-    let found = target.find(&adapter, &Names::new(false)).map(|it| it.lasting_cluster());
-    Ok(with_cluster(&found.or_else(|error| super::connect::section(target, &adapter, error))?))
+    let found = match target.find(&adapter, &Names::new(false)) {
+        Ok(found) => found,
+        Err(e) => return Ok(with_cluster(&super::connect::section(target, &adapter, e)?, false)),
+    };
+    let of_program = found.nodes().and_then(|all| survey::adapter_of_node(all.first()?));
+    let is_asked = of_program == Some(adapter.name()) && found.await_status().is_ok();
+    let mut cluster = found.lasting_cluster();
+    // Only the members of etcd show whether they use TLS, through which nothing could be read.
+    if is_asked && adapter.name() != "etcd" {
+        cluster = cluster.replace("  protocol:", UNLESS_TLS).replace("  group:", "  # group:");
+    }
+    Ok(with_cluster(&cluster, is_asked))
 }
 
-/// The rules, for a cluster that was found.
-fn with_cluster(cluster: &str) -> String {
+/// The rules for the containers or pods that the command line names.
+fn for_deployment(adapter: Option<&str>, target: &Target) -> Result<String, Error> {
+    let fitting = if adapter.is_none() && target.port.is_none() { target.adapter()? } else { None };
+    match adapter.or(fitting) {
+        Some(adapter) => for_cluster(adapter, target),
+        None => Ok(with_cluster(&super::connect::as_section(&target.cluster(None)?), false)),
+    }
+}
+
+/// The rules, for a cluster that was found. If it `is_asked` later, `leader` needs no protocol.
+fn with_cluster(cluster: &str, is_asked: bool) -> String {
     let (before, rest) = RULES.split_once("cluster:\n").expect("the file has a cluster");
     let (_, after) = rest.split_once("\n\n").expect("an empty line ends it");
     let text = format!("{before}{cluster}\n{after}");
-    if cluster.contains("protocol:") {
+    if is_asked || cluster.contains("protocol:") {
         return text;
     }
     // raftq cannot read its messages, and does not know which node leads.
@@ -221,8 +253,9 @@ fn scenario_for_this_host(seen: Option<&Seen>) -> String {
             return with_adapter("embedded");
         }
     };
-    let lost = || Foreign::default().loss(&nodes, 0).or_else(|| stays_down(None, &nodes, 0));
-    let may_kill = !nodes.is_empty() && lost().is_none();
+    let lost =
+        |i| Foreign::default().loss(&nodes, i).or_else(|| harm(None, &nodes, i, ChosenBy::Raftq));
+    let may_kill = !nodes.is_empty() && (0..nodes.len()).find_map(lost).is_none();
     let options = shown(&options);
     status::put(&format!("raftq: found {adapter}; `raftq run` uses it with {options}\n"));
     let running =
@@ -278,8 +311,8 @@ mod tests {
         assert_eq!(compile(RULES), 3);
         let found = "cluster:\n  protocol: etcd\n  nodes:\n    \"a\": \"10.0.0.1:1\"\n    \
                      \"b\": \"10.0.0.2:1\"\n";
-        assert_eq!(compile(&with_cluster(found)), 2);
-        assert_eq!(compile(&with_cluster(&found.replace("  protocol: etcd\n", ""))), 2);
+        assert_eq!(compile(&with_cluster(found, false)), 2);
+        assert_eq!(compile(&with_cluster(&found.replace("  protocol: etcd\n", ""), false)), 2);
         let scenario = Source::new("new", with_adapter("etcd:v3.5"));
         let replace = Replacements::default();
         let read = Scenario::from_source(scenario, Path::new("new"), &replace);

@@ -24,6 +24,10 @@ pub(super) struct ProbeArgs {
 }
 
 impl ProbeArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.probe.is_some()
+    }
+
     /// These options, and otherwise those of a recorded run. Only a plain URL is recorded.
     pub(super) fn or_recorded(&self, recorded: Option<&Application>) -> Self {
         let Some(Application { probe, timeout_s, max_downtime_s, .. }) = recorded else {

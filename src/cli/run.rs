@@ -235,6 +235,7 @@ pub(super) fn run(job: &Job, json: bool) -> ExitCode {
         Ok((summary, directory)) => {
             let text = verdict_text::text(&summary, color::color(&io::stdout()));
             let text = if job.hunted.is_some() { text } else { report::around(&directory, &text) };
+            let text = raftq_results::gap::for_operator(&summary.gaps) + &text;
             status::print_result(json, &if json { summary.json() } else { text });
             ExitCode::from(summary.exit_code)
         }
@@ -308,7 +309,7 @@ pub(super) fn prepare_again(first: &Experiment, job: &Job, seed: u64) -> Result<
 
 /// The running cluster, if the job is for one.
 fn find(job: &Job, adapter: &Adapter) -> Result<Option<Running>, Error> {
-    let found = job.running.as_ref().map(|wanted| Running::find(wanted, adapter)).transpose();
+    let found = job.running.as_ref().map(|wanted| Running::inspect(wanted, adapter)).transpose();
     found.map_err(|error| ended(&error.to_string(), error.code))
 }
 

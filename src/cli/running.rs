@@ -38,6 +38,15 @@ pub(super) struct DeploymentArgs {
 }
 
 impl DeploymentArgs {
+    /// The same options, for another raftq.
+    pub(super) fn words(&self) -> impl Iterator<Item = String> {
+        let Self { compose, statefulset, selector, namespace, port } = self.clone();
+        let port = port.map(|port| port.to_string());
+        let names = ["compose", "statefulset", "selector", "namespace", "port"];
+        let given = names.into_iter().zip([compose, statefulset, selector, namespace, port]);
+        given.filter_map(|(name, value)| Some(format!("--{name}={}", value?)))
+    }
+
     pub(super) fn target(&self, urls: &[String], is_remote: bool) -> Target {
         let Self { compose, statefulset, selector, namespace, port } = self.clone();
         let deployment = match (compose, statefulset, selector) {
@@ -55,6 +64,7 @@ impl DeploymentArgs {
     .args(["compose", "statefulset", "selector", "attach"]).multiple(true))]
 #[command(mut_arg("allow_process_faults", |it| it.requires("running").help_heading(HEADING)))]
 #[command(mut_arg("disposable", |it| it.requires("running").help_heading(HEADING)))]
+#[command(mut_arg("allow_degraded", |it| it.requires("running").help_heading(HEADING)))]
 pub(super) struct RunningArgs {
     #[command(flatten)]
     deployment: DeploymentArgs,
@@ -81,14 +91,8 @@ impl RunningArgs {
 
     /// The same options, for another raftq.
     pub(super) fn words(&self) -> Vec<String> {
-        let DeploymentArgs { compose, statefulset, selector, namespace, port } =
-            self.deployment.clone();
-        let port = port.map(|port| port.to_string());
-        let names = ["compose", "statefulset", "selector", "namespace", "port"];
-        let given = names.into_iter().zip([compose, statefulset, selector, namespace, port]);
-        let all = given.chain(self.attach.iter().map(|url| ("attach", Some(url.clone()))));
-        let words = all.filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
-        words.chain(self.allows.words()).collect()
+        let urls = self.attach.iter().map(|url| format!("--attach={url}"));
+        self.deployment.words().chain(urls).chain(self.allows.words()).collect()
     }
 }
 

@@ -13,6 +13,7 @@ mod model;
 mod real;
 mod reduce;
 mod script;
+mod steady;
 mod vocabulary;
 mod world;
 

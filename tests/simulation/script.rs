@@ -71,6 +71,8 @@ pub(crate) enum Input {
     Client(String, usize),
     /// No heartbeat is sent for this time.
     Idle(Ms),
+    /// A member is not as it was at first, for this time.
+    Unsteady(Ms),
     /// The main thread gets no CPU for this time.
     Starve(Ms),
     /// The next job on this node takes this time.
@@ -149,6 +151,7 @@ impl Input {
             "snapshot" => Self::Snapshot(node(rest)),
             "client" => Self::Client(first.into(), node(second)),
             "idle" => Self::Idle(parse_time(rest)),
+            "unsteady" => Self::Unsteady(parse_time(rest)),
             "starve" => Self::Starve(parse_time(rest)),
             "slow" => Self::Slow(node(first), parse_time(second)),
             "fail" => Self::Fail(node(rest)),
@@ -173,6 +176,7 @@ impl fmt::Display for Input {
             Self::Snapshot(node) => write!(f, "snapshot n{}", node + 1),
             Self::Client(event, node) => write!(f, "client {event} n{}", node + 1),
             Self::Idle(lasts) => write!(f, "idle {}", time(*lasts)),
+            Self::Unsteady(lasts) => write!(f, "unsteady {}", time(*lasts)),
             Self::Starve(lasts) => write!(f, "starve {}", time(*lasts)),
             Self::Slow(node, lasts) => write!(f, "slow n{} {}", node + 1, time(*lasts)),
             Self::Fail(node) => write!(f, "fail n{}", node + 1),

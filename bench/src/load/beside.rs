@@ -96,6 +96,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         skew: 0.0,
         mix: Vec::new(),
         think: Duration::ZERO,
+        backs_off: false,
         timeout: Duration::from_secs(1),
         earlier: 0,
         settings: [].into(),

@@ -87,6 +87,7 @@ impl<'a> ActiveRules<'a> {
         };
         let observed = Observed {
             leader: self.nemesis.leader(),
+            is_unsteady: self.nemesis.is_unsteady(),
             held: counters.totals.held.get(),
             has_no_messages: cx.has_no_messages(),
             committed_since: self.controller.awaits_commit().filter(has_committed),

@@ -44,20 +44,20 @@ impl Controller {
         let mut binding = Binding { leader, choice, ..Binding::default() };
         let leads = node.unwrap_or(NodeId(0));
         let Some(rule) = &spec.rule else {
-            let nodes = self.records[id].fault().bind(leads, choice, all, &mut self.draws);
+            let nodes = self.records[id].fault().bind(leads, choice, &self.file, &mut self.draws);
             binding.nodes = nodes.iter().fold(0, |bits, node| bits | 1 << node.0);
             return Ok(binding);
         };
         if rule.words.is_some() {
-            binding.bound = Some(rule.bind(leads, choice, all, &mut self.draws));
+            binding.bound = Some(rule.bind(leads, choice, &self.file, &mut self.draws));
         } else if let Some(sides) = rule.sides.as_ref().filter(|sides| !sides.follows()) {
             // It is switched on without its event.
-            let meant = ResolvedSides { leader: node, current: node, candidate: None, choice };
+            let meant = ResolvedSides { current: node, ..self.file.roles(node, choice) };
             let links = Some(links(sides, &meant, all)).filter(|links| !links.is_empty());
             let links = links.ok_or_else(unknown)?;
             binding.bound = Some(Bound { links, actions: rule.actions.clone() });
         } else if let Some(sides) = rule.sides.as_ref().filter(|_| rule.on.is_some()) {
-            let meant = ResolvedSides { leader: node, choice, ..ResolvedSides::default() };
+            let meant = self.file.roles(node, choice);
             binding.sides = Some(bind_fixed_roles(sides, &meant, all).ok_or_else(unknown)?);
         }
         Ok(binding)

@@ -197,9 +197,13 @@ impl Controller {
         if !self.setup.spares_majority || !may_end_node(self.records[id].fault()) {
             return;
         }
-        let down = self.victims().filter(|(record, _)| may_end_node(record.fault())).count();
-        let most = ((self.file.members().len() - 1) / 2).saturating_sub(down);
-        for node in each(self.records[id].activation(serial).nodes).skip(most) {
+        let down = self.victims().filter(|(record, _)| may_end_node(record.fault()));
+        let mut down = down.fold(0, |all: NodeBits, (_, node)| all | 1 << node);
+        for node in each(self.records[id].activation(serial).nodes) {
+            if self.file.membership().is_quorum(!(down | 1 << node)) {
+                down |= 1 << node;
+                continue;
+            }
             self.records[id].activation(serial).nodes &= !(1 << node);
             self.remark(
                 id,

@@ -24,7 +24,10 @@ impl Controller {
             let line = "unnamed rules keep their old numbers; `raftq rules list` shows them";
             self.effects.push(Effect::Print(self.t, line.into()));
         }
-        self.file = Arc::new(table::without_rules(table));
+        // The cluster itself may have listed its voters, and a load cannot change the nodes.
+        let (learners, absent_voters) =
+            (self.file.learners | table.learners, self.file.absent_voters);
+        self.file = Arc::new(Table { learners, absent_voters, ..table::without_rules(table) });
         let (former, mut passed) = (std::mem::take(&mut self.records.listed), Vec::new());
         for (spec, found) in specs.into_iter().zip(matches) {
             let (id, remark) = self.load_rule(spec, found);

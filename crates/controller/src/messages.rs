@@ -77,6 +77,8 @@ pub struct Leader {
 pub struct Observed {
     /// The leader, if one is known.
     pub leader: Option<Leader>,
+    /// Whether a member of a running cluster is not as it was before the first fault.
+    pub is_unsteady: bool,
     /// How many packets the engine holds.
     pub held: u64,
     /// Whether the wire is watched for messages, and none was read so far.

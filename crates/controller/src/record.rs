@@ -76,6 +76,7 @@ pub(super) enum Switch {
 
 /// The starts that are still to come.
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Agenda {
     /// The next start by its time.
     pub(super) next: Option<table::Activation>,
@@ -84,6 +85,7 @@ pub(super) struct Agenda {
     /// Until when that start has had to wait.
     pub(super) ready: Nanos,
     pub(super) waits_for_leader: bool,
+    pub(super) waits_for_members: bool,
     /// The starts that passed while an earlier one waited. They follow the last one.
     pub(super) postponed: u32,
     /// The starts by its times or events, since it was last armed.
@@ -233,7 +235,13 @@ impl Record {
     }
 
     pub(super) fn set_next(&mut self, next: Option<table::Activation>) {
-        self.agenda = Agenda { next, is_partial: false, waits_for_leader: false, ..self.agenda };
+        self.agenda = Agenda {
+            next,
+            is_partial: false,
+            waits_for_leader: false,
+            waits_for_members: false,
+            ..self.agenda
+        };
     }
 
     /// How many starts its schedule has from one period until another, or until its end.

@@ -59,6 +59,9 @@ impl Controller {
             self.records[id].agenda.ready = t;
             return;
         }
+        if self.needs_members(id) {
+            return self.wait_for_members(id);
+        }
         let Ok(binding) = self.bind(id, self.records[id].totals.scheduled) else {
             return self.wait_for_leader(id);
         };
@@ -71,6 +74,22 @@ impl Controller {
         }
         self.end_where(id, End::Completed, |it| !it.is_on_nodes() && it.binding.is_some());
         self.start(id, Cause::Schedule, plan, binding);
+    }
+
+    /// Whether a start has to wait for the steady state. What brings a node back never does.
+    fn needs_members(&self, id: RuleId) -> bool {
+        use table::ProcessAction::{Resume, Start};
+        let record = &self.records[id];
+        let heals = record.spec.rule.is_none() && matches!(record.fault().action, Start | Resume);
+        self.file.requires_steady_state && self.observed.is_unsteady && !heals
+    }
+
+    fn wait_for_members(&mut self, id: RuleId) {
+        let agenda = &mut self.records[id].agenda;
+        agenda.ready = self.t;
+        if !std::mem::replace(&mut agenda.waits_for_members, true) {
+            self.remark(id, "waits until all members are back");
+        }
     }
 
     fn wait_for_leader(&mut self, id: RuleId) {

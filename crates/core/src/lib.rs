@@ -8,6 +8,7 @@
 //! rules        YAML to a table
 //! wire         bytes to Raft messages
 //! yaml         parses and validates YAML, with positions
+//! membership   who votes, and what a quorum is
 //! packet time  parsed packet headers, ids, nanoseconds
 //! ```
 

@@ -105,7 +105,10 @@ impl RunState<'_> {
         let mut table = scenario.compile(&cluster_yaml)?.table;
         let mut left_out = run.leave_out(&mut table);
         // In a running cluster the scenario has not marked them as optional.
-        if run.running.is_none() {
+        if let Some(running) = &run.running {
+            running.describe(&mut table);
+            left_out.extend_from_slice(&running.warnings);
+        } else {
             left_out.drain(..).for_each(|sentence| self.say(&sentence));
         }
         let directory = self.directory.get().expect("the directory is made first");

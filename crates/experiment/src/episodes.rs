@@ -15,6 +15,7 @@ use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Request, Response};
 use raftq_harness::workloads::judge_watched;
 use raftq_nemesis::host::Judge;
+use raftq_nemesis::steady::SteadyState;
 use serde_json::Value;
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -42,6 +43,8 @@ pub(super) struct Episodes {
     cluster: Arc<Cluster>,
     /// Sessions that read from the called node, if the adapter can.
     sessions: Sessions,
+    /// The state that a running cluster has to return to.
+    steady: Option<Arc<SteadyState>>,
     successes: Successes,
     gate: Gate,
     /// Not if the time without writes would be held against the cluster.
@@ -78,6 +81,7 @@ impl Episodes {
         Self {
             sessions: replicas::local(cluster.adapter(), &loads::sessions(cluster)),
             cluster: Arc::clone(cluster),
+            steady: run.running.as_ref().and_then(|it| it.steady.clone()),
             successes,
             gate,
             compares_replicas: !run.scenario.limits_outages()
@@ -142,6 +146,10 @@ impl Episodes {
     /// Waits until all members have caught up, and compares them. The clients wait meanwhile.
     fn await_members(&self, stop: &AtomicBool) -> Result<(), Error> {
         self.await_commit(stop, self.first_write)?;
+        if let Some(steady) = &self.steady {
+            let began = now();
+            self.wait(stop, || steady.limit(self.limit, false), || steady.losses(began, 0))?;
+        }
         let closed = self.compares_replicas.then(|| self.gate.close());
         self.known().behind_since = Some(now());
         self.await_catching_up(stop)?;

@@ -274,13 +274,20 @@ struct RunState<'a> {
 }
 
 impl RunState<'_> {
+    /// Refuses what would fail later, and takes over the signals.
+    fn begin(&self) -> Result<Arc<Signals>, Error> {
+        let run = self.run;
+        run.listen.map(ControlListener::loopback).transpose()?;
+        if let Some(running) = &run.running {
+            running.admit(run.scenario.rehearse(run.protocol())?.table)?;
+        }
+        let signals = Signals::block().map(Arc::new);
+        signals.map_err(|e| Error::new(format!("cannot set up signal handling ({e})")))
+    }
+
     fn phases(&self) -> Result<Summary, Error> {
         let (run, epoch) = (self.run, self.epoch);
-        // Checked now, although the address is only needed in the fault phase.
-        run.listen.map(ControlListener::loopback).transpose()?;
-        let signals = Signals::block()
-            .map_err(|e| Error::new(format!("cannot set up signal handling ({e})")))?;
-        let signals = Arc::new(signals);
+        let signals = self.begin()?;
         let directory = run.make_directory()?;
         let directory = self.directory.get_or_init(|| directory);
         let recorder = recording::open(directory, epoch)?;
@@ -316,7 +323,7 @@ impl RunState<'_> {
         probe.allow_latency(partitions::added_latency(&attachment.table).into());
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
-        let from = since(epoch);
+        let (from, optional) = (since(epoch), attachment.table.optional_nodes);
         let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
             self.disturb(attachment, &host, &loads, &episodes, &failovers)?;
         let to = since(epoch);
@@ -353,6 +360,7 @@ impl RunState<'_> {
             (cuts.within(Nanos(to - from)), known),
             &mut findings,
         )?;
+        let missing = self.await_members(&findings, optional);
         let failovers = self.failovers(failovers, &findings);
         findings.lost = lost();
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
@@ -361,6 +369,7 @@ impl RunState<'_> {
         let mut outcome = self.observing.take().expect("it is there until now").finish();
         findings.panics = run.read_logs(&logs, &cluster, epoch, &mut outcome);
         outcome.failovers = failovers;
+        outcome.gaps.extend(missing);
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {
             secrets.write(&run.directory.join(TLS_KEYS))?;
@@ -418,7 +427,8 @@ impl RunState<'_> {
             probe.slow_down(poll_every);
             cluster.roles().slow_down(poll_every);
         }
-        let loads = Loads::start(run, cluster, &probe.observe(&observed), &gate, epoch)?;
+        let timeout = self.least_timeout(cluster);
+        let loads = Loads::start(run, cluster, &probe.observe(&observed), &gate, timeout, epoch)?;
         let episodes = Arc::new(Episodes::new(run, cluster, (probe.successes(), gate), epoch));
         host.judge.get_or_init(|| Arc::<Episodes>::clone(&episodes));
         Ok((loads, probe, episodes))
@@ -509,7 +519,7 @@ impl RunState<'_> {
         while measured && probe.succeeded() < BASELINE_WRITES && clock::now_ns() < end {
             self.wait(Nanos::from_millis(20), "warming up", cluster, loads)?;
         }
-        Ok(())
+        self.await_clients(cluster, loads)
     }
 
     /// Waits for `time`. Returns an error if the user interrupts the run, or a history cannot be

@@ -126,6 +126,7 @@ impl Loads {
         cluster: &Cluster,
         sessions: &Sessions,
         gate: &Gate,
+        least_timeout: Nanos,
         epoch: Duration,
     ) -> Result<Self, Error> {
         let lasting = run.adapter.recovers_within().max(run.scenario.recovers_within.into());
@@ -150,6 +151,8 @@ impl Loads {
                 .iter()
                 .filter(|it| it.workload.name() == spec.workload.name());
             let plan = plan(spec, earlier.count(), cluster, gate, &serving, seed, epoch);
+            let timeout = spec.timeout.max(least_timeout).into();
+            let plan = Plan { timeout, backs_off: run.running.is_some(), ..plan };
             let workload = plan.workload;
             if plan.earlier > 0 && workload.description().is_exclusive {
                 let name = workload.name();
@@ -157,10 +160,14 @@ impl Loads {
             }
             let value_size = spec.value_size as usize;
             let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
-            let timeout = spec.timeout.into();
             running.push(Running { workload, load, value_size, timeout, writer, path });
         }
         Ok(Self { running, lasting, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })
+    }
+
+    /// Whether each load has had an answer.
+    pub(crate) fn are_answered(&self) -> bool {
+        self.running.iter().all(|one| one.load.answered() > 0)
     }
 
     /// Calls answered per second in the last measured interval.
@@ -335,6 +342,7 @@ fn plan(
         mix: mix(spec, cluster.adapter()),
         think: spec.think.into(),
         timeout: spec.timeout.into(),
+        backs_off: false,
         settings: spec.settings.clone(),
         sticky: spec.sticky,
         per_key: u64::from(spec.per_key),

@@ -1,6 +1,8 @@
 //! Which members could reach a majority, and when: from the events of a run. Pure.
 
 use raftq_common::time::Nanos;
+use raftq_core::membership::Membership;
+use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::Impact;
 use raftq_core::rules::table::{Action, Fault, Filter, ProcessAction};
@@ -43,7 +45,7 @@ type Known = (usize, Effect, Nanos);
 struct State {
     /// The links that do not work, if that is known.
     broken: Option<BTreeSet<(usize, usize)>>,
-    voters: BTreeSet<usize>,
+    membership: Membership,
 }
 
 /// Follows the events. The default ignores them.
@@ -56,8 +58,7 @@ pub(super) struct Reachability {
     active: BTreeMap<(usize, String), (Effect, Nanos, Option<Links>)>,
     /// Nodes with a fault, each with its rule.
     faulty: BTreeSet<(String, String)>,
-    /// The members that have a vote.
-    voters: BTreeSet<usize>,
+    membership: Membership,
     /// The state during the last partition, while it lasts.
     state: Option<State>,
     all: Vec<Partition>,
@@ -88,22 +89,9 @@ pub(super) fn added_latency(table: &Table) -> Nanos {
 impl Reachability {
     pub(super) fn new(table: &Table) -> Self {
         let rules = table.rules.iter().enumerate().map(|(place, rule)| {
-            let is_harmless = |action: &Action| {
-                use Action::{Accept, Breakpoint, Delay, Duplicate, Mark, Reorder, Trigger};
-                matches!(
-                    action,
-                    Accept
-                        | Breakpoint
-                        | Delay(_)
-                        | Duplicate(_)
-                        | Mark(_)
-                        | Reorder(_)
-                        | Trigger(_)
-                )
-            };
             let accepts_all =
                 rule.actions.contains(&Action::Accept) && rule.filter == Filter::default();
-            let effect = match (rule.actions.iter().all(is_harmless), accepts_all) {
+            let effect = match (rule.actions.iter().all(Action::delivers), accepts_all) {
                 (false, _) => Effect::Breaks,
                 (true, true) => Effect::Keeps,
                 (true, false) => Effect::LeavesOpen,
@@ -116,8 +104,8 @@ impl Reachability {
         });
         let nodes: Vec<String> = table.members().iter().map(|node| node.name.clone()).collect();
         let faults = table.faults.iter().map(|fault| (fault.name.clone(), impact(fault))).collect();
-        let voters = (0..nodes.len()).collect();
-        Self { nodes, rules: rules.collect(), faults, voters, ..Self::default() }
+        let membership = table.membership();
+        Self { nodes, rules: rules.collect(), faults, membership, ..Self::default() }
     }
 
     pub(super) fn see(&mut self, Happened { t, rule, nodes, fact, .. }: &Happened) {
@@ -152,8 +140,8 @@ impl Reachability {
         self.faulty.retain(|(of, by)| !(is_over && of == node && (revives || by == rule)));
         let Some(index) = self.nodes.iter().position(|name| name == node) else { return };
         match (action, undo) {
-            (Remove, false) => drop(self.voters.remove(&index)),
-            (Remove, true) | (Add | Replace | Promote, _) => drop(self.voters.insert(index)),
+            (Remove, false) => self.membership.voters &= !(1 << index),
+            (Remove, true) | (Add | Replace | Promote, _) => self.membership.voters |= 1 << index,
             _ => {}
         }
     }
@@ -175,7 +163,9 @@ impl Reachability {
     }
 
     fn renew(&mut self, t: u64) {
-        let voters = &self.voters;
+        let membership = self.membership;
+        let voters: &Vec<usize> =
+            &(0..self.nodes.len()).filter(|node| membership.votes(NodeId::at(*node))).collect();
         let pairs = || voters.iter().flat_map(|a| voters.iter().map(move |b| (*a, *b)));
         let mut deciding = self.active.values().filter(|it| it.0 != Effect::LeavesOpen);
         let is_known = deciding.all(|(_, _, links)| links.is_some());
@@ -187,7 +177,7 @@ impl Reachability {
             || pairs().any(|(a, b)| self.is_cut(a, b))
             || voters.iter().any(|node| self.impacts(*node).any(|impact| impact == Impact::Out));
         let broken = is_known.then(|| pairs().filter(fails).collect());
-        let state = is_parted.then(|| State { broken, voters: voters.clone() });
+        let state = is_parted.then_some(State { broken, membership });
         let open = pairs().filter(|&(a, b)| a != b && !self.is_cut(a, b));
         let of_nodes =
             voters.iter().flat_map(|node| self.impacts(*node)).map(|impact| match impact {
@@ -205,10 +195,13 @@ impl Reachability {
         if let Some(last) = last {
             last.to = t.max(last.from);
         }
-        if let Some(State { broken, voters }) = &state {
+        if let Some(State { broken, .. }) = &state {
             let able = broken.as_ref().map(|broken| {
-                let reached = |a| voters.iter().filter(|b| !broken.contains(&(a, **b))).count();
-                let able = voters.iter().filter(|a| reached(**a) > voters.len() / 2);
+                let reached = |a| {
+                    let linked = voters.iter().filter(|b| !broken.contains(&(a, **b)));
+                    linked.fold(0, |all, b| all | 1 << b)
+                };
+                let able = voters.iter().filter(|a| membership.is_quorum(reached(**a)));
                 able.map(|&node| (node, self.nodes[node].clone())).collect()
             });
             self.all.push(Partition { from: t, to: u64::MAX, able, delay });

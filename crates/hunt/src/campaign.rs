@@ -93,6 +93,7 @@ impl Hunt {
         let (running, left_out) = space.fit_to(wanted)?;
         status.say(&running.announcement());
         status.say(&left_out);
+        running.warnings.iter().for_each(|warning| status.warn(warning));
         let options = [options.clone(), running.connect_words()].concat();
         let last_look = running.into_last_look();
         let result = self.search(&mut space, status, &options);
@@ -337,14 +338,13 @@ impl Hunt {
         }
     }
 
-    /// Why a fault of this run may still be in force in the running cluster.
+    /// Why the running cluster may not be as it was before this run.
     fn left_fault(&self, ended: &Ended) -> Option<String> {
-        self.running.as_ref()?.0.allows.permission()?;
+        let acts_on_nodes = self.running.as_ref()?.0.allows.permission().is_some();
+        let is_left = |it| it == Missing::Members || (acts_on_nodes && it == Missing::Healing);
         match &ended.result {
-            Ok(it) => {
-                Some(it.gaps.iter().find(|gap| gap.missing == Missing::Healing)?.cause.clone())
-            }
-            Err(error) => Some(error.to_string()),
+            Ok(it) => Some(it.gaps.iter().find(|gap| is_left(gap.missing))?.cause.clone()),
+            Err(error) => acts_on_nodes.then(|| error.to_string()),
         }
     }
 

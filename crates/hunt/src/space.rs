@@ -19,6 +19,7 @@ use raftq_harness::adapter::{Adapter, in_full, shipped};
 use raftq_scenario::Scenario;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::fmt::Write as _;
 
 /// The variant with frequent snapshots.
 const SMALL_LOG: &str = "small-log";
@@ -206,8 +207,10 @@ impl Space {
             self.setups = vec![self.setups.swap_remove(BUSY)];
         }
         let adapter = load(self.setups[0]["cluster"]["adapter"].as_str().unwrap_or_default())?;
-        let running = Running::find(wanted, &adapter)?;
+        let running = Running::inspect(wanted, &adapter)?;
+        running.steady.iter().try_for_each(|it| it.refuse_degraded("a hunt", wanted.allows))?;
         for setup in &mut self.setups {
+            setup["require_steady_state"] = true.into();
             setup["cluster"]["nodes"] = running.found.node_names().len().into();
         }
         self.loads = self.loads.as_ref().and(Loads::of(&running.adapter));
@@ -218,8 +221,15 @@ impl Space {
         let allows_faults = wanted.allows.permission().is_some();
         self.spares_majority = allows_faults && !wanted.allows.is_disposable();
         let loss = || running.first_loss().map(|(node, loss)| format!("at {node}, {loss}"));
-        let stays_down = self.spares_majority.then(|| loss().or_else(|| running.stays_down()));
+        let stays_down = self.spares_majority.then(|| loss().or_else(|| running.harm_of_restart()));
         let stays_down = stays_down.flatten();
+        let expires = (!adapter.survives_clocks()).then(|| "data may expire".to_owned());
+        let mut harmful = String::new();
+        for (fault, harm) in [(Fault::Clock, expires), (Fault::Pause, running.watchdog())] {
+            if let Some(why) = harm.filter(|_| self.spares_majority && self.faults.remove(&fault)) {
+                let _ = write!(harmful, ". `{}` needs --disposable: {why}", fault::list([fault]));
+            }
+        }
         let is_possible = |fault: &Fault| match fault {
             _ if fault.ends_process() && stays_down.is_some() => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
@@ -233,7 +243,7 @@ impl Space {
         let others = fault::list(others);
         let down = stays_down.map(|why| format!(". No node is ended without --disposable: {why}"));
         let down = down.unwrap_or_default();
-        Ok((running, format!("left out, as impossible there{why}: {others}{down}")))
+        Ok((running, format!("left out, as impossible there{why}: {others}{down}{harmful}")))
     }
 
     /// How the generated runs differ from what the user may expect.

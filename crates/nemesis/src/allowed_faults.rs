@@ -1,6 +1,7 @@
 //! Which faults raftq may apply to a cluster's processes: this depends on what started them.
 
-use super::discovered::{Found, restarts};
+use super::discovered::Found;
+use super::discovered::restarts::{self, ChosenBy};
 use super::foreign::Foreign;
 use super::host::Host;
 use super::permission::FaultFlags;
@@ -23,6 +24,9 @@ pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(),
         && let Some(foreign) = &host.foreign
     {
         check_reversible(table, table.members(), (foreign, host.found.as_deref()), host.allows)?;
+    }
+    if let Some(Host { steady: Some(steady), allows, .. }) = host {
+        steady.admit(table, *allows)?;
     }
     let hint = "write a scenario, and let `raftq run` drive the clients";
     let rule = table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));
@@ -94,11 +98,10 @@ pub fn check_reversible(
         {
             // A disposable cluster is examined, too: its losses are not the system's fault.
             let loss = foreign.loss(nodes, node);
-            let stays_down =
-                || asked.insert(node).then(|| restarts::stays_down(found, nodes, node))?;
-            if let Some(loss) =
-                (!allows.is_disposable()).then(|| loss.or_else(stays_down)).flatten()
-            {
+            let harm = || {
+                asked.insert(node).then(|| restarts::harm(found, nodes, node, ChosenBy::User))?
+            };
+            if let Some(loss) = (!allows.is_disposable()).then(|| loss.or_else(harm)).flatten() {
                 let (rule, node) = (&fault.name, &nodes[node].name);
                 return Err(Error::input_with_hint(
                     format!("`{rule}` may end {node}, which cannot be undone: {loss}"),

@@ -13,10 +13,12 @@ pub use super::discovered::RoleReport;
 use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early};
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
+use super::steady::SteadyState;
 use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_controller::job::{Done, Failure, Job, JobResult};
+use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::host_faults::HostAction;
 use raftq_core::rules::table::{Fault, ProcessAction};
@@ -27,6 +29,7 @@ use raftq_kernel::process::capabilities::{self, Capability};
 use raftq_results::recorder::Recorder;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// Returns the last response of a node, unless the node was removed from the cluster.
 pub type Views = Box<dyn Fn(usize) -> Option<View> + Send>;
@@ -62,6 +65,9 @@ pub trait SimulatedNodes: Send + Sync {
     /// What each node reports; `None` if they cannot be asked.
     fn reports(&self) -> Option<Vec<Option<RoleReport>>>;
 
+    /// Whether a member is not as it was before the first fault.
+    fn is_unsteady(&self) -> bool;
+
     /// Replaces the threads that do jobs.
     fn worker(&self) -> Box<dyn Jobs>;
 
@@ -79,6 +85,8 @@ pub struct Host {
     pub judge: OnceLock<Arc<dyn Judge>>,
     /// Knows the leader, if the cluster was found by asking it.
     pub(super) found: Option<Arc<Found>>,
+    /// Its state before the first fault, if its nodes report a status.
+    pub(super) steady: Option<Arc<SteadyState>>,
     /// The nodes, if raftq did not start them.
     pub(super) foreign: Option<Arc<Foreign>>,
     pub(super) allows: FaultFlags,
@@ -100,6 +108,18 @@ impl Host {
     ) -> Self {
         let needs_helpers = foreign.is_local() && faults.iter().any(|fault| fault.host.is_some());
         Self { foreign: Some(foreign), found, allows, needs_helpers, ..Self::default() }
+    }
+
+    /// The same, with the state that it has to return to.
+    #[must_use]
+    pub fn with_steady_state(self, steady: Option<Arc<SteadyState>>) -> Self {
+        Self { steady, ..self }
+    }
+
+    /// Whether a member is not as it was before the first fault, and is not `optional`.
+    pub(super) fn is_unsteady(&self, optional: NodeBits) -> bool {
+        self.simulated.as_ref().is_some_and(|it| it.is_unsteady())
+            || self.steady.as_ref().is_some_and(|it| it.losses(Duration::ZERO, optional).is_some())
     }
 
     /// The same in an experiment, which records all changes of the nodes' processes.
@@ -164,6 +184,15 @@ impl Host {
     /// What each node has reported last, for another thread. `None` if the nodes are not asked.
     #[must_use]
     pub fn views(&self) -> Option<Views> {
+        let (reported, steady) = (self.reported()?, self.steady.clone());
+        // A server that was removed may go on reporting its leader.
+        let is_out = move |node| steady.as_ref().is_some_and(|it| it.has_lost_vote(node));
+        Some(Box::new(
+            move |node| if is_out(node) { Some(View::default()) } else { reported(node) },
+        ))
+    }
+
+    fn reported(&self) -> Option<Views> {
         let Some(cluster) = self.cluster.clone() else {
             let found = self.found.clone()?;
             return Some(Box::new(move |node| Some(found.view(node))));

@@ -14,6 +14,7 @@ pub mod healer;
 pub mod host;
 mod leadership;
 pub mod permission;
+pub mod steady;
 mod worker;
 
 use healer::Healer;
@@ -22,6 +23,7 @@ use leadership::Leadership;
 use raftq_common::Error;
 use raftq_controller::job::Job;
 use raftq_controller::{Input, Leader, Reach};
+use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
@@ -44,6 +46,8 @@ pub struct Nemesis<'a> {
     /// The commands of the first rules.
     commands: Vec<HostFault>,
     has_group: bool,
+    /// The nodes that may be down in the steady state.
+    optional_nodes: NodeBits,
     leadership: Leadership,
     healer: Option<Box<dyn Healer>>,
     is_healing_stopped: bool,
@@ -59,6 +63,7 @@ impl<'a> Nemesis<'a> {
             hosted,
             commands: commands(table).map(|(_, command)| command.clone()).collect(),
             has_group: table.group.is_some(),
+            optional_nodes: table.optional_nodes,
             leadership: Leadership::default(),
             healer: None,
             is_healing_stopped: false,
@@ -102,6 +107,12 @@ impl<'a> Nemesis<'a> {
     #[must_use]
     pub fn spares_majority(&self) -> bool {
         self.host().is_some_and(|host| host.allows.ends_only_minority())
+    }
+
+    /// Whether a running cluster is not in its steady state.
+    #[must_use]
+    pub fn is_unsteady(&self) -> bool {
+        self.host().is_some_and(|it| it.is_unsteady(self.optional_nodes))
     }
 
     /// A message showed a new leader.

@@ -40,15 +40,19 @@ pub const ONLY_MINORITY: &str = "--only-minority";
 
 /// What the command line allows. The default allows nothing.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct FaultFlags {
     /// Allow rules to kill, crash, stop, pause and resume the nodes' processes, to change their
     /// clocks and limits, and to run commands. raftq starts only containers and services again
     #[arg(long)]
     allow_process_faults: bool,
     /// The cluster and its data may be lost: allow faults that cannot be undone, and let a hunt end
-    /// all nodes at once
+    /// all nodes at once and change clocks
     #[arg(long)]
     disposable: bool,
+    /// Accept an outage: allow faults that take the majority from a cluster with a member down
+    #[arg(long)]
+    allow_degraded: bool,
     #[arg(long, hide = true)]
     only_minority: bool,
 }
@@ -79,6 +83,10 @@ impl FaultFlags {
         self.disposable
     }
 
+    pub(super) fn allows_degraded(self) -> bool {
+        self.allow_degraded
+    }
+
     pub(super) fn ends_only_minority(self) -> bool {
         self.only_minority
     }
@@ -88,6 +96,7 @@ impl FaultFlags {
         let all = [
             (self.allow_process_faults, "--allow-process-faults"),
             (self.disposable, "--disposable"),
+            (self.allow_degraded, "--allow-degraded"),
             (self.only_minority, ONLY_MINORITY),
         ];
         all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word.to_owned())

@@ -43,6 +43,8 @@ pub enum Missing {
     Steps,
     /// A fault was not undone, or did more than its rule says.
     Healing,
+    /// A member of a running cluster is not back, or has lost its vote.
+    Members,
     /// A fault has destroyed the data of a node.
     Data,
     /// It is unknown whether a fault caused the exit of a node.
@@ -61,6 +63,13 @@ impl Gap {
     pub fn new(missing: Missing, cause: impl Into<String>, (from_s, to_s): (f64, f64)) -> Self {
         Self { missing, cause: cause.into(), from_s, to_s }
     }
+}
+
+/// The line with which a result begins if a member is not back. Otherwise empty.
+#[must_use]
+pub fn for_operator(gaps: &[Gap]) -> String {
+    let gap = gaps.iter().find(|gap| gap.missing == Missing::Members);
+    gap.map_or(String::new(), |gap| format!("raftq: {}\n", gap.cause))
 }
 
 impl Missing {
@@ -84,6 +93,7 @@ impl Missing {
             | Self::Fault
             | Self::Steps
             | Self::Healing
+            | Self::Members
             | Self::Data
             | Self::ExitCause
             | Self::History

@@ -91,6 +91,7 @@ impl RunRecord {
             .map(|_| (RunVerdict::Violated, None))
             .or_else(|| gap(Missing::Control, RunVerdict::Failed))
             // These explain a rule that never matched.
+            .or_else(|| gap(Missing::Members, RunVerdict::Undecided))
             .or_else(|| gap(Missing::Host, RunVerdict::Undecided))
             .or_else(|| gap(Missing::RestOfRun, RunVerdict::Undecided))
             .or_else(|| gap(Missing::Packets, RunVerdict::Undecided))

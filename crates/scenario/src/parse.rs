@@ -33,6 +33,7 @@ const KEYS: &[&str] = &[
     "steps",
     "rounds",
     "optional_steps",
+    "require_steady_state",
     "checks",
     "recovers_within",
     "available_within",
@@ -90,7 +91,9 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
     let cluster = reader.field(&object, "cluster", cluster);
     let loads = reader.field(&object, "load", loads).unwrap_or_default();
     let rules = rules_at(reader, &object);
-    for key in ["groups", "nodes", "phases", "steps", "rounds", "optional_steps"] {
+    for key in
+        ["groups", "nodes", "phases", "steps", "rounds", "optional_steps", "require_steady_state"]
+    {
         let beside = matches!(rules, RulesAt::File(_));
         if let Some(at) = object.key(key).filter(|_| beside) {
             let message = format!("`{key}` cannot be combined with rules in another file");

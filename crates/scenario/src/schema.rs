@@ -56,8 +56,8 @@ fn fault_keys() -> Vec<Key> {
             "rules",
             &json!({ "oneOf": [typed("string"), of_rule_file("rules")] }),
             "The rules, or the path of a rule file relative to the scenario. With a path, \
-             `groups`, `nodes`, `phases`, `steps`, `rounds` and `optional_steps` belong in that \
-             file. Default: no rules.",
+             `groups`, `nodes`, `phases`, `steps`, `rounds`, `optional_steps` and \
+             `require_steady_state` belong in that file. Default: no rules.",
         ),
         key(
             "groups",
@@ -84,6 +84,12 @@ fn fault_keys() -> Vec<Key> {
             "optional_steps",
             &typed("boolean"),
             "Whether it is enough that one of the steps acts. Default: each has to.",
+        ),
+        key(
+            "require_steady_state",
+            &typed("boolean"),
+            "Whether raftq refuses to take the majority from a degraded running cluster, and lets \
+             each fault wait until the members are back. Default: it only warns.",
         ),
     ]
 }

@@ -194,7 +194,7 @@ fn only_their_name_means_the_clients() {
     };
     let links = |sides: &str| {
         let table = table(&format!("{{ {sides}, do: drop }}, {{ to: Clients, do: drop }}"));
-        let bound = table.rules[0].bind(NodeId(0), 0, table.nodes.len(), &mut Draws::default());
+        let bound = table.rules[0].bind(NodeId(0), 0, &table, &mut Draws::default());
         bound.links.iter().map(|link| table.link_name(*link)).collect::<Vec<_>>().join(", ")
     };
     assert_eq!(table("{ between: [n1, rest], do: drop }").clients(), None);

@@ -14,7 +14,16 @@ impl Scenario {
     pub fn tree(&self) -> Value {
         let mut tree = read(&self.source);
         if let Some(mut file) = self.rule_file.as_ref().map(read) {
-            for key in ["groups", "nodes", "phases", "rules", "steps", "rounds", "optional_steps"] {
+            for key in [
+                "groups",
+                "nodes",
+                "phases",
+                "rules",
+                "steps",
+                "rounds",
+                "optional_steps",
+                "require_steady_state",
+            ] {
                 tree[key] = file[key].take();
             }
             if tree["probe"].is_null() {

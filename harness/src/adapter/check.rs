@@ -284,7 +284,10 @@ impl<'t> Checker<'t> {
             let says = answers.is_some_and(|call| call.get("answers").is_some());
             if !says
                 && ask.driver.is_none()
-                && !matches!(path[..], [.., "status" | "members"] | ["connect", ..])
+                && !matches!(
+                    path[..],
+                    [.., "status" | "members" | "configuration" | "room"] | ["connect", ..]
+                )
             {
                 self.wrong(tree.locate(&path), "", &format!("{name} needs `answers`"));
             }

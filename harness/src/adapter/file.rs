@@ -3,6 +3,10 @@
 //! `adapters/schema.json` is generated from these types, and `check.rs` checks a file against that
 //! schema before the file is converted to them.
 
+mod running;
+
+pub(super) use running::{ConfigurationFields, RestartRisk, RunningFields};
+
 use super::connect::ConnectFields;
 use super::ports::Port;
 use super::protos::Files;
@@ -299,42 +303,8 @@ pub(super) struct MembersFields {
     pub(super) peer: Expression,
     /// Where clients reach the member.
     pub(super) client: Expression,
-}
-
-/// What differs in a cluster that raftq did not start.
-#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
-pub(super) struct RunningFields {
-    /// Replaces `status`.
-    pub(super) status: Option<StatusFields>,
-    /// The Raft group that this status is about, if the system has several.
-    pub(super) group: Option<String>,
-    /// Where an experiment keeps its keys.
-    #[serde(default)]
-    pub(super) store: StoreFields,
-    /// For a system whose nodes may need their operator after a restart.
-    pub(super) stays_down: Option<StaysDown>,
-}
-
-/// Where an experiment keeps its keys, such as a bucket or a mount.
-#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
-pub(super) struct StoreFields {
-    /// Steps that find or create it. Each is made once, through any node, and has to be safe to
-    /// repeat. A value that is kept as `group` names its Raft group.
-    #[serde(default)]
-    pub(super) setup: Vec<Step>,
-    /// Replaces `status` during an experiment.
-    pub(super) status: Option<StatusFields>,
-    /// Deletes what `setup` has created. It has to be `refused` while any key is there.
-    pub(super) cleanup: Option<PlainRequest>,
-}
-
-/// Why a node does not come back by itself after a restart.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(super) struct StaysDown {
-    /// The reason, for the user.
-    pub(super) because: String,
-    /// A request that is `done` if this node does come back.
-    pub(super) unless: Option<PlainRequest>,
+    /// Whether the member has a vote. Default: true.
+    pub(super) votes: Option<Expression>,
 }
 
 /// A request about the cluster itself. The system promises nothing for it.
@@ -423,13 +393,18 @@ impl AdapterFile {
         all.extend(self.prepare.iter().map(|prepare| (path(&["prepare"]), &prepare.ask)));
         let steps = self.steps.iter().zip(1_usize..);
         all.extend(steps.map(|(step, n)| (path(&["steps", &n.to_string()]), &step.request.ask)));
-        let RunningFields { status, store, stays_down, .. } = &self.running;
-        let unless = stays_down.as_ref().and_then(|it| it.unless.as_ref());
+        let RunningFields { status, store, stays_down, loses_data, configuration, room, .. } =
+            &self.running;
+        let [comes_back, keeps_data] =
+            [stays_down, loses_data].map(|it| Some(&it.as_ref()?.unless.as_ref()?.ask));
         let single = [
             (path(&["running", "status"]), status.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "status"]), store.status.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "cleanup"]), store.cleanup.as_ref().map(|it| &it.ask)),
-            (path(&["running", "stays_down", "unless"]), unless.map(|it| &it.ask)),
+            (path(&["running", "stays_down", "unless"]), comes_back),
+            (path(&["running", "loses_data", "unless"]), keeps_data),
+            (path(&["running", "configuration"]), configuration.as_ref().map(|it| &it.ask)),
+            (path(&["running", "room"]), room.as_ref().map(|it| &it.ask)),
         ];
         all.extend(single.into_iter().filter_map(|(path, ask)| Some((path, ask?))));
         for (step, n) in store.setup.iter().zip(1_usize..) {

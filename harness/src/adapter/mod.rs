@@ -107,6 +107,7 @@ pub use paths::{Explains, NotFound};
 pub use preflight::Preflight;
 pub use program::Program;
 pub use protos::Protos;
+pub use running::{Harm, Inspector, ListedMember};
 pub use secret::Secrets;
 pub use status::LeaderSource;
 pub(crate) use steps::NOT_DONE;

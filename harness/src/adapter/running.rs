@@ -1,7 +1,12 @@
 //! An adapter for a cluster that raftq did not start: its clients follow nodes to new addresses,
 //! and keep to keys under a prefix, which are removed afterwards.
 
+mod inspect;
+mod risks;
 mod store;
+
+pub use inspect::{Inspector, ListedMember};
+pub use risks::Harm;
 
 use super::{Adapter, NodePlace, Watch};
 use crate::clock::{Deadline, interrupted, pause};
@@ -69,6 +74,12 @@ impl Adapter {
     pub fn move_node(&self, name: &str, address: Option<IpAddr>) {
         let mut moved = self.inner.moved.lock().unwrap_or_else(PoisonError::into_inner);
         moved.insert(name.to_owned(), address);
+    }
+
+    /// The last address that was given to [`Adapter::move_node`].
+    #[must_use]
+    pub fn address_of(&self, name: &str) -> Option<IpAddr> {
+        *self.inner.moved.lock().unwrap_or_else(PoisonError::into_inner).get(name)?
     }
 
     /// Shows that a key can be written under the prefix, and will be found again.

@@ -47,6 +47,11 @@ fn library(undefined: UndefinedBehavior) -> Environment<'static> {
             minijinja::Error::new(minijinja::ErrorKind::InvalidOperation, e.to_string())
         })
     });
+    // The value of a metric without labels, in the text format of Prometheus.
+    library.add_filter("metric", |text: &str, name: &str| {
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.and_then(|it| it.split(' ').next()?.parse::<f64>().ok())
+    });
     library.add_function("entries", entries);
     library.add_function("tool", |name: &str| super::find::tool(name));
     library.add_function("beside", |name: &str| super::find::beside(name));

@@ -18,6 +18,9 @@ use std::time::Duration;
 /// without a pause the client would loop over nodes that are down.
 const REST: Duration = Duration::from_millis(10);
 
+/// The longest pause of a client that backs off.
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
+
 /// How often a client looks whether a pause is over.
 const PAUSED: Duration = Duration::from_millis(5);
 
@@ -66,11 +69,18 @@ impl<'s> Client<'s> {
         // The first operations of the clients are spread over one period.
         let share = to_u32(self.process).min(to_u32(plan.clients));
         let mut due = now() + period.map_or(Duration::ZERO, |p| p * share / to_u32(plan.clients));
+        let mut backoff = Duration::ZERO;
         while self.wait_until(due) {
             let call = self.generator.call(&mut self.choices);
+            let answered = self.one(&call);
+            backoff = if plan.backs_off && !answered {
+                (2 * backoff).clamp(REST, BACKOFF_MAX)
+            } else {
+                Duration::ZERO
+            };
             // The operation of an observer may have ended at once, even if it is answered.
-            let answered = self.one(&call) && !self.choices.observes;
-            let rested = now() + plan.think;
+            let answered = answered && !self.choices.observes;
+            let rested = now() + plan.think.max(backoff);
             due = match period {
                 // A client that is late continues from now, and does not catch up on missed calls.
                 Some(period) => (due + period).max(now().saturating_sub(period)).max(rested),

@@ -35,6 +35,8 @@ pub struct Plan {
     pub think: Duration,
     /// The time limit of an operation.
     pub timeout: Duration,
+    /// Whether a client waits longer and longer while its operations fail.
+    pub backs_off: bool,
     /// Which clients stay with their node after a failure.
     pub sticky: Sticky,
     /// The number of operations after which a key is replaced.

@@ -35,6 +35,11 @@ impl Cluster {
         self.membership[i].load(Ordering::SeqCst)
     }
 
+    /// Expects nothing of a node of a running cluster that was down before the first fault.
+    pub fn leave_out(&self, i: usize) {
+        self.set_member(i, false);
+    }
+
     fn set_member(&self, i: usize, is_member: bool) {
         self.membership[i].store(is_member, Ordering::SeqCst);
     }

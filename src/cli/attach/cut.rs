@@ -1,5 +1,6 @@
 //! `raftq cut`: one cut, without a rule file.
 
+use super::discovery::{self, Discovered};
 use super::{AttachArgs, Target, run};
 use crate::cli::bad_input;
 use crate::cli::fleet::FleetArgs;
@@ -7,7 +8,7 @@ use crate::cli::probe::ProbeArgs;
 use raftq_common::time::Nanos;
 use raftq_control::failover::{Cut, WAIT_MAX};
 use raftq_control::status;
-use raftq_core::rules::Source;
+use raftq_core::rules::{Inputs, Source};
 use raftq_discover::survey;
 use raftq_kernel::doctor;
 use serde_json::json;
@@ -56,7 +57,8 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
             ([], None) if survey::is_in_project() => {
                 return bad_input(
                     "raftq: the Compose project of this directory runs no cluster that a shipped \
-                     adapter fits; start it, or give its peer port: --compose . --port N\n",
+                     adapter fits; start it, or name a service and its peer port: raftq cut \
+                     SERVICE --compose . --port N\n",
                 );
             }
             ([], None) => {
@@ -78,15 +80,34 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
         (lasts, Cut::Exact, String::new())
     } else {
         let most = WAIT_MAX.as_secs_f64();
-        (LASTS, Cut::AtLeast(LASTS), format!(" (up to {most} s if no new leader comes)"))
+        let probed = if probe.is_given() { ", and until the application answers" } else { "" };
+        (LASTS, Cut::AtLeast(LASTS), format!(" (up to {most} s if no new leader comes{probed})"))
     };
     let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
     let seconds = lasts.as_secs_f64();
     status::put(&format!("raftq: will cut `{node}` off for {seconds} s{longer}{place}\n"));
     let lasts = format!("{}ms", lasts.0.div_ceil(1_000_000));
     let rule = json!({ "name": "cut", "between": [node, "rest"], "do": "drop", "for": lasts });
-    let text = Some(Source::new("cut", format!("rules:\n  - {rule}\n")));
+    let text =
+        Some(Source::new("cut", format!("rules:\n  - {rule}\nrequire_steady_state: true\n")));
     let capture_max = raftq_core::rules::size(super::CAPTURE_MAX).expect("it is a size");
     let cut = Some(cut);
     run(&AttachArgs { text, cut, target, capture_max, out, probe, fleet, ..AttachArgs::default() })
+}
+
+/// What to type instead, if the cut fails only because nothing shows the leader.
+pub(super) fn needs_name(args: &AttachArgs, known: &Discovered) -> Option<String> {
+    let inputs = Inputs { knows_leader: true, ..discovery::read(args, known).ok()? };
+    let names: Vec<String> =
+        inputs.compile().ok()?.table.nodes.into_iter().map(|it| it.name).collect();
+    let file = args.target.cluster.iter().map(|path| format!("--cluster={}", path.display()));
+    let options: Vec<String> =
+        args.target.deployment.words().chain(file).chain(args.fleet.words()).collect();
+    let words: Vec<&str> =
+        ["cut", names.first()?].into_iter().chain(options.iter().map(|it| &**it)).collect();
+    Some(format!(
+        "raftq: nothing shows which node leads; name one of {}:\n       {}\n",
+        raftq_common::text::shown(&names.join(", ")),
+        raftq_results::commands::privileged(&words),
+    ))
 }

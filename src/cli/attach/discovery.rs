@@ -34,14 +34,24 @@ pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
     let target = Target { nodes, ..args.target.deployment.target(&args.target.attach, is_remote) };
     let discovered = match &args.target.adapter {
         _ if target.is_named() => by_name(args, &target, only_files).map_err(|e| failed(&e))?,
+        Some(name) if is_one_url_per_node(args, name) => {
+            by_name(args, &target, only_files).map_err(|e| failed(&e))?
+        }
         Some(name) => return by_adapter(args, name, only_files),
         None => match adapter_for_leader(args, &only_files) {
             Some(name) => return by_adapter(args, name, only_files),
-            None => only_files,
+            None => Discovered { found: ask_if_possible(args, &only_files), ..only_files },
         },
     };
     discovered.found.iter().for_each(|found| announce(args, found));
     Ok(discovered)
+}
+
+/// Whether only its URLs name the nodes of a cut, as they do for `raftq run`.
+fn is_one_url_per_node(args: &AttachArgs, adapter: &str) -> bool {
+    let has_only_urls =
+        args.cut.is_some() && args.target.cluster.is_none() && args.target.attach.len() > 1;
+    has_only_urls && Adapter::load(adapter).is_ok_and(|it| it.check_members(&[]).is_err())
 }
 
 fn announce(args: &AttachArgs, found: &Found) {
@@ -52,12 +62,32 @@ fn announce(args: &AttachArgs, found: &Found) {
 
 /// The shipped adapter for the program of the nodes, if the rules need a leader that nothing shows.
 fn adapter_for_leader(args: &AttachArgs, known: &Discovered) -> Option<&'static str> {
-    // A pipe can be read only once.
-    let is_file = [&args.rules, &args.target.cluster].into_iter().flatten().all(|it| it.is_file());
-    let inputs = is_file.then(|| read(args, known).ok())??;
+    let inputs = preview(args, known)?;
     inputs.clone().compile().err()?;
     let table = Inputs { knows_leader: true, ..inputs }.compile().ok()?.table;
     survey::adapter_of_node(table.nodes.first()?)
+}
+
+/// Asks the nodes of a file by the shipped adapter for their program, if its rules require the
+/// steady state. They work without that, after a warning.
+fn ask_if_possible(args: &AttachArgs, known: &Discovered) -> Option<Arc<Found>> {
+    let table = preview(args, known)?.compile().ok()?.table;
+    if !table.requires_steady_state {
+        return None;
+    }
+    let of_program = table.nodes.iter().find_map(survey::adapter_of_node).map(|it| (it, vec![]));
+    let is_etcd = table.protocol.is_some_and(|it| it.name == "etcd");
+    let of_host =
+        || Some(("etcd", vec![format!("http://{}", survey::etcd().filter(|_| is_etcd)?)]));
+    let (name, urls) = of_program.or_else(of_host)?;
+    let found = Found::ask(&Adapter::load(name).ok()?, &urls, Some(&table), &known.names).ok()?;
+    (found.is_listed() && found.await_status().is_ok()).then(|| Arc::new(found))
+}
+
+/// The inputs, unless one of them is a pipe, which can be read only once.
+fn preview(args: &AttachArgs, known: &Discovered) -> Option<Inputs> {
+    let is_file = [&args.rules, &args.target.cluster].into_iter().flatten().all(|it| it.is_file());
+    is_file.then(|| read(args, known).ok())?
 }
 
 /// With `--port` alone, an adapter is used only for the leader.
@@ -149,12 +179,14 @@ fn by_adapter(args: &AttachArgs, name: &str, known: Discovered) -> Result<Discov
     Ok(Discovered { found: Some(Arc::new(found)), cluster, ..known })
 }
 
-/// A `cluster` section with the optional nodes of the one that it replaces.
+/// A `cluster` section with the optional nodes and the learners of the one that it replaces.
 fn with_optional(section: &Source, own: Option<&Table>) -> Source {
-    let own = own.filter(|table| table.optional_nodes != 0);
-    let names = own.map(|table| serde_json::json!(table.names(table.optional_nodes)));
-    let line = names.map_or(String::new(), |names| format!("  optional: {names}\n"));
-    Source::new(section.name(), section.text().to_owned() + &line)
+    let Some(own) = own else { return section.clone() };
+    let sets = [("optional", own.optional_nodes), ("learners", own.learners)].into_iter();
+    let line = |(key, nodes)| format!("  {key}: {}\n", serde_json::json!(own.names(nodes)));
+    let mut text = section.text().to_owned();
+    text.extend(sets.filter(|(_, nodes)| *nodes != 0).map(line));
+    Source::new(section.name(), text)
 }
 
 fn ask(

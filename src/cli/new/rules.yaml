@@ -11,6 +11,9 @@ cluster:
     n2: 10.77.0.2:2380
     n3: 10.77.0.3:2380
 
+# Faults wait until all members are back, and none takes the majority while one is down.
+require_steady_state: true
+
 rules:
   # The others should elect a new leader, and writes should go on there.
   - name: cut the leader off

@@ -11,6 +11,10 @@ cluster: { adapter: embedded, nodes: 3 }
 # set, which is cheaper to check and finds lost writes.
 load: { workload: register, clients: 6, keys: 4, rate: 300, timeout: 500ms }
 
+# In a running cluster, faults wait until all members are back, and none takes the majority
+# while one is down.
+require_steady_state: true
+
 rules:
   - { name: cut the leader off, between: [leader, rest], do: drop, at: 2s, for: 4s }
   - { name: kill the leader, node: leader, do: kill, at: 9s, for: 2s }   # started again after 2 s

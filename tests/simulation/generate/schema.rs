@@ -5,8 +5,8 @@ use crate::vocabulary::{CLIENT_EVENTS, CLUSTER_EVENTS, CONDITIONS, NODE_ACTIONS,
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// They have no effect on when a rule acts.
-const LEFT_OUT: [&str; 2] = ["cluster", "probe"];
+/// Two have no effect on when a rule acts, and `../steady.rs` generates scripts with the third.
+const LEFT_OUT: [&str; 3] = ["cluster", "probe", "require_steady_state"];
 
 /// The keys and words that a schema allows, without those of nested maps.
 fn allowed(schema: &Value) -> BTreeSet<String> {

@@ -219,6 +219,7 @@ impl World {
             }
             Input::Idle(lasts) => self.next_heartbeat = self.next_heartbeat.max(now + lasts),
             Input::Starve(lasts) => self.starved_until = self.starved_until.max(now + lasts),
+            Input::Unsteady(lasts) => self.nodes.steady_from = now + lasts,
             Input::Slow(node, lasts) => self.nodes.all[node].next_job_takes = lasts,
             Input::Fail(node) => self.nodes.all[node].next_job_fails = true,
         }

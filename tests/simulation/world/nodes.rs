@@ -19,6 +19,7 @@ pub(super) struct Nodes {
     pub(super) leader: Option<usize>,
     pub(super) term: u64,
     pub(super) election_at: Ms,
+    pub(super) steady_from: Ms,
     pub(super) results: VecDeque<(Job, JobResult)>,
     mode: Mode,
     /// When each job is done, and its index in the history.
@@ -50,7 +51,16 @@ impl Nodes {
     pub(super) fn new(script: &Script) -> Self {
         let (all, results, running) = Default::default();
         let leader = (!script.is_leaderless).then_some(0);
-        Self { all, leader, term: 1, election_at: NEVER, results, mode: script.mode, running }
+        Self {
+            all,
+            leader,
+            term: 1,
+            election_at: NEVER,
+            steady_from: -NEVER,
+            results,
+            mode: script.mode,
+            running,
+        }
     }
 
     pub(super) fn is_up(&self, node: usize) -> bool {

@@ -161,6 +161,11 @@ impl SimulatedNodes for Shared {
         (world.script.mode == Mode::Run).then(|| world.nodes.reports())
     }
 
+    fn is_unsteady(&self) -> bool {
+        let world = self.lock();
+        world.now < world.nodes.steady_from
+    }
+
     fn worker(&self) -> Box<dyn Jobs> {
         Box::new(self.clone())
     }

@@ -1,11 +1,12 @@
 //! A user's Compose projects of NATS, Consul, Vault and Nomad (`projects/`). raftq gets nothing but
 //! the credentials, and leaves the user's data as it was.
 
-use super::{RAFTQ, ROOT, Scratch, sh, until};
+use super::{LIMIT, RAFTQ, ROOT, STEP, Scratch, sh, until, wait_for};
+use raftq_kernel::net::netns::NetNs;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
@@ -20,13 +21,18 @@ struct Project {
 
 impl Project {
     fn up(system: &'static str) -> Self {
+        Self::changed(system, "")
+    }
+
+    /// With a Compose file that this script of sed has changed.
+    fn changed(system: &'static str, script: &str) -> Self {
         let directory = Scratch::new("rqlab").expect("a directory");
         let said = sh(&format!("{RAFTQ} get {system} 2>&1"));
         let binary = said.rsplit(' ').next().expect("its path");
         let env = format!("SYSTEM={system} BINARY=$(readlink -f {binary})");
         let project = Self { system, directory, env };
         project.sh(&format!(
-            "cp {ROOT}/tests/systems/labs/projects/* .; mv {system}.yml compose.yml
+            "cp {ROOT}/tests/systems/labs/projects/* .; sed '{script}' {system}.yml >compose.yml
              docker compose --project-name shop up --detach"
         ));
         project
@@ -72,12 +78,17 @@ impl Project {
 
         self.raftq("new scenario", 0);
         let scenario = self.read("scenario.yaml");
-        assert!(scenario.contains(&format!("do: {fault},")), "{scenario}");
+        // Without a monitoring port, only the user can know that NATS has no stream in memory.
+        let written = if self.system == "nats" { "pause" } else { fault };
+        assert!(scenario.contains(&format!("do: {written},")), "{scenario}");
+        let scenario = scenario.replace(written, fault);
         let quick = scenario.replace("at: 2s, for: 20s", &format!("for: {cut_for}"));
         let quick = quick.replace("at: 30s, for: 2s", &format!("at: {cut_for}, for: 1s"));
         // A leader of NATS that was cut off may stay behind: finds/nats-catch-up.
         let (victim, moves) = match self.system {
-            "nats" => ("[random 1 followers,", "'end some nodes' --allow-process-faults"),
+            "nats" => {
+                ("[random 1 followers,", "'end some nodes' --allow-process-faults --disposable")
+            }
             _ => ("[leader,", "'cut off the leader'"),
         };
         let quick = quick.replace("[leader,", victim);
@@ -126,20 +137,67 @@ fn nats_gets_and_loses_a_bucket() {
 }
 
 #[test]
+fn nats_keeps_a_stream_in_memory_and_the_majority_of_a_degraded_cluster() {
+    let project = Project::changed("nats", "s/--jetstream/& -m 8222/");
+    let stream = r#"{"name": "CACHE", "storage": "memory", "num_replicas": 3}"#;
+    until("a stream", || nats("$JS.API.STREAM.CREATE.CACHE", stream)["created"].is_string());
+    project.sh("echo 'rules: [{ node: leader, do: kill, for: 1s }]' >kill.yaml");
+    let said = project.raftq("--rules kill.yaml --compose . --allow-process-faults", 5);
+    assert!(said.contains("a stream in memory") && said.contains("--disposable"), "{said}");
+    let leader = || sh(&format!("curl -s {}:8222/varz", address("node1")));
+    let varz: Value = serde_json::from_str(&leader()).expect("JSON");
+    let (n, name) =
+        if varz["jetstream"]["meta"]["leader"] == "west" { (3, "north") } else { (2, "west") };
+    project.sh(&format!("docker kill shop-node{n}-1"));
+    let said = project.raftq("cut", 5);
+    assert!(said.contains(&format!("of its 3 voters, {name} was not found")), "{said}");
+}
+
+#[test]
+fn a_sidecar_of_consul_gets_no_token() {
+    let mut project = Project::changed("consul", "s/-client=0.0.0.0/-client=127.0.0.1/");
+    project.env += " CONSUL_HTTP_TOKEN=made-up";
+    until("its start", || {
+        NODES.iter().all(|node| TcpStream::connect((address(node), 8300)).is_ok())
+    });
+    let pid = sh("docker inspect -f '{{.State.Pid}}' shop-node1-1").parse().expect("a pid");
+    let (network, at) = (NetNs::of_pid(pid).expect("its network"), address("node1"));
+    for port in [8510, 8500] {
+        let sidecar = network.enter(|| TcpListener::bind((&*at, port))).expect("its network");
+        let sidecar = sidecar.expect("a port");
+        let said = project.sh(&format!("{RAFTQ} cut --for 1s 2>&1 || true"));
+        assert!(said.contains("--client-port"), "{said}");
+        sidecar.set_nonblocking(true).expect("a socket");
+        assert!(sidecar.accept().is_err(), "raftq has connected to {port}: {said}");
+    }
+}
+
+#[test]
 fn the_servers_of_consul_are_tested_without_its_agent() {
-    let project = Project::up("consul");
+    let mut project = Project::up("consul");
     until("a write", || project.http("agent", 8500, "PUT kv/raftq-test/mine", "12") == true);
     project.test("4s", "kill", || project.http("node1", 8500, "GET kv/?recurse", ""));
+    project.env += " CONSUL_NAMESPACE=staging";
+    assert!(project.raftq("run scenario.yaml --compose .", 4).contains("CONSUL_NAMESPACE is set"));
 }
 
 #[test]
 fn nomad_is_killed_and_not_the_holder_of_its_network() {
-    let project = Project::up("nomad");
+    let mut project = Project::up("nomad");
     let item = r#"{"Items": {"price": "12"}}"#;
     until("a write", || project.http("net1", 4646, "PUT var/shop", item)["Path"] == "shop");
     let holders = || sh("docker inspect -f '{{.State.Pid}}' shop-net1-1 shop-net2-1 shop-net3-1");
     let before = holders();
-    project.test("4s", "kill", || project.http("net1", 4646, "GET vars", ""));
+    project.http("net1", 4646, "PUT namespace/staging", r#"{"Name": "staging"}"#);
+    project.env += " NOMAD_NAMESPACE=staging";
+    let written = std::thread::scope(|scope| {
+        let keys = || project.http("net1", 4646, "GET vars?namespace=*&prefix=raftq-test", "");
+        let first =
+            scope.spawn(move || wait_for("a key", 2 * LIMIT, 5 * STEP, || keys().get(0).cloned()));
+        project.test("4s", "kill", || project.http("net1", 4646, "GET vars?namespace=*", ""));
+        first.join().expect("no panic").expect("raftq writes")
+    });
+    assert_eq!(written["Namespace"], "staging");
     assert_eq!(holders(), before);
 }
 
@@ -176,4 +234,7 @@ fn vault_is_tested_in_kv_version_2_and_no_node_is_left_sealed() {
     project
         .test("4s", "pause", || call("node1", "GET shop/metadata/?list=true", "")["data"].take());
     assert!(NODES.into_iter().all(is_unsealed));
+    project.sh("docker kill shop-node3-1");
+    let said = project.raftq("cut", 5);
+    assert!(said.contains("may take the majority") && !said.contains(" active"), "{said}");
 }

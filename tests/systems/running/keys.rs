@@ -16,7 +16,7 @@ fn large(rate: u32, lasts: &str) -> Value {
 
 #[test]
 fn a_run_stops_at_its_limit_and_the_user_can_still_write() {
-    let user = User::new(&["--quota-backend-bytes=33554432"]);
+    let user = User::new(&["--quota-backend-bytes=100000000"]);
     user.write("scenario.yaml", &large(50, "10m"));
     let (code, said) = end(user.start(RUN));
     assert!(said.contains("at most 16 MB") && said.contains("at its limit of 16 MB"), "{said}");
@@ -28,8 +28,18 @@ fn a_run_stops_at_its_limit_and_the_user_can_still_write() {
 #[test]
 fn a_hunt_stops_when_the_cluster_is_out_of_space_and_does_not_blame_it() {
     let user = User::new(&["--quota-backend-bytes=2000000"]);
-    user.write("planned/hunt.json", &user.planned_hunt(&large(20, "10m"), 2));
-    let (code, said) = end(user.start("hunt etcd --attach URL --out planned"));
+    user.write("planned/hunt.json", &user.planned_hunt(&harmless(&light(), "10m"), 2));
+    let hunt = user.start("hunt etcd --attach URL --out planned");
+    let has_begun = |run: fs::DirEntry| {
+        fs::read_to_string(run.path().join("run/events.jsonl")).is_ok_and(|it| it.contains("slow"))
+    };
+    until("its rule", || {
+        fs::read_dir(user.path("planned/running")).ok()?.flatten().any(has_begun).then_some(())
+    });
+    // raftq itself would stay below the quota.
+    let fill = || format!("{:?}", user.etcd.write(0, "other", &"x".repeat(100_000), CALL));
+    until("a full store", || fill().contains("space exceeded").then_some(()));
+    let (code, said) = end(hunt);
     assert!(said.contains("out of space") && !said.contains("run 2"), "{said}");
     assert_eq!(code, Some(2), "{said}");
     user.assert_unharmed(&said);

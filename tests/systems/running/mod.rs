@@ -5,6 +5,8 @@ mod keys;
 mod ownership;
 mod pinning;
 mod probe;
+mod states;
+mod steady;
 
 use nix::sys::signal::Signal;
 use raftq_common::clock::wait_for;

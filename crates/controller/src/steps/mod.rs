@@ -98,7 +98,7 @@ impl Sequence {
     /// What words and names mean now. Each `part` of a step draws other nodes.
     fn bindings(&self, step: &Step, part: u64) -> Bindings<'_> {
         let (leader, choice) = (self.leader, choice(&step.name, self.file.seed, part));
-        let roles = ResolvedSides { leader, current: leader, candidate: None, choice };
+        let roles = ResolvedSides { current: leader, ..self.file.roles(leader, choice) };
         Bindings { roles, named: &self.named, nodes: self.file.nodes.len() }
     }
 }

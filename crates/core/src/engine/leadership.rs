@@ -192,7 +192,8 @@ impl Engine {
         }
         *acted = transition.term();
         self.end_holds_by(event);
-        self.activate(t, since, event, ResolvedSides { leader, candidate, current, choice: 0 }, by);
+        let meant = ResolvedSides { candidate, current, ..self.plan.table.roles(leader, 0) };
+        self.activate(t, since, event, meant, by);
     }
 
     /// Activates the rules that follow the call of a client to this node, or its answer.
@@ -204,7 +205,7 @@ impl Engine {
             t,
             t,
             event,
-            ResolvedSides { leader, current: leader, ..ResolvedSides::default() },
+            ResolvedSides { current: leader, ..self.plan.table.roles(leader, 0) },
             by,
         );
     }

@@ -64,7 +64,7 @@ fn leader_cuts_off_who_leads_in_whatever_cluster_is_found() {
     assert!(compiled.warnings.is_empty(), "{}", compiled.warnings.render(false));
     let [rule] = compiled.table.rules.as_slice() else { panic!("one rule") };
     let cut = [(1, 2), (2, 1), (2, 3), (3, 2)].map(|(a, b)| link(&compiled.table, a, b));
-    assert_eq!(rule.bind(NodeId(1), 0, 3, &mut Draws::default()).links, cut);
+    assert_eq!(rule.bind(NodeId(1), 0, &table, &mut Draws::default()).links, cut);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn partition_cuts_the_leader_by_default() {
     };
     let table = inputs.compile().expect("it compiles").table;
     let cut = [(1, 2), (2, 1), (2, 3), (3, 2)].map(|(from, to)| link(&table, from, to));
-    assert_eq!(table.rules[0].bind(NodeId(1), 0, 3, &mut Draws::default()).links, cut);
+    assert_eq!(table.rules[0].bind(NodeId(1), 0, &table, &mut Draws::default()).links, cut);
     assert_eq!(table.protocol, Some(protocols::etcd::PROTOCOL), "so that the leader is known");
     assert_eq!(shipped("partition", &["victim=n2"]).rules[0].words, None);
 }

@@ -3,6 +3,7 @@
 //! Removing a key does not free its space: etcd keeps each revision until a compaction, and takes
 //! no more writes above its quota. So every write counts, also in a series of runs.
 
+use raftq_common::Error;
 use raftq_harness::system::{Extra, Failure, Request};
 use raftq_results::directory::WRITTEN;
 use raftq_results::stored_run::StoredRun;
@@ -19,6 +20,13 @@ pub const SERIES_MAX: u64 = 256_000_000;
 /// What a write counts besides its key and value, for the prefix and the store's own fields.
 const OVERHEAD: u64 = 64;
 
+/// raftq writes at most one part in so many of the room that is left. A store needs more than the
+/// bytes of a write, the removal of keys takes space too, and the user goes on writing.
+const ROOM_SHARE: u64 = 5;
+
+/// With less room, in bytes, raftq writes nothing.
+const ROOM_MIN: u64 = 1_000_000;
+
 /// How etcd, NATS and the kernel report a lack of space.
 const FULL: [&str; 5] = [
     "space exceeded",
@@ -31,12 +39,14 @@ const FULL: [&str; 5] = [
 /// The limit, and what was written so far.
 #[derive(Debug)]
 pub struct WriteBudget {
-    max: u64,
     counts: Mutex<Counts>,
 }
 
 #[derive(Debug, Default)]
 struct Counts {
+    max: u64,
+    /// Whether the room in the cluster has lowered the limit.
+    is_lowered: bool,
     /// The bytes of the runs that have ended, and of the largest of them.
     earlier: u64,
     largest: u64,
@@ -55,7 +65,35 @@ impl WriteBudget {
     /// With a limit of `max` bytes.
     #[must_use]
     pub fn new(max: u64) -> Self {
-        Self { max, counts: Mutex::default() }
+        Self { counts: Mutex::new(Counts { max, ..Counts::default() }) }
+    }
+
+    /// Lowers the limit for a cluster that can store `room` more bytes, or refuses that cluster.
+    pub(super) fn fit(&self, room: u64) -> Result<(), Error> {
+        if room < ROOM_MIN {
+            return Err(Error::with_hint(
+                format!(
+                    "the cluster has room for only {} kB, so raftq writes nothing",
+                    room / 1_000
+                ),
+                "free some space, or raise its quota; `raftq cut` needs none",
+            ));
+        }
+        let mut counts = self.counts();
+        let fitting = (counts.earlier + room / ROOM_SHARE) / 1_000 * 1_000;
+        counts.is_lowered |= fitting < counts.max;
+        counts.max = counts.max.min(fitting);
+        Ok(())
+    }
+
+    /// The limit, and how to raise it.
+    fn explained(&self) -> String {
+        let how = if self.counts().is_lowered {
+            "the cluster has little room left"
+        } else {
+            "--write-max sets another"
+        };
+        format!("limit of {self}; {how}")
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {
@@ -66,7 +104,7 @@ impl WriteBudget {
     #[must_use]
     pub fn left(&self) -> u64 {
         let counts = self.counts();
-        self.max.saturating_sub(counts.earlier).saturating_sub(counts.usage.bytes)
+        counts.max.saturating_sub(counts.earlier).saturating_sub(counts.usage.bytes)
     }
 
     /// Why nothing more is written, if that is so.
@@ -79,8 +117,7 @@ impl WriteBudget {
                     .into(),
             );
         }
-        let why =
-            || format!("raftq stopped writing at its limit of {self}; --write-max sets another");
+        let why = || format!("raftq stopped writing at its {}", self.explained());
         (self.left() == 0).then(why)
     }
 
@@ -88,16 +125,15 @@ impl WriteBudget {
     #[must_use]
     pub fn ends_series(&self) -> Option<String> {
         let needed = self.counts().largest.saturating_mul(2);
-        let why =
-            || format!("another run might exceed the limit of {self}; --write-max sets another");
+        let why = || format!("another run might exceed the {}", self.explained());
         self.exhausted().or_else(|| (self.left() < needed).then(why))
     }
 
     /// Counts a request before it is sent, or refuses it.
     pub(super) fn admit(&self, request: &Request) -> Result<(), Failure> {
         let Some(bytes) = size(request) else { return Ok(()) };
-        let Counts { earlier, usage, .. } = &mut *self.counts();
-        if usage.is_full || earlier.saturating_add(usage.bytes) >= self.max {
+        let Counts { max, earlier, usage, .. } = &mut *self.counts();
+        if usage.is_full || earlier.saturating_add(usage.bytes) >= *max {
             return Err(Failure::NotDone("raftq has stopped writing".into()));
         }
         usage.bytes += bytes;
@@ -133,7 +169,7 @@ impl WriteBudget {
 
 impl std::fmt::Display for WriteBudget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} MB", self.max as f64 / 1e6)
+        write!(f, "{} MB", self.counts().max as f64 / 1e6)
     }
 }
 

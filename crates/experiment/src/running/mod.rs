@@ -4,6 +4,7 @@
 //! machine.rs  its nodes, as the harness acts on them
 //! budget.rs   the limit of the bytes that are written
 //! clients.rs  sessions that keep to it, and do not delay the end
+//! steady.rs   its state before the faults, and the wait for that state
 //! keys.rs     the prefix of the experiment's keys, and their removal
 //! ```
 
@@ -11,11 +12,13 @@ pub mod budget;
 mod clients;
 pub mod keys;
 mod machine;
+pub(crate) mod steady;
 
 use budget::WriteBudget;
 use clients::Hurry;
 use machine::ForeignNode;
 use raftq_common::Error;
+use raftq_common::text::shown;
 use raftq_controller::Reach;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::Needs;
@@ -28,11 +31,13 @@ use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{Cluster, Machine, Roles};
 use raftq_nemesis::allowed_faults::{check_reversible, foreign_reach};
 use raftq_nemesis::cluster_host::leave_out_if;
+use raftq_nemesis::discovered::Found;
+use raftq_nemesis::discovered::restarts::{self, ChosenBy};
 use raftq_nemesis::discovered::target::Target;
-use raftq_nemesis::discovered::{Found, restarts};
 use raftq_nemesis::foreign::Foreign;
 use raftq_nemesis::host::Host;
 use raftq_nemesis::permission::FaultFlags;
+use raftq_nemesis::steady::{SteadyState, UNKNOWN};
 use raftq_scenario::NODES_MAX;
 use std::path::Path;
 use std::sync::Arc;
@@ -56,13 +61,33 @@ pub struct Running {
     pub found: Arc<Found>,
     /// The adapter, without calls that concern more than the experiment's keys.
     pub adapter: Adapter,
+    /// Its state before the first fault, if its nodes report a status.
+    pub steady: Option<Arc<SteadyState>>,
+    /// What the user has to know of that state.
+    pub warnings: Vec<String>,
     places: Vec<NodePlace>,
     hurry: Hurry,
 }
 
 impl Running {
-    /// Finds the cluster. Nothing is written to it.
-    pub fn find(wanted: &Wanted, adapter: &Adapter) -> Result<Self, Error> {
+    /// Finds the cluster, and records its state. Nothing is written to it.
+    pub fn inspect(wanted: &Wanted, adapter: &Adapter) -> Result<Self, Error> {
+        adapter.check_variables()?;
+        let running = Self::find(wanted, adapter)?;
+        let steady = SteadyState::record(&running.found)?;
+        let mut warnings: Vec<String> =
+            steady.as_ref().map_or(vec![UNKNOWN.into()], |it| it.warnings().collect());
+        match running.found.room() {
+            Ok(room) => room.into_iter().try_for_each(|room| wanted.budget.fit(room))?,
+            Err(why) => {
+                warnings.push(format!("raftq cannot read how much room is left: {}", shown(&why)));
+            }
+        }
+        Ok(Self { steady, warnings, ..running })
+    }
+
+    /// Only finds the cluster.
+    fn find(wanted: &Wanted, adapter: &Adapter) -> Result<Self, Error> {
         let adapter = adapter.for_running_cluster()?;
         let found = wanted.target.find(&adapter, &Names::new(wanted.target.is_remote))?;
         pinned::members(&found.ids())?;
@@ -75,6 +100,8 @@ impl Running {
             wanted: wanted.clone(),
             found: Arc::new(found),
             adapter,
+            steady: None,
+            warnings: Vec::new(),
             places,
             hurry: Hurry::default(),
         })
@@ -187,11 +214,17 @@ impl Running {
         (0..nodes.len()).find_map(|i| Some((nodes[i].name.as_str(), foreign.loss(nodes, i)?)))
     }
 
-    /// Why a node that was ended would stay down, unless the user accepts that.
+    /// Why a pause would end a node.
     #[must_use]
-    pub fn stays_down(&self) -> Option<String> {
+    pub fn watchdog(&self) -> Option<String> {
+        self.found.nodes()?.iter().find_map(|node| self.unattached().watchdog(node))
+    }
+
+    /// Why a node that was ended would stay down or lose data, unless the user accepts that.
+    #[must_use]
+    pub fn harm_of_restart(&self) -> Option<String> {
         let nodes = self.found.nodes().filter(|_| !self.wanted.allows.is_disposable())?;
-        (0..nodes.len()).find_map(|i| restarts::stays_down(Some(&self.found), nodes, i))
+        (0..nodes.len()).find_map(|i| restarts::harm(Some(&self.found), nodes, i, ChosenBy::Raftq))
     }
 
     fn unattached(&self) -> Foreign {
@@ -218,6 +251,10 @@ impl Running {
             Ok(Box::new(ForeignNode { all, node, permission, origin }))
         };
         let cluster = Cluster::adopt(self.places.clone(), &machine, adapter, directory)?;
-        Ok((cluster, Host::running(all, Some(Arc::clone(&self.found)), allows, &[])))
+        (0..cluster.size())
+            .filter(|i| self.down() >> i & 1 == 1)
+            .for_each(|i| cluster.leave_out(i));
+        let host = Host::running(all, Some(Arc::clone(&self.found)), allows, &[]);
+        Ok((cluster, host.with_steady_state(self.steady.clone())))
     }
 }

@@ -10,6 +10,7 @@
 //! (`claims.rs`). If a file has all members, its nodes are used (`listed.rs`).
 
 mod claims;
+mod inspect;
 mod listed;
 pub mod restarts;
 pub mod target;
@@ -50,6 +51,7 @@ pub struct Found {
     roles: Roles,
     /// For each URL, the members that name it.
     asked: Vec<Vec<usize>>,
+    asked_places: Vec<NodePlace>,
     /// The URL that has listed the members; empty if none has.
     by: String,
     /// The nodes of a file if they are used, or the members if all are containers. They are in the
@@ -65,7 +67,7 @@ pub struct Found {
     /// The members that are asked at the address of their container.
     followed: Vec<usize>,
     /// It has the ports that lead to pods.
-    _names: Arc<Names>,
+    names: Arc<Names>,
 }
 
 impl Found {
@@ -124,7 +126,8 @@ impl Found {
             let likely = node.zip(client).and_then(|(node, usual)| likely_client_port(node, usual));
             let ports: Vec<u16> = advertised.into_iter().chain(client).chain(likely).collect();
             let own = node.map(|node| names.client_address(node, &ports)).transpose()?.flatten();
-            if own.is_some() {
+            if let Some((node, at)) = node.zip(own) {
+                target::check_owner(adapter, node, at)?;
                 named_by = vec![i];
                 followed.extend((!names.forwards()).then_some(i));
             }
@@ -169,6 +172,7 @@ impl Found {
             members,
             roles,
             asked,
+            asked_places: places,
             by: by.to_owned(),
             is_listed: table.is_some(),
             listed,
@@ -176,7 +180,7 @@ impl Found {
             adapter: adapter.clone(),
             places: all,
             followed,
-            _names: Arc::clone(names),
+            names: Arc::clone(names),
         })
     }
 

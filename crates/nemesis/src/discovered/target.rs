@@ -4,8 +4,9 @@ use super::Found;
 use raftq_common::Error;
 use raftq_common::exit_codes::BAD_INPUT;
 use raftq_core::rules::locator::Deployment;
+use raftq_core::rules::table::Node;
 use raftq_core::rules::{Inputs, Source, Table};
-use raftq_discover::names::{Names, count_in_project, likely_client_port};
+use raftq_discover::names::{Names, count_in_project, is_of_other_process, likely_client_port};
 use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::{Adapter, place_at, shipped};
 use serde::{Deserialize, Serialize};
@@ -113,6 +114,7 @@ impl Target {
                 let usual = adapter.ports()["client"];
                 let client = [usual].into_iter().chain(likely_client_port(node, usual));
                 let at = names.client_address(node, &client.collect::<Vec<_>>())?;
+                at.iter().try_for_each(|at| check_owner(adapter, node, *at))?;
                 urls.extend(at.map(|at| format!("{}://{at}", adapter.scheme())));
             }
             if urls.is_empty() {
@@ -153,4 +155,15 @@ impl Target {
         let protocol = protocol.filter(|_| adapter.check_members(&[]).is_err());
         Ok(Table { protocol, ..compiled.table })
     }
+}
+
+/// Refuses to send credentials to another program than the node, unless the user named the port.
+pub(super) fn check_owner(adapter: &Adapter, node: &Node, at: SocketAddr) -> Result<(), Error> {
+    if adapter.guesses_port_for_secrets() && is_of_other_process(node, at.port()) {
+        return Err(Error::input_with_hint(
+            format!("another program than {} listens at {at}, and gets no credentials", node.name),
+            format!("if it is the node's proxy, pass --client-port {}", at.port()),
+        ));
+    }
+    Ok(())
 }

@@ -139,8 +139,9 @@ pub fn compile(list: &[String], top: &str, led: Option<Led>) -> Result<Table, St
     }
     let mut table = compiled.table;
     if let Some(Led { leader, choice }) = led {
+        let unbound = table.clone();
         for rule in &mut table.rules {
-            let bound = rule.bind(leader, choice, table.nodes.len(), &mut Draws::default());
+            let bound = rule.bind(leader, choice, &unbound, &mut Draws::default());
             (rule.links, rule.actions) = (bound.links, bound.actions);
         }
     }

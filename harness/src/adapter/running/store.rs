@@ -1,5 +1,4 @@
-//! The section `running` of an adapter: the place of an experiment's keys, such as a bucket, and
-//! whether a node comes back by itself.
+//! The place of an experiment's keys in a running cluster, such as a bucket.
 
 use super::{CALL, Following, GivesUp, STEP};
 use crate::adapter::steps::StatusWatch;
@@ -60,25 +59,6 @@ impl Adapter {
     #[must_use]
     pub fn running_group(&self) -> Option<&str> {
         self.inner.file.running.group.as_deref()
-    }
-
-    /// Why a node would not come back by itself after a restart. If it cannot be asked, that is
-    /// assumed of every system that has such nodes.
-    #[must_use]
-    pub fn stays_down(&self, node: Option<&NodePlace>) -> Option<String> {
-        let fields = self.inner.file.running.stays_down.as_ref()?;
-        let asked = fields.unless.as_ref().zip(node).and_then(|(request, node)| {
-            let nodes = std::slice::from_ref(node);
-            let mut watch = Following::new(self, nodes, 0, StatusWatch::new).ok()?;
-            watch.current().and_then(|it| it.request(request, CALL)).ok()
-        });
-        match asked {
-            Some((Response::Done, _)) => None,
-            None if fields.unless.is_some() => {
-                Some(format!("raftq cannot ask it, and assumes that {}", fields.because))
-            }
-            _ => Some(fields.because.clone()),
-        }
     }
 
     /// Repeats an attempt through one node after the other. The error has the last one of each.

@@ -29,6 +29,7 @@ fn plan(workload: &'static dyn Workload) -> Plan {
         skew: 0.0,
         mix: Vec::new(),
         think: Duration::ZERO,
+        backs_off: false,
         timeout: Duration::from_millis(200),
         earlier: 0,
         settings: [].into(),

@@ -128,6 +128,16 @@ fn grammars() -> impl Iterator<Item = &'static Grammar> {
 }
 
 impl Action {
+    /// Whether each packet still arrives as it was sent.
+    #[must_use]
+    pub fn delivers(&self) -> bool {
+        use Action::{Accept, Breakpoint, Delay, Duplicate, Mark, Reorder, Trigger};
+        matches!(
+            self,
+            Accept | Breakpoint | Delay(_) | Duplicate(_) | Mark(_) | Reorder(_) | Trigger(_)
+        )
+    }
+
     fn describe<T>(&self, of: impl FnOnce(&dyn Describe) -> T) -> T {
         match self {
             Self::Accept => of(&accept::Accept),

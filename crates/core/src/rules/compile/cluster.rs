@@ -1,7 +1,7 @@
 //! Checks the nodes of a cluster and their addresses.
 
 use crate::packet::{Endpoint, NODES_MAX};
-use crate::rules::file::{At, Cluster, NodeFields};
+use crate::rules::file::{At, Cluster, NodeFields, NodeSet};
 use crate::rules::locator::{Deployment, Located, Locator, Wanted};
 use crate::rules::model::names::unfit_name;
 use crate::rules::table::{Node, NodeBits, Place};
@@ -73,21 +73,38 @@ pub(crate) fn nodes(
 
 /// Whether a section leaves its nodes to the command line.
 pub(crate) fn has_no_nodes(cluster: &Cluster) -> bool {
-    cluster.nodes.is_empty() && deployment(cluster).is_none() && cluster.optional.is_some()
+    cluster.nodes.is_empty()
+        && deployment(cluster).is_none()
+        && (cluster.optional.is_some() || cluster.learners.is_some())
 }
 
 /// The nodes of `cluster.optional`.
 pub(crate) fn optional(cluster: &Cluster, nodes: &[Node], sink: &mut Sink) -> NodeBits {
+    named(cluster.optional.as_ref(), "cluster.optional", nodes, sink)
+}
+
+/// The nodes of `cluster.learners`.
+pub(crate) fn learners(cluster: &Cluster, nodes: &[Node], sink: &mut Sink) -> NodeBits {
+    const FIELD: &str = "cluster.learners";
+    let learners = named(cluster.learners.as_ref(), FIELD, nodes, sink);
+    if learners.count_ones() as usize >= nodes.len() {
+        let wrong = Diagnostic::error("no node is left that votes").at(cluster.span);
+        sink.push(wrong.field(FIELD).help("name only the nodes without a vote"));
+    }
+    learners
+}
+
+fn named(set: Option<&NodeSet>, field: &'static str, nodes: &[Node], sink: &mut Sink) -> NodeBits {
     let mut bits = 0;
     let known = || nodes.iter().map(|node| node.name.as_str());
-    for At { value: name, span } in cluster.optional.iter().flat_map(|set| &set.names) {
+    for At { value: name, span } in set.iter().flat_map(|set| &set.names) {
         match known().position(|known| known == name) {
             Some(node) => bits |= 1 << node,
             None if is_word(name, "any") => bits = NodeBits::MAX,
             None => sink.push(
                 Diagnostic::error(format!("there is no node {}", quote(name)))
                     .at(*span)
-                    .field("cluster.optional")
+                    .field(field)
                     .nearest(nearest(name, known())),
             ),
         }

@@ -117,6 +117,7 @@ pub(super) fn table(
     };
     let own = file.cluster.as_ref().filter(|own| cluster::has_no_nodes(own));
     let optional_nodes = cluster::optional(own.unwrap_or(cluster), nodes, sink);
+    let learners = cluster::learners(own.unwrap_or(cluster), nodes, sink);
     limits(file, &compiled, nodes.len(), sink);
     clients::check(&compiled, nodes, sink);
     queue::check(&compiled, max_rate, nodes.len(), &link_name, sink);
@@ -134,6 +135,9 @@ pub(super) fn table(
         steps,
         nodes: nodes.clone(),
         optional_nodes,
+        learners,
+        absent_voters: 0,
+        requires_steady_state: file.require_steady_state,
         seed,
         max_rate,
         unattributed: cluster.unattributed.as_ref().map_or_else(Default::default, |u| u.value),
@@ -345,8 +349,12 @@ fn reach(entry: &RuleEntry, name: &str, sets: &mut Sets<'_>, sink: &mut Sink) ->
     let reach = of([from.possible(all), to.possible(all)]);
     let sides = OpenSides { from, to, both, node };
     let any_node = Some(NodeId(0));
-    let meant =
-        ResolvedSides { leader: any_node, candidate: any_node, current: any_node, choice: 0 };
+    let meant = ResolvedSides {
+        leader: any_node,
+        candidate: any_node,
+        current: any_node,
+        ..ResolvedSides::default()
+    };
     let Masks { from, to, .. } = sides.masks(&meant, all);
     // The engine binds the links, but not the nodes of a fault that is not triggered by an event.
     let words = (entry.on.is_none() && !sides.node.words.is_empty()).then(|| sides.clone());

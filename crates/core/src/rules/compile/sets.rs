@@ -272,7 +272,7 @@ impl<'a> Sets<'a> {
     /// The nodes of a word with the example of a leader; `None` if there is none, or if a leader
     /// does not define the word.
     fn role(&self, word: RoleWord, pick: Option<Pick>) -> Option<Bits> {
-        word.bits(self.leader?, pick.unwrap_or_default(), self.names.all)
+        word.bits(self.leader?, pick.unwrap_or_default(), self.names.all, 0)
     }
 
     /// The nodes of a name; `Ok(None)` if its error was reported before.

@@ -63,6 +63,10 @@ pub(super) struct RuleFile {
     /// Whether it is enough that one of the steps acts. Default: each has to.
     #[schemars(with = "Option<bool>")]
     pub(super) optional_steps: bool,
+    /// Whether raftq refuses to take the majority from a degraded cluster, and lets each fault wait
+    /// until the members are back. Default: it only warns.
+    #[schemars(with = "Option<bool>")]
+    pub(super) require_steady_state: bool,
     /// A request that shows whether your application works. raftq reports its downtime.
     pub(super) probe: Option<Probe>,
 }
@@ -127,6 +131,9 @@ pub(super) struct Cluster {
     pub(super) port: Option<At<u64>>,
     /// The nodes that may be down or idle. Packets of all others have to be seen.
     pub(super) optional: Option<NodeSet>,
+    /// The nodes that have no vote. Default: those that the cluster lists without one, if raftq can
+    /// ask it.
+    pub(super) learners: Option<NodeSet>,
     /// The highest number of packets per second on the cluster's links. Default: 20000. Delays are
     /// checked against it, because at most 61440 packets are held at a time.
     #[schemars(with = "Option<u32>", range(min = 1))]

@@ -27,6 +27,7 @@ pub(crate) const FILE_KEYS: &[&str] = &[
     "steps",
     "rounds",
     "optional_steps",
+    "require_steady_state",
     "probe",
 ];
 pub(crate) const CLUSTER_FILE_KEYS: &[&str] = &["cluster", "groups"];
@@ -38,6 +39,7 @@ pub(crate) const CLUSTER_KEYS: &[&str] = &[
     "namespace",
     "port",
     "optional",
+    "learners",
     "max_rate",
     "unattributed",
     "protocol",
@@ -65,9 +67,11 @@ pub(crate) fn cluster_file(reader: &mut Reader<'_>, root: &Node) -> Option<RuleF
 pub(super) fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
     let object = reader.object(node, "`cluster`", CLUSTER_KEYS)?;
     let ways = ["nodes", "compose", "statefulset", "selector"].map(|key| object.key(key));
+    let keys: Vec<_> = CLUSTER_KEYS.iter().filter(|key| object.key(key).is_some()).collect();
     match ways.into_iter().flatten().collect::<Vec<_>>()[..] {
         // The nodes come from the command line.
-        [] if CLUSTER_KEYS.iter().all(|key| object.key(key).is_some() == (*key == "optional")) => {}
+        [] if !keys.is_empty() && keys.iter().all(|key| ["optional", "learners"].contains(key)) => {
+        }
         [] => {
             reader.require(&object, "nodes", "`cluster`", "write `nodes: { n1: 10.77.0.1:2380 }`");
         }
@@ -91,6 +95,7 @@ pub(super) fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<Cluster> {
         port: reader.field(&object, "port", |r, node| r.whole(node, 1, u16::MAX.into())),
         nodes: reader.field(&object, "nodes", nodes).unwrap_or_default(),
         optional: reader.field(&object, "optional", Reader::node_set),
+        learners: reader.field(&object, "learners", Reader::node_set),
         max_rate: reader.field(&object, "max_rate", Reader::whole_u32),
         unattributed: reader.field(&object, "unattributed", Reader::word),
         protocol: reader.field(&object, "protocol", super::protocol::protocol),

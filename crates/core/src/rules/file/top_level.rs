@@ -42,6 +42,9 @@ fn rules_and_steps(reader: &mut Reader<'_>, object: &Object<'_>) -> RuleFile {
         rules: reader.field(object, "rules", rules).unwrap_or_default(),
         steps: reader.field(object, "steps", steps::read).unwrap_or_default(),
         rounds: reader.field(object, "rounds", Reader::whole_u32),
+        require_steady_state: reader
+            .field(object, "require_steady_state", Reader::boolean)
+            .is_some_and(|it| it.value),
         optional_steps: match reader.field(object, "optional_steps", Reader::boolean) {
             Some(written) => written.value,
             None => reader.source.is_some_and(is_from_earlier_hunt),

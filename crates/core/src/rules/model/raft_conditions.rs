@@ -7,8 +7,7 @@ use crate::wire::{Groups, Kind};
 use crate::yaml::word::words;
 use serde::{Deserialize, Serialize};
 
-/// A set of nodes: bit `i` is the node with id `i`.
-pub type NodeBits = u128;
+pub use crate::membership::NodeBits;
 
 /// The conditions of `where` on a message; each `None` matches everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -221,6 +220,8 @@ pub struct ResolvedSides {
     pub current: Option<NodeId>,
     /// Determines which nodes are chosen where there is a choice.
     pub choice: u64,
+    /// The nodes that do not count for `minority` and `majority`.
+    pub learners: NodeBits,
 }
 
 /// The senders and receivers that result from [`OpenSides`].

@@ -44,12 +44,19 @@ impl Pick {
 
 impl RoleWord {
     /// The nodes of the word if `leader` leads; `None` if only an event defines it.
-    pub(crate) fn bits(self, leader: NodeId, pick: Pick, all: Bits) -> Option<Bits> {
+    pub(crate) fn bits(
+        self,
+        leader: NodeId,
+        pick: Pick,
+        all: Bits,
+        learners: Bits,
+    ) -> Option<Bits> {
         let leader = all & (1 << leader.0);
-        // The leader with as many others as still form no majority.
+        // The leader with as many other voters as still form no majority.
         let minority = || {
-            let others = (all.count_ones().saturating_sub(1) / 2).saturating_sub(1);
-            leader | pick.draw(all & !leader, others)
+            let voters = all & !learners;
+            let others = (voters.count_ones().saturating_sub(1) / 2).saturating_sub(1);
+            leader | pick.draw(voters & !leader, others)
         };
         Some(match self {
             Self::Leader => leader,
@@ -124,7 +131,7 @@ impl OpenSet {
                 let needs_none = matches!(word, RoleWord::Random(_));
                 let leader = leader.or(needs_none.then_some(NodeId(0)));
                 let pick = open.pick.unwrap_or(Pick { choice: meant.choice, skip: 0 });
-                leader.and_then(|leader| word.bits(leader, pick, all)).unwrap_or(0)
+                leader.and_then(|leader| word.bits(leader, pick, all, meant.learners)).unwrap_or(0)
             }
         };
         self.words.iter().fold(named, |bits, one| bits | word(one))
@@ -142,7 +149,7 @@ mod tests {
 
     /// The nodes of a word if node 1 leads.
     fn word(text: &str, choice: u64, all: Bits) -> Option<Bits> {
-        RoleWord::parse(text)?.bits(NodeId(1), Pick { choice, skip: 0 }, all)
+        RoleWord::parse(text)?.bits(NodeId(1), Pick { choice, skip: 0 }, all, 0)
     }
 
     #[test]
@@ -166,6 +173,18 @@ mod tests {
                 assert!(minority & 2 != 0, "the leader is in it");
                 assert_eq!(minority | majority, all);
                 assert_eq!(minority & majority, 0);
+            }
+        }
+    }
+
+    #[test]
+    fn a_majority_is_one_of_the_voters() {
+        for (all, learners) in [(0b1_1111, 0b1_0000), (0b1_1111, 0b1_1000), (0b111_1111, 0b101)] {
+            for choice in 0..50 {
+                let pick = Pick { choice, skip: 0 };
+                let majority = RoleWord::Majority.bits(NodeId(1), pick, all, learners);
+                let membership = crate::membership::Membership::of(all & !learners);
+                assert!(membership.is_quorum(majority.expect("a word")), "{majority:?}");
             }
         }
     }

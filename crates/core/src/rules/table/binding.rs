@@ -1,7 +1,7 @@
 //! Finds the nodes of rules and faults that become active at a time: words such as `leader` may
 //! mean other nodes each time. The engine does the same for rules that follow an event.
 
-use super::{Action, Fault, NodeBits, Rule, Trigger};
+use super::{Action, Fault, NodeBits, Rule, Table, Trigger};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
 use raftq_common::number::to_u16;
@@ -56,15 +56,23 @@ pub fn links(sides: &OpenSides, meant: &ResolvedSides, nodes: usize) -> Vec<Link
     covered.map(|(from, to)| LinkId::new(from, to, nodes)).collect()
 }
 
+impl Table {
+    /// What words mean while this node leads.
+    #[must_use]
+    pub fn roles(&self, leader: Option<NodeId>, choice: u64) -> ResolvedSides {
+        ResolvedSides { leader, choice, learners: self.learners, ..ResolvedSides::default() }
+    }
+}
+
 impl Rule {
-    /// Its links and actions if it becomes active while `leader` leads a cluster of `nodes`.
+    /// Its links and actions if it becomes active while `leader` leads the cluster of `table`.
     /// `choice` selects among nodes.
     #[must_use]
-    pub fn bind(&self, leader: NodeId, choice: u64, nodes: usize, draws: &mut Draws) -> Bound {
+    pub fn bind(&self, leader: NodeId, choice: u64, table: &Table, draws: &mut Draws) -> Bound {
         let Some(words) = &self.words else {
             return Bound { links: self.links.clone(), actions: self.actions.clone() };
         };
-        let meant = ResolvedSides { leader: Some(leader), choice, ..ResolvedSides::default() };
+        let (meant, nodes) = (table.roles(Some(leader), choice), table.nodes.len());
         let [from, to, node] =
             [&words.from, &words.to, &words.node].map(|set| draws.drawn(set, &meant, all(nodes)));
         let fault = node.bits(&meant, all(nodes));
@@ -82,17 +90,17 @@ impl Rule {
 }
 
 impl Fault {
-    /// The nodes on which it is performed if `leader` leads a cluster of `nodes`.
+    /// The nodes on which it is performed if `leader` leads the cluster of `table`.
     #[must_use]
     pub fn bind(
         &self,
         leader: NodeId,
         choice: u64,
-        nodes: usize,
+        table: &Table,
         draws: &mut Draws,
     ) -> Vec<NodeId> {
         let Some(words) = &self.words else { return self.nodes.clone() };
-        let meant = ResolvedSides { leader: Some(leader), choice, ..ResolvedSides::default() };
+        let (meant, nodes) = (table.roles(Some(leader), choice), table.nodes.len());
         let bits = draws.drawn(words, &meant, all(nodes)).bits(&meant, all(nodes));
         (0..to_u16(nodes)).filter(|node| bits & (1 << node) != 0).map(NodeId).collect()
     }

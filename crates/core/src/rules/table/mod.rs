@@ -28,6 +28,7 @@ pub use super::model::raft_conditions::{
     ResolvedSides, Role, RoleWord,
 };
 pub use super::model::random::{ALWAYS, Distribution, Loss};
+use crate::membership::Membership;
 use crate::packet::{Endpoint, LinkId, NodeId};
 use crate::time::Nanos;
 use crate::wire::Protocol;
@@ -64,6 +65,15 @@ pub struct Table {
     /// The nodes whose packets need not be seen.
     #[serde(default)]
     pub optional_nodes: NodeBits,
+    /// The nodes that have no vote.
+    #[serde(default)]
+    pub learners: NodeBits,
+    /// The number of voters that are none of the nodes, because they are down.
+    #[serde(default)]
+    pub absent_voters: u32,
+    /// Whether its faults need a running cluster to be in its steady state.
+    #[serde(default)]
+    pub requires_steady_state: bool,
     /// Seed of every random decision.
     pub seed: u64,
     /// Packets per second for which the delays were checked.
@@ -286,6 +296,13 @@ impl Rule {
 }
 
 impl Table {
+    /// Who votes before the first fault.
+    #[must_use]
+    pub fn membership(&self) -> Membership {
+        let members = (0..self.members().len()).fold(0, |all, node| all | 1 << node);
+        Membership { absent: self.absent_voters, ..Membership::of(members & !self.learners) }
+    }
+
     /// The names of these nodes.
     #[must_use]
     pub fn names(&self, nodes: NodeBits) -> Vec<&str> {

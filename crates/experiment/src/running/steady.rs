@@ -1,0 +1,100 @@
+//! What an experiment does with the steady state of a running cluster: no fault begins unless the
+//! clients succeed, and at the end the members have to be back.
+
+use super::Running;
+use crate::loads::{self, Loads};
+use crate::verdict::Findings;
+use crate::{RunState, recovery};
+use raftq_common::Error;
+use raftq_common::clock::{Deadline, interrupted, now, since};
+use raftq_common::time::Nanos;
+use raftq_core::membership::NodeBits;
+use raftq_core::rules::Table;
+use raftq_harness::cluster::Cluster;
+use raftq_harness::system::Request;
+use raftq_results::gap::Gap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The key by which the latency is measured, and the time limit of that write.
+const KEY: &str = "probe/latency";
+const CALL: Duration = Duration::from_secs(5);
+
+/// The timeout of a client is at least so many times the measured latency.
+const TIMEOUT_FACTOR: u32 = 4;
+
+/// How much longer than the warm-up the clients may take for their first success.
+const FIRST_SUCCESS_MAX: Duration = Duration::from_secs(10);
+
+impl Running {
+    /// The nodes of which nothing is expected, since they were down before the first fault.
+    pub(super) fn down(&self) -> NodeBits {
+        self.steady.as_ref().map_or(0, |it| it.down())
+    }
+
+    /// Tells a table who votes, and who may be silent.
+    pub(crate) fn describe(&self, table: &mut Table) {
+        self.steady.iter().for_each(|it| it.describe(table));
+        table.optional_nodes |= self.down();
+    }
+
+    /// Refuses rules that may take the majority from a degraded cluster, if they must not.
+    pub(crate) fn admit(&self, mut table: Table) -> Result<(), Error> {
+        self.describe(&mut table);
+        self.steady.iter().try_for_each(|it| it.admit(&table, self.wanted.allows))
+    }
+}
+
+impl RunState<'_> {
+    /// The shortest timeout for clients. After each timeout a client connects again, and those
+    /// handshakes can overload a slow cluster. So the time of a write includes its connection.
+    pub(crate) fn least_timeout(&self, cluster: &Arc<Cluster>) -> Nanos {
+        if self.run.running.is_none() {
+            return Nanos::ZERO;
+        }
+        let (sessions, write) =
+            (loads::sessions(cluster), Request::Write { key: KEY.into(), value: "1".into() });
+        let latency = |node| {
+            let began = now();
+            sessions(node).ok()?.call(&write, CALL).ok().map(|_| since(began))
+        };
+        let members = (0..cluster.size()).filter(|node| cluster.is_member(*node) && !interrupted());
+        let slowest = members.filter_map(latency).max().unwrap_or_default();
+        let least = slowest * TIMEOUT_FACTOR;
+        if self.run.scenario.loads.iter().any(|load| load.timeout < least.into()) {
+            self.say(&format!(
+                "a write takes {slowest:.1?}, so clients time out after {least:.1?}"
+            ));
+        }
+        least.into()
+    }
+
+    /// Fails unless each load has had a success in a running cluster.
+    pub(crate) fn await_clients(&self, cluster: &Cluster, loads: &Loads) -> Result<(), Error> {
+        let deadline = Deadline::after(FIRST_SUCCESS_MAX);
+        while self.run.running.is_some() && !loads.are_answered() && self.exhausted().is_none() {
+            if deadline.passed() {
+                return Err(Error::with_hint(
+                    "no operation succeeded during the warm-up, so no fault was injected",
+                    "lower `clients`, `rate` or `value_size` of the load, or raise its `timeout`",
+                ));
+            }
+            self.wait(recovery::STEP, "warming up", cluster, loads)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the members of a running cluster are as they were. The load has stopped by now.
+    pub(crate) fn await_members(&self, findings: &Findings, optional: NodeBits) -> Option<Gap> {
+        let running = self.run.running.as_ref().filter(|it| !it.hurry.has_begun())?;
+        let (steady, (from, to)) = (running.steady.as_ref()?, findings.faults_ns);
+        let faults = Duration::from_nanos(to - from);
+        let has_waited = findings.rejoined.as_ref().is_some_and(crate::Rejoined::is_violated);
+        let times = (steady.limit(faults, has_waited), faults.as_secs_f64());
+        let gives_up = || {
+            self.follow();
+            interrupted()
+        };
+        steady.await_return(times, optional, |line| self.say(line), gives_up)
+    }
+}

@@ -1,0 +1,218 @@
+//! The steady state of a running cluster: raftq records it before the first fault, and waits for it
+//! before further faults and at the end.
+//!
+//! ```text
+//! health  the members at one moment, and which faults they can afford
+//! voters  the cluster's own list of members
+//! ```
+
+mod health;
+mod voters;
+
+use crate::discovered::Found;
+use crate::permission::FaultFlags;
+use health::{Health, NodeHealth};
+use raftq_common::Error;
+use raftq_common::clock::{Deadline, now, pause, since};
+use raftq_common::text::shown;
+use raftq_core::membership::NodeBits;
+use raftq_core::rules::Table;
+use raftq_harness::adapter::LeaderSource;
+use raftq_results::gap::{Gap, Missing};
+use std::sync::Arc;
+use std::time::Duration;
+use voters::{VoterWatch, Voters};
+
+/// How long a problem has to last before the first fault to count.
+const LASTING: Duration = Duration::from_secs(3);
+
+/// How long raftq waits for a leader then, and at the end after Ctrl-C.
+const ELECTION: Duration = Duration::from_secs(10);
+
+/// The longest pause between two retransmissions of TCP (Linux, `TCP_RTO_MAX`).
+const BACKOFF_MAX: Duration = Duration::from_secs(120);
+
+/// How long raftq waits at the end without saying so, and after it was told to stop waiting.
+const BRIEFLY: Duration = Duration::from_secs(2);
+
+const STEP: Duration = Duration::from_millis(20);
+
+/// What raftq says if rules need the steady state, and the nodes cannot be asked.
+pub const UNKNOWN: &str = "raftq cannot ask the nodes for their status, so it does not know \
+                           whether all members are up, before the faults and after them";
+
+/// The state of a running cluster before the first fault.
+#[derive(Debug)]
+pub struct SteadyState {
+    found: Arc<Found>,
+    /// `None` if the list of members cannot be read. Then each node counts as a voter.
+    watch: Option<VoterWatch>,
+    /// Why that list cannot be read, although the adapter has one.
+    list_error: Option<String>,
+    recorded: Health,
+}
+
+impl SteadyState {
+    /// Looks at the cluster. `None` if its nodes report no status.
+    pub fn record(found: &Arc<Found>) -> Result<Option<Arc<Self>>, Error> {
+        let adapter = found.adapter();
+        if adapter.leader_source() != Some(LeaderSource::Status) || found.await_status().is_err() {
+            return Ok(None);
+        }
+        let watch = adapter.lists_members().then(|| VoterWatch::start(found)).transpose()?;
+        let (found, began) = (Arc::clone(found), now());
+        let mut state = Self { found, watch, list_error: None, recorded: Health::default() };
+        loop {
+            let mut health = state.health(Duration::ZERO);
+            // On a busy host, single requests fail.
+            for (now, before) in health.nodes.iter_mut().zip(&state.recorded.nodes) {
+                now.problem.take_if(|_| before.problem.is_none());
+            }
+            health.leader = health.leader.or(state.recorded.leader);
+            let is_whole = health.nodes_where(|it| it.problem.is_some()) == 0
+                && health.absent.is_empty()
+                && (state.watch.is_none() || health.is_listed);
+            let limit = if health.leader.is_some() { LASTING } else { ELECTION };
+            state.recorded = health;
+            if is_whole || since(began) > limit {
+                break;
+            }
+            pause(STEP);
+        }
+        // A request that is denied would fill the cluster's audit log.
+        let unread = state.watch.take_if(|_| !state.recorded.is_listed);
+        state.list_error = unread.map(|it| it.latest().error.unwrap_or("no response".into()));
+        Ok(Some(Arc::new(state)))
+    }
+
+    fn voters(&self) -> Option<Voters> {
+        self.watch.as_ref()?.latest().voters
+    }
+
+    /// The cluster now. Responses to requests from before `since` do not count.
+    fn health(&self, since: Duration) -> Health {
+        let (leader, list) = (self.found.leader(), self.voters());
+        let node = |(i, name): (usize, String)| {
+            let view = self.found.view(i);
+            let problem = match view.status.filter(|_| view.at >= since) {
+                _ if !self.found.is_asked(i) => None,
+                None if view.why.is_empty() => Some("does not respond".into()),
+                None => Some(format!("does not respond ({})", view.why)),
+                Some(it) if it.leads => (leader != Some(i)).then(|| "is one of two leaders".into()),
+                Some(it) => (it.leader.is_none() && self.found.adapter().reports_followed())
+                    .then(|| "follows no leader".into()),
+            };
+            let votes = list.as_ref().is_none_or(|it| it.nodes >> i & 1 == 1);
+            NodeHealth { name, votes, problem }
+        };
+        let nodes = self.found.node_names().into_iter().enumerate().map(node).collect();
+        Health {
+            nodes,
+            is_listed: list.is_some(),
+            absent: list.map(|it| it.absent).unwrap_or_default(),
+            leader,
+        }
+    }
+
+    /// The nodes that did not work before the first fault.
+    #[must_use]
+    pub fn down(&self) -> NodeBits {
+        self.recorded.nodes_where(|it| it.problem.is_some())
+    }
+
+    /// Tells a table who votes.
+    pub fn describe(&self, table: &mut Table) {
+        let membership = self.recorded.membership();
+        if membership.voters != 0 {
+            table.learners |= self.recorded.nodes_where(|_| true) & !membership.voters;
+            table.absent_voters = membership.absent;
+        }
+    }
+
+    /// What the user has to know before the first fault.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let degraded = self
+            .recorded
+            .degradation()
+            .map(|why| format!("the cluster is degraded, so a fault may take its majority: {why}"));
+        let unlisted = self.list_error.as_ref().map(|why| {
+            format!(
+                "raftq cannot read the list of members, and takes the nodes for the voters: {why}"
+            )
+        });
+        degraded.into_iter().chain(unlisted).map(|it| shown(&it).into_owned())
+    }
+
+    /// Refuses rules that require the steady state, and may take the majority from a degraded
+    /// cluster.
+    pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+        let is_needed = table.requires_steady_state && self.recorded.degradation().is_some();
+        let rule = is_needed.then(|| self.recorded.first_without_quorum(table)).flatten();
+        rule.map_or(Ok(()), |rule| self.refuse_degraded(&format!("`{rule}`"), allows))
+    }
+
+    /// Refuses to do `what` to a degraded cluster.
+    pub fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
+        self.recorded.degradation().filter(|_| !allows.allows_degraded()).map_or(Ok(()), |why| {
+            Err(Error::with_hint(
+                shown(&format!("{what} may take the majority from this cluster: {why}")),
+                "repair the cluster first, or pass --allow-degraded to accept an outage",
+            ))
+        })
+    }
+
+    /// Whether a node was a voter, and is none now.
+    #[must_use]
+    pub fn has_lost_vote(&self, node: usize) -> bool {
+        self.recorded.nodes[node].votes && self.voters().is_some_and(|it| it.nodes >> node & 1 == 0)
+    }
+
+    /// What is worse than before the first fault, by the responses to requests from `since` on.
+    #[must_use]
+    pub fn losses(&self, since: Duration, optional: NodeBits) -> Option<String> {
+        let latest = self.watch.as_ref().map(VoterWatch::latest);
+        let all = self.health(since).losses_since(&self.recorded, optional);
+        if !all.is_empty() {
+            return Some(shown(&all.join(", and ")).into_owned());
+        }
+        let unread = latest.filter(|it| it.voters.as_ref().is_none_or(|it| it.at < since))?;
+        let why = unread.error.unwrap_or("no response".into());
+        Some(format!("no node lists the members ({})", shown(&why)))
+    }
+
+    /// How long the members may take to come back after faults of this length.
+    #[must_use]
+    pub fn limit(&self, faults: Duration, is_in_hurry: bool) -> Duration {
+        let adapter = self.found.adapter();
+        let usual = adapter.start_within() + adapter.recovers_within() + faults.min(BACKOFF_MAX);
+        if is_in_hurry { ELECTION } else { usual }
+    }
+
+    /// Waits for the recorded state, and returns a gap at `end_s` if it does not come.
+    pub fn await_return(
+        &self,
+        (limit, end_s): (Duration, f64),
+        optional: NodeBits,
+        say: impl FnOnce(&str),
+        mut gives_up: impl FnMut() -> bool,
+    ) -> Option<Gap> {
+        let (began, mut deadline, mut say) = (now(), Deadline::after(limit), Some(say));
+        loop {
+            let losses = self.losses(began, optional)?;
+            if gives_up() {
+                deadline = deadline.min(Deadline::after(BRIEFLY));
+            }
+            if deadline.passed() {
+                let waited = since(began).as_secs();
+                let cause =
+                    format!("the cluster needs its operator: {losses}; raftq waited {waited} s");
+                return Some(Gap::new(Missing::Members, cause, (end_s, end_s)));
+            }
+            if let Some(say) = say.take_if(|_| since(began) > BRIEFLY) {
+                let limit = limit.as_secs();
+                say(&format!("waiting up to {limit} s for the members (Ctrl-C ends it): {losses}"));
+            }
+            pause(STEP);
+        }
+    }
+}

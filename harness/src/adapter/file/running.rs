@@ -1,0 +1,82 @@
+//! The section `running` of an adapter file.
+
+use super::{PlainRequest, StatusFields, Step};
+use crate::adapter::request::RequestSpec;
+use crate::adapter::texts::Expression;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+/// What differs in a cluster that raftq did not start.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct RunningFields {
+    /// Replaces `status`.
+    pub(in crate::adapter) status: Option<StatusFields>,
+    /// The Raft group that this status is about, if the system has several.
+    pub(in crate::adapter) group: Option<String>,
+    /// Where an experiment keeps its keys.
+    #[serde(default)]
+    pub(in crate::adapter) store: StoreFields,
+    /// For a system whose nodes may need their operator after a restart.
+    pub(in crate::adapter) stays_down: Option<RestartRisk>,
+    /// For a system whose nodes may keep data only in memory.
+    pub(in crate::adapter) loses_data: Option<RestartRisk>,
+    /// Whether no data expires by a node's clock. Otherwise a hunt changes clocks only with
+    /// `--disposable`.
+    #[serde(default)]
+    pub(in crate::adapter) survives_clocks: bool,
+    /// How to read who votes. Default: by `members`.
+    pub(in crate::adapter) configuration: Option<ConfigurationFields>,
+    /// How to read the space that a node has left.
+    pub(in crate::adapter) room: Option<RoomFields>,
+}
+
+/// The cluster's own list of members, also of those that are down: a request, an expression for the
+/// list, and expressions on each `member`.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct ConfigurationFields {
+    /// The request.
+    #[serde(flatten)]
+    pub(in crate::adapter) ask: RequestSpec,
+    /// The list of members. If it is empty, another node is asked.
+    pub(in crate::adapter) list: Expression,
+    /// The name of a member.
+    pub(in crate::adapter) name: Expression,
+    /// The ID of a member, as its node reports it for `member` of `status`.
+    pub(in crate::adapter) id: Option<Expression>,
+    /// Where peers reach the member. It identifies a member without an `id`.
+    pub(in crate::adapter) peer: Option<Expression>,
+    /// Whether the member has a vote. Default: true.
+    pub(in crate::adapter) votes: Option<Expression>,
+}
+
+/// The space that a node has left: a request, and an expression on its response.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct RoomFields {
+    /// The request.
+    #[serde(flatten)]
+    pub(in crate::adapter) ask: RequestSpec,
+    /// The bytes that the node can still store.
+    pub(in crate::adapter) bytes: Expression,
+}
+
+/// Where an experiment keeps its keys, such as a bucket or a mount.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct StoreFields {
+    /// Steps that find or create it. Each is made once, through any node, and has to be safe to
+    /// repeat. A value that is kept as `group` names its Raft group.
+    #[serde(default)]
+    pub(in crate::adapter) setup: Vec<Step>,
+    /// Replaces `status` during an experiment.
+    pub(in crate::adapter) status: Option<StatusFields>,
+    /// Deletes what `setup` has created. It has to be `refused` while any key is there.
+    pub(in crate::adapter) cleanup: Option<PlainRequest>,
+}
+
+/// Why the restart of a node may do lasting harm.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct RestartRisk {
+    /// The reason, for the user.
+    pub(in crate::adapter) because: String,
+    /// A request that is `done` if that does not apply to this node.
+    pub(in crate::adapter) unless: Option<PlainRequest>,
+}
