@@ -1,36 +1,81 @@
-//! Keeps `raftq cut` going until a new leader is elected, and an attached raftq until the members
-//! and the user's application are back.
+//! Keeps `raftq cut` going until a new leader is elected and the user's application answers, and an
+//! attached raftq until the members and the application are back.
 
 use super::active_rules::ActiveRules;
 use super::context::Context;
-use super::failover::{Cut, FailoverWatch, WAIT_MAX};
+use super::failover::{Cut, FailoverWatch, Probed, WAIT_MAX};
 use raftq_common::time::Nanos;
 use raftq_controller::Input;
 
 /// How long raftq waits without saying so.
 const BRIEFLY: Nanos = Nanos::from_secs(1);
 
-/// Whether the cut is switched on beyond its time.
+/// An outage does not extend a cut that ends this soon: the new table might come after its end, and
+/// begin it again.
+const TOO_LATE: Nanos = Nanos::from_millis(500);
+
+/// Keeps the cut beyond its time.
 #[derive(Default)]
-pub(super) struct CutExtension(bool);
+pub(super) struct CutExtension {
+    is_extended: bool,
+    announced: Vec<Awaited>,
+}
+
+/// Why a cut goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    Leader,
+    Application,
+}
 
 impl CutExtension {
-    /// Extends a cut of the leader that has had no successor for half of its time, and takes that
-    /// back when there is one.
+    /// Extends the cut while something is awaited, and takes that back afterwards.
     pub(super) fn follow(&mut self, cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {
         let Some(watch) = cx.run.failovers else { return };
         let Some(Cut::AtLeast(least)) = watch.cut else { return };
         let Some((rule, start)) = watch.first_fault() else { return };
-        let t = cx.t();
-        let extends = watch.unreplaced_leader().is_some() && t > start + Nanos(least.0 / 2);
-        if extends == std::mem::replace(&mut self.0, extends) {
+        // The clock is read last, so that the cut ends after the answer that ends it.
+        let (limit, probed, t) = (watch.max_downtime(), watch.application(), cx.t());
+        let latest = start + WAIT_MAX + limit.unwrap_or_default();
+        if t >= latest {
             return;
         }
-        let until = if extends { start + WAIT_MAX } else { t.max(start + least) };
-        if extends {
-            cx.say(t, &format!("waiting up to {} s for a new leader", WAIT_MAX.as_secs_f64()));
+        let needs_leader = watch.unreplaced_leader().is_some();
+        let awaited = self.awaited(t.saturating_sub(start), least, needs_leader, probed);
+        if let Some(new) = awaited.filter(|it| !self.announced.contains(it)) {
+            self.announced.push(new);
+            let (most, what) = match new {
+                Awaited::Leader => (WAIT_MAX, "a new leader"),
+                Awaited::Application => (limit.unwrap_or(WAIT_MAX), "the application to answer"),
+            };
+            cx.say(t, &format!("waiting up to {} s for {what}", most.as_secs_f64()));
         }
-        rules.handle(cx, Input::Extend(&rule, until));
+        if awaited.is_some() != std::mem::replace(&mut self.is_extended, awaited.is_some()) {
+            let until = if self.is_extended { latest } else { t.max(start + least) };
+            rules.handle(cx, Input::Extend(&rule, until));
+        }
+    }
+
+    /// What a cut of this `age` waits for, from the middle of its `least` length on.
+    fn awaited(
+        &self,
+        age: Nanos,
+        least: Nanos,
+        needs_leader: bool,
+        probed: Probed,
+    ) -> Option<Awaited> {
+        if age <= Nanos(least.0 / 2) {
+            return None;
+        }
+        if needs_leader && age < WAIT_MAX {
+            return Some(Awaited::Leader);
+        }
+        let waits = match probed {
+            Probed::Decided => false,
+            Probed::Down => self.is_extended || age + TOO_LATE < least,
+            Probed::Outdated => self.is_extended,
+        };
+        waits.then_some(Awaited::Application)
     }
 }
 
@@ -70,5 +115,32 @@ impl Recovery {
             cx.warn(format!("{missing} did not follow a leader {waited:.0} s after the faults"));
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_waits_for_the_leader_and_the_application_and_does_not_begin_again() {
+        use Awaited::{Application, Leader};
+        use Probed::{Decided, Down, Outdated};
+        for (ms, is_extended, needs_leader, probed, expected) in [
+            (4_000, false, true, Down, None),
+            (6_000, false, true, Decided, Some(Leader)),
+            (6_000, false, false, Down, Some(Application)),
+            (6_000, false, false, Outdated, None),
+            (9_900, false, false, Down, None),
+            (17_000, true, false, Outdated, Some(Application)),
+            (17_000, true, false, Decided, None),
+            (17_000, false, false, Down, None),
+            (61_000, true, true, Down, Some(Application)),
+            (61_000, true, true, Decided, None),
+        ] {
+            let cut = CutExtension { is_extended, ..CutExtension::default() };
+            let (age, least) = (Nanos::from_millis(ms), Nanos::from_secs(10));
+            assert_eq!(cut.awaited(age, least, needs_leader, probed), expected, "{ms} {probed:?}");
+        }
     }
 }

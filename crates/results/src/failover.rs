@@ -41,6 +41,9 @@ pub struct Failover {
     pub elected: Measured,
     /// From its start until a write of raftq succeeded again.
     pub first_write: Measured,
+    /// The longest time without a write that began after its end, and before the next fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub later_write_outage: Option<Measured>,
     /// From its start until the probe succeeded again, after its longest outage.
     pub answered: Measured,
     /// The length of that outage.
@@ -55,7 +58,7 @@ pub struct Failover {
 pub enum Measured {
     /// It took so many seconds.
     Took(f64),
-    /// It was not over after so many seconds, when the next fault began or raftq ended.
+    /// A lower bound: the next fault began, raftq ended, or the outage lasted until healing.
     MoreThan(f64),
     /// It did not happen.
     None,
@@ -64,7 +67,7 @@ pub enum Measured {
 }
 
 /// What the user's probe has seen since the start of the rules' clock.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Application {
     /// The URL without login and query, or the first word of the command.
     pub probe: String,
@@ -88,6 +91,9 @@ pub struct Application {
     pub unobserved_s: f64,
     /// The first 10,000 outages: requests failed, or one took unusually long.
     pub outages: Vec<Outage>,
+    /// The indices of the outages that lasted until healing. Their lengths are lower bounds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecovered: Vec<usize>,
 }
 
 /// A time without a successful request.
@@ -99,6 +105,14 @@ pub struct Outage {
     pub to_s: f64,
     /// Whether it ended with a success.
     pub ended: bool,
+}
+
+impl Measured {
+    /// The same time as a lower bound.
+    #[must_use]
+    pub fn as_lower_bound(self) -> Self {
+        if let Self::Took(seconds) = self { Self::MoreThan(seconds) } else { self }
+    }
 }
 
 impl Failovers {
@@ -125,6 +139,8 @@ impl Failovers {
             (CheckVerdict::Violated, String::new())
         } else if app.is_down {
             (CheckVerdict::Undecided, ", but raftq ended before the outage did".into())
+        } else if !app.unrecovered.is_empty() {
+            (CheckVerdict::Undecided, ", so let the fault last longer than that".into())
         } else if app.unobserved_s > limit {
             let pause = app.unobserved_s;
             (CheckVerdict::Undecided, format!(", but the probe has paused for {pause:.2} s"))
@@ -136,15 +152,36 @@ impl Failovers {
     }
 }
 
+impl Application {
+    /// Whether the downtime might have been longer if raftq or its fault had gone on.
+    #[must_use]
+    pub fn is_lower_bound(&self) -> bool {
+        self.caveat().is_some()
+    }
+
+    /// The reason for that, as the rest of a sentence about the application.
+    #[must_use]
+    pub fn caveat(&self) -> Option<&'static str> {
+        if self.is_down {
+            return Some("is still down");
+        }
+        (!self.unrecovered.is_empty()).then_some("did not recover during the fault")
+    }
+}
+
 impl fmt::Display for Application {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let longest = self.downtime_s;
+        let bound = if self.is_lower_bound() { ">" } else { "" };
         match self.outages.len() {
             0 => write!(f, "the application always answered within {longest:.2} s")?,
-            1 => write!(f, "the application was down for {longest:.2} s")?,
+            1 => write!(f, "the application was down for {bound}{longest:.2} s")?,
+            n if self.is_lower_bound() => {
+                write!(f, "the application was down {n} times, at worst for >{longest:.2} s")?
+            }
             n => write!(f, "the application was down {n} times, for up to {longest:.2} s")?,
         }
-        f.write_str(if self.is_down { ", and is still down" } else { "" })
+        self.caveat().map_or(Ok(()), |caveat| write!(f, ", and {caveat}"))
     }
 }
 
@@ -173,10 +210,27 @@ mod tests {
                 max_downtime_s,
                 is_down,
                 unobserved_s,
-                outages: Vec::new(),
+                ..Application::default()
             });
             let all = Failovers { application, ..Failovers::default() };
             assert_eq!(all.checked().map(|it| it.verdict), expected, "{all:?}");
+        }
+    }
+
+    #[test]
+    fn a_downtime_that_only_healing_ended_passes_no_limit() {
+        for (limit, expected) in [(20.0, CheckVerdict::Undecided), (5.0, CheckVerdict::Violated)] {
+            let application = Some(Application {
+                downtime_s: 13.76,
+                max_downtime_s: Some(limit),
+                outages: vec![Outage { from_s: 0.0, to_s: 13.76, ended: true }],
+                unrecovered: vec![0],
+                ..Application::default()
+            });
+            let all = Failovers { application, ..Failovers::default() };
+            let Checked { verdict, detail, .. } = all.checked().expect("a limit");
+            assert_eq!(verdict, expected);
+            assert!(detail.contains(">13.76 s, and did not recover during the fault"), "{detail}");
         }
     }
 }

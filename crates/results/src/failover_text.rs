@@ -5,6 +5,7 @@ use super::table::{right, table};
 use comfy_table::Cell;
 use raftq_common::text::shown;
 use raftq_core::rules::table::steps::without_round;
+use serde::Serialize;
 use std::fmt::Write as _;
 
 /// The most names of faults that get rows. Those that were felt least share the last rows.
@@ -28,49 +29,90 @@ const COLUMNS: [Column; 7] = [
     ("all\nback", |it| it.all_back, "a known leader, and time after the fault"),
 ];
 
+/// The table of failovers in words, for the terminal and the report.
+#[derive(Debug, Serialize)]
+pub struct FailoverTable {
+    caption: &'static str,
+    /// The headings, with a line break each.
+    head: Vec<&'static str>,
+    /// The label and the times of each row.
+    rows: Vec<(String, [String; COLUMNS.len()])>,
+    notes: Vec<String>,
+}
+
 /// The table, and what the probe has seen. Empty if nothing was measured.
 #[must_use]
 pub fn text(all: &Failovers) -> String {
     let mut text = String::new();
-    if !all.faults.is_empty() {
-        text += "\nSeconds from the start of each fault (`all back`: from its end):\n";
-        text += &rows(&all.faults);
-    }
-    if all.left_out > 0 {
-        let _ = writeln!(text, "  {} later faults were not measured", all.left_out);
+    if let Some(FailoverTable { caption, head, rows, notes }) = FailoverTable::of(all) {
+        let mut table = table(WIDTH, &head);
+        for (label, times) in rows {
+            let cells = [Cell::new(shown(&label))].into_iter().chain(times.map(right));
+            table.add_row(cells.collect::<Vec<_>>());
+        }
+        let _ = writeln!(text, "\n{caption}:\n{}", table.trim_fmt());
+        for note in notes {
+            let _ = writeln!(text, "  {}", shown(&note));
+        }
     }
     if let Some(app) = &all.application {
-        let Application { probe, timeout_s, requests, failed, .. } = app;
-        let last = app.last_error.as_ref().map_or(String::new(), |why| format!("; last: {why}"));
-        let _ = writeln!(text, "\nProbed with {}: {app}", shown(probe));
-        let counts = format!("{failed} of {requests} requests failed (timeout {timeout_s} s)");
-        let _ = writeln!(text, "  {counts}{}", shown(&last));
+        let _ = writeln!(text, "\nProbed with {}: {app}", shown(&app.probe));
+        let _ = writeln!(text, "  {}", shown(&requests(app)));
     }
     text
 }
 
-fn rows(faults: &[Failover]) -> String {
-    let head: Vec<&str> = ["\nfault"].into_iter().chain(COLUMNS.map(|it| it.0)).collect();
-    let mut table = table(WIDTH, &head);
-    let mut add = |label: String, value: &dyn Fn(&Column) -> Measured| {
-        let cells = COLUMNS.iter().map(|column| right(cell(value(column))));
-        table.add_row([Cell::new(shown(&label))].into_iter().chain(cells).collect::<Vec<_>>());
-    };
-    for (name, group) in groups(faults) {
-        if let [one] = group[..] {
-            add(label(one), &|column| column.1(one));
-            continue;
+/// How many requests of the probe have failed, and why.
+#[must_use]
+pub fn requests(app: &Application) -> String {
+    let Application { timeout_s, requests, failed, .. } = app;
+    let last = app.last_error.as_ref().map_or(String::new(), |why| format!("; last: {why}"));
+    format!("{failed} of {requests} requests failed (timeout {timeout_s} s){last}")
+}
+
+impl FailoverTable {
+    /// The table, if there was a fault.
+    #[must_use]
+    pub fn of(all: &Failovers) -> Option<Self> {
+        let mut rows = Vec::new();
+        let mut add = |label: String, value: &dyn Fn(&Column) -> Measured| {
+            rows.push((label, COLUMNS.map(|column| cell(value(&column)))));
+        };
+        for (name, group) in groups(&all.faults) {
+            if let [one] = group[..] {
+                add(label(one), &|column| column.1(one));
+                continue;
+            }
+            let sorted = |column: &Column| sorted(group.iter().copied().map(column.1));
+            add(format!("{name} ({}x): median", group.len()), &|it| middle(&sorted(it)));
+            add("  worst".into(), &|it| last(&sorted(it)));
         }
-        let sorted = |column: &Column| sorted(group.iter().copied().map(column.1));
-        add(format!("{name} ({}x): median", group.len()), &|it| middle(&sorted(it)));
-        add("  worst".into(), &|it| *sorted(it).last().expect("a group has a fault"));
+        (!rows.is_empty()).then(|| Self {
+            caption: "Seconds from the start of each fault (`all back`: from its end)",
+            head: ["\nfault"].into_iter().chain(COLUMNS.map(|it| it.0)).collect(),
+            rows,
+            notes: notes(all),
+        })
     }
-    let mut text = format!("{}\n", table.trim_fmt());
+}
+
+fn notes(Failovers { faults, left_out, .. }: &Failovers) -> Vec<String> {
+    let mut notes = Vec::from_iter(later_write_outage(faults));
     let is_unmeasured = |it: &&Column| faults.iter().any(|one| it.1(one) == Measured::NotMeasured);
     for (head, _, needs) in COLUMNS.iter().filter(is_unmeasured).filter(|it| !it.2.is_empty()) {
-        let _ = writeln!(text, "  n/a: `{}` needs {needs}", head.replace('\n', " "));
+        notes.push(format!("n/a: `{}` needs {needs}", head.replace('\n', " ")));
     }
-    text
+    notes.extend((*left_out > 0).then(|| format!("{left_out} later faults were not measured")));
+    notes
+}
+
+/// The longest time without a write after a fault, of those that exceed its `first write`.
+fn later_write_outage(faults: &[Failover]) -> Option<String> {
+    let length = |time| seconds(time).unwrap_or_default();
+    let later = faults.iter().filter_map(|it| Some((it, it.later_write_outage?)));
+    let longer = later.filter(|(it, time)| length(*time) > length(it.first_write));
+    let (it, time) = longer.max_by(|one, other| length(one.1).total_cmp(&length(other.1)))?;
+    Some(format!("after \"{}\" had ended, writes stopped for {} s", it.fault, cell(time)))
 }
 
 /// The faults by their names in the file.
@@ -115,15 +157,16 @@ fn sorted(all: impl Iterator<Item = Measured>) -> Vec<Measured> {
     times
 }
 
-/// The median. It is only a lower bound if one of the times before it is.
+/// The median.
 fn middle(sorted: &[Measured]) -> Measured {
-    let half = &sorted[..=(sorted.len() - 1) / 2];
-    match half[half.len() - 1] {
-        Measured::Took(s) if half.iter().any(|it| matches!(it, Measured::MoreThan(_))) => {
-            Measured::MoreThan(s)
-        }
-        median => median,
-    }
+    last(&sorted[..=(sorted.len() - 1) / 2])
+}
+
+/// The longest time. It is only a lower bound if one of the times before it is.
+fn last(sorted: &[Measured]) -> Measured {
+    let last = *sorted.last().expect("a group has a fault");
+    let is_bound = sorted.iter().any(|it| matches!(it, Measured::MoreThan(_)));
+    if is_bound { last.as_lower_bound() } else { last }
 }
 
 fn seconds(time: Measured) -> Option<f64> {
@@ -158,6 +201,7 @@ mod tests {
             noticed: elected,
             elected,
             first_write: NotMeasured,
+            later_write_outage: None,
             answered: MoreThan(9.0),
             downtime: MoreThan(8.0),
             all_back: Took(0.5),
@@ -194,5 +238,21 @@ mod tests {
         assert_eq!(lines.len(), 8, "{lines:?}");
         assert!(lines[0].starts_with("s300: leader n1 5.00 300.00"), "{lines:?}");
         assert!(lines[5].starts_with("other faults (295x): median 5.00 148.00"), "{lines:?}");
+    }
+
+    #[test]
+    fn the_worst_case_is_a_lower_bound_if_any_time_is() {
+        assert_eq!(last(&[MoreThan(1.0), Took(2.0)]), MoreThan(2.0));
+    }
+
+    #[test]
+    fn a_longer_time_without_a_write_after_healing_is_named() {
+        let notes = |later| {
+            let (first_write, later_write_outage) = (Took(12.99), Some(Took(later)));
+            let cut = Failover { first_write, later_write_outage, ..fault("cut", Took(1.0)) };
+            lines(vec![cut]).split_off(1)
+        };
+        assert_eq!(notes(21.46), ["after \"cut\" had ended, writes stopped for 21.46 s"]);
+        assert!(notes(2.0).is_empty());
     }
 }

@@ -48,8 +48,19 @@ pub const WAIT_MAX: Nanos = Nanos::from_secs(60);
 pub enum Cut {
     /// It lasts as long as its rule.
     Exact,
-    /// It lasts this long, or else until a leader that it cuts off is replaced.
+    /// It lasts this long, or else until a leader that it cuts off is replaced and the
+    /// application answers.
     AtLeast(Nanos),
+}
+
+/// The state of the application during a cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Probed {
+    /// It answers, its limit has passed, or there is no probe.
+    Decided,
+    Down,
+    /// Its last answer is from before the election.
+    Outdated,
 }
 
 /// Watches the cluster and the application. Dropping it ends its threads.
@@ -162,6 +173,26 @@ impl FailoverWatch {
         lock(&self.tracker).unreplaced_leader().map(str::to_owned)
     }
 
+    /// The limit of the application's downtime.
+    pub(super) fn max_downtime(&self) -> Option<Nanos> {
+        self.prober.as_ref()?.limit()
+    }
+
+    /// What the probe has seen of the first fault so far.
+    pub(super) fn application(&self) -> Probed {
+        let Some(prober) = self.prober.as_ref().filter(|it| !it.has_passed_limit()) else {
+            return Probed::Decided;
+        };
+        let elected = lock(&self.tracker).first_election().zip(self.start.get());
+        if prober.is_down() {
+            Probed::Down
+        } else if elected.is_some_and(|(t, start)| !prober.has_succeeded_since(*start + t)) {
+            Probed::Outdated
+        } else {
+            Probed::Decided
+        }
+    }
+
     /// The members that are not back, if they are waited for.
     pub(super) fn missing(&self) -> Vec<String> {
         let waits = self.cut.is_some() || self.prober.is_some();
@@ -190,7 +221,9 @@ impl FailoverWatch {
         }
         let outages = application.as_ref().map(|it| &it.outages[..]);
         let faults = tracker.rows(clock::now_ns().saturating_sub(start), writes, outages);
-        Failovers { faults, left_out: tracker.left_out, application }
+        let mut all = Failovers { faults, left_out: tracker.left_out, application };
+        tracker.mark_unrecovered(&mut all);
+        all
     }
 }
 

@@ -3,7 +3,7 @@
 //! It sends one request at a time. The application is down from the start of a request until the
 //! next success, so a request that hangs counts until it has timed out.
 
-use super::request::{Caller, public_name};
+use super::request::{Caller, Failure, public_name};
 use raftq_common::text::shown;
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
@@ -38,6 +38,8 @@ struct Seen {
     succeeded: Nanos,
     /// When the last request has ended, unless another one is under way.
     idle: Option<Nanos>,
+    /// Whether the last response was a redirect.
+    is_redirected: bool,
     counts: Counts,
 }
 
@@ -76,16 +78,25 @@ impl Prober {
         let thread = thread.map_err(|e| Error::new(format!("cannot start the probe ({e})")))?;
         let started = Self { probe: probe.clone(), seen, stop, thread: Some(thread) };
         let (limit, pause) = (probe.timeout + FIRST_WITHIN, Duration::from_millis(10));
-        match clock::wait_for("the probe", limit.into(), pause, || lock(&started.seen).slow) {
-            Ok(_) => Ok(started),
+        let has_succeeded = || {
+            let seen = lock(&started.seen);
+            (seen.slow.is_some() || seen.is_redirected).then_some(seen.slow.is_some())
+        };
+        match clock::wait_for("the probe", limit.into(), pause, has_succeeded) {
+            Ok(true) => Ok(started),
             Err(error) if error.is_interruption() => Err(error),
-            Err(_) => Err(started.never_succeeded()),
+            Ok(false) | Err(_) => Err(started.never_succeeded()),
         }
     }
 
     fn never_succeeded(&self) -> Error {
-        let why = lock(&self.seen).counts.last_error.clone().unwrap_or("no response".into());
+        let seen = lock(&self.seen);
+        let why = seen.counts.last_error.clone().unwrap_or("no response".into());
         let hint = match self.probe.target {
+            ProbeTarget::Url(_) if seen.is_redirected => {
+                "a redirect does not show that the application works; give a URL that responds \
+                 with 2xx, or the command `curl -fsSL URL`"
+            }
             ProbeTarget::Url(_) => "start the application, or correct the URL",
             ProbeTarget::Command(_) => {
                 "start the application, or correct the command; a URL begins with http://"
@@ -107,6 +118,18 @@ impl Prober {
     /// Whether a request has succeeded that was sent at this time or later.
     pub(super) fn has_succeeded_since(&self, at: Nanos) -> bool {
         lock(&self.seen).succeeded >= at
+    }
+
+    /// Whether an outage is under way.
+    pub(super) fn is_down(&self) -> bool {
+        lock(&self.seen).is_down(clock::now_ns())
+    }
+
+    /// Whether the application has been down for longer than its limit.
+    pub(super) fn has_passed_limit(&self) -> bool {
+        let (now, seen) = (clock::now_ns(), lock(&self.seen));
+        let waited = seen.waiting.map_or(Nanos::ZERO, |(since, _)| now.saturating_sub(since));
+        self.limit().is_some_and(|limit| waited.max(seen.counts.longest) > limit)
     }
 
     /// The limit of the downtime.
@@ -137,6 +160,7 @@ impl Prober {
             is_down,
             unobserved_s: longest_pause.as_secs_f64(),
             outages: outages.into_iter().map(outage).collect(),
+            unrecovered: Vec::new(),
         }
     }
 }
@@ -154,6 +178,12 @@ impl Drop for Prober {
 }
 
 impl Seen {
+    fn is_down(&self, now: Nanos) -> bool {
+        self.waiting.is_some_and(|(since, has_failed)| {
+            has_failed || self.slow.is_some_and(|slow| now.saturating_sub(since) > slow)
+        })
+    }
+
     fn end_pause(&mut self, now: Nanos) {
         let pause = self.idle.take().map_or(Nanos::ZERO, |since| now.saturating_sub(since));
         self.counts.longest_pause = self.counts.longest_pause.max(pause);
@@ -161,9 +191,9 @@ impl Seen {
 
     /// Returns whether the wait was an outage.
     fn end_wait(&mut self, now: Nanos) -> bool {
-        let Some((since, has_failed)) = self.waiting.take() else { return false };
+        let is_outage = self.is_down(now);
+        let Some((since, _)) = self.waiting.take() else { return false };
         let (counts, took) = (&mut self.counts, now.saturating_sub(since));
-        let is_outage = has_failed || self.slow.is_some_and(|slow| took > slow);
         counts.longest = counts.longest.max(took);
         if is_outage && counts.outages.len() < OUTAGES_MAX {
             counts.outages.push((since, now));
@@ -187,7 +217,8 @@ fn keep_calling(probe: &Probe, seen: &Mutex<Seen>, stop: &AtomicBool) {
         let (mut after, now) = (lock(seen), clock::now_ns());
         after.counts.requests += 1;
         after.idle = Some(now);
-        if let Err(why) = result {
+        after.is_redirected = matches!(result, Err(Failure::Redirect(_)));
+        if let Err(Failure::Redirect(why) | Failure::Other(why)) = result {
             after.counts.failed += 1;
             (after.counts.last_error, after.waiting) = (Some(why), Some((since, true)));
         } else {
@@ -203,4 +234,55 @@ fn keep_calling(probe: &Probe, seen: &Mutex<Seen>, stop: &AtomicBool) {
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    /// Probes a server that sends responses with these heads, and then no more.
+    fn probing(heads: Vec<String>) -> Result<Prober, Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}/orders", listener.local_addr().expect("an address"));
+        let server = listener.try_clone().expect("a second handle");
+        std::thread::spawn(move || {
+            for head in heads {
+                let (mut stream, _) = server.accept().expect("a connection");
+                let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                assert!(lines.any(|line| line.is_empty()));
+                let response = format!("HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n");
+                stream.write_all(response.as_bytes()).expect("the probe reads");
+            }
+        });
+        let timeout = Nanos::from_secs(600);
+        Prober::start(&Probe { timeout, ..Probe::new(ProbeTarget::Url(url)) }, None)
+    }
+
+    #[test]
+    fn a_first_redirect_is_refused_at_once_with_its_location_and_without_secrets() {
+        for (location, expected) in [
+            ("/orders/", "/orders/"),
+            ("/login?next=http://app&token=secret", "/login (shortened)"),
+            ("//me:secret@localhost/in;jsessionid=secret", "//localhost/in (shortened)"),
+        ] {
+            let head = format!("308 Permanent Redirect\r\nLocation: {location}");
+            let error = probing(vec![head]).expect_err("a redirect").to_string();
+            assert!(error.contains(&format!("(status 308, a redirect to {expected})")), "{error}");
+            assert!(error.contains("2xx") && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_later_redirect_is_a_failure() {
+        let heads = ["200 OK", "302 Found\r\nLocation: /sorry", "200 OK"];
+        let prober = probing(heads.map(str::to_owned).into()).expect("a success");
+        let successes = || {
+            let counts = &lock(&prober.seen).counts;
+            (counts.requests >= 3).then_some(counts.requests - counts.failed)
+        };
+        let (limit, pause) = (Duration::from_secs(100), Duration::from_millis(10));
+        assert_eq!(clock::wait_for("three requests", limit, pause, successes), Ok(2));
+    }
 }

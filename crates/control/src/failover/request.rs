@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use ureq::config::Config;
 use ureq::http::Uri;
+use ureq::http::header::LOCATION;
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout, time};
 
@@ -29,6 +30,14 @@ const KEPT: usize = 200;
 const STEP: Duration = Duration::from_millis(20);
 
 const TIMED_OUT: &str = "timed out";
+
+/// Why a request has failed, in words without secrets.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    /// A framework or a proxy sends a redirect without calling the application.
+    Redirect(String),
+    Other(String),
+}
 
 /// Makes the requests.
 pub(super) enum Caller {
@@ -59,21 +68,15 @@ impl Caller {
     }
 
     /// Makes a request, and returns why it has failed. `stop` ends a command early.
-    pub(super) fn call(&self, stop: &AtomicBool) -> Result<(), String> {
+    pub(super) fn call(&self, stop: &AtomicBool) -> Result<(), Failure> {
         match self {
-            Self::Http(agent, url) => get(agent, url).map_err(|error| match error {
-                ureq::Error::Timeout(_) => TIMED_OUT.into(),
-                ureq::Error::StatusCode(status) => format!("status {status}"),
-                ureq::Error::Io(error) => error.to_string(),
-                // The error may quote the URL with its login.
-                ureq::Error::BadUri(_) => "the URL is not valid".into(),
-                other => other.to_string(),
-            }),
+            Self::Http(agent, url) => get(agent, url),
             Self::Shell { line, account, timeout } => {
                 let mut command = Command::new("/bin/sh");
                 run_as(command.args(["-c", line]), account.clone());
                 run(command, Deadline::after(*timeout), stop)
                     .unwrap_or_else(|e| Err(format!("cannot run the command ({e})")))
+                    .map_err(Failure::Other)
             }
         }
     }
@@ -82,12 +85,7 @@ impl Caller {
 /// The probe without the parts that may be secret: a login, a query, or a command's arguments.
 pub(super) fn public_name(target: &ProbeTarget) -> String {
     match target {
-        ProbeTarget::Url(url) => {
-            let (scheme, rest) = url.split_once("://").unwrap_or_default();
-            let rest = rest.split(['?', '#']).next().unwrap_or_default();
-            let name = format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default());
-            if name == *url { name } else { format!("{name} (shortened)") }
-        }
+        ProbeTarget::Url(url) => public_url(url, &['?', '#']),
         ProbeTarget::Command(line) => {
             let is_plain = |word: &&str| !word.contains(['=', '@']);
             format!("`{}`", line.split_whitespace().next().filter(is_plain).unwrap_or("sh"))
@@ -95,10 +93,46 @@ pub(super) fn public_name(target: &ProbeTarget) -> String {
     }
 }
 
-fn get(agent: &ureq::Agent, url: &str) -> Result<(), ureq::Error> {
-    let body = agent.get(url).call()?.into_body();
-    io::copy(&mut body.into_reader().take(READ_MAX), &mut io::sink())?;
+/// A URL, which may be relative, without its login and without the part from one of `ends` on.
+fn public_url(url: &str, ends: &[char]) -> String {
+    let kept = url.split(ends).next().unwrap_or_default();
+    let name = match kept.split_once("//") {
+        Some((scheme, rest)) => format!("{scheme}//{}", rest.rsplit('@').next().unwrap_or(rest)),
+        None => kept.to_owned(),
+    };
+    if name == url { name } else { format!("{name} (shortened)") }
+}
+
+fn get(agent: &ureq::Agent, url: &str) -> Result<(), Failure> {
+    let response = agent.get(url).call()?;
+    if response.status().is_redirection() {
+        // Servlet containers put the session's id after a semicolon.
+        let target = response.headers().get(LOCATION).map_or_else(
+            || "without a Location".to_owned(),
+            |to| {
+                let to = String::from_utf8_lossy(to.as_bytes());
+                format!("to {}", public_url(&to, &['?', '#', ';']))
+            },
+        );
+        let status = response.status().as_u16();
+        return Err(Failure::Redirect(format!("status {status}, a redirect {target}")));
+    }
+    let mut body = response.into_body().into_reader().take(READ_MAX);
+    io::copy(&mut body, &mut io::sink()).map_err(ureq::Error::from)?;
     Ok(())
+}
+
+impl From<ureq::Error> for Failure {
+    fn from(error: ureq::Error) -> Self {
+        Self::Other(match error {
+            ureq::Error::Timeout(_) => TIMED_OUT.into(),
+            ureq::Error::StatusCode(status) => format!("status {status}"),
+            ureq::Error::Io(error) => error.to_string(),
+            // The error may quote the URL with its login.
+            ureq::Error::BadUri(_) => "the URL is not valid".into(),
+            other => other.to_string(),
+        })
+    }
 }
 
 /// ureq's own resolver starts a thread for each request, and the changes of the address space that
@@ -167,8 +201,8 @@ mod tests {
         };
         assert_eq!(call("head -c 3000000 /dev/zero >&2", 60_000), Ok(()));
         let failed = call("echo one >&2; echo two >&2; exit 3", 60_000);
-        assert_eq!(failed, Err("exit status: 3: two".into()));
-        assert_eq!(call("sleep 600", 50), Err(TIMED_OUT.into()));
+        assert_eq!(failed, Err(Failure::Other("exit status: 3: two".into())));
+        assert_eq!(call("sleep 600", 50), Err(Failure::Other(TIMED_OUT.into())));
     }
 
     #[test]

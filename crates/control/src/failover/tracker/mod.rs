@@ -8,7 +8,7 @@ use raftq_common::time::Nanos;
 use raftq_core::rules::table::ProcessAction;
 use raftq_results::event::Happened;
 use raftq_results::facts::Fact;
-use raftq_results::failover::{Failover, Measured, Outage};
+use raftq_results::failover::{Failover, Failovers, Measured, Outage};
 use std::collections::HashMap;
 
 /// The most faults that are measured.
@@ -23,6 +23,10 @@ const GRACE: Nanos = Nanos::from_secs(1);
 /// Members that were watched for less than this after a fault had no time to show up.
 const WATCHED_MIN: Nanos = Nanos::from_millis(250);
 
+/// An application that is down for this long before healing has not recovered. Shorter outages come
+/// and go, for example behind a proxy that tries each node in turn.
+const DOWN_MIN: Nanos = Nanos::from_secs(1);
+
 /// One fault.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fault {
@@ -36,6 +40,8 @@ pub(super) struct Fault {
     old_leader: Option<usize>,
     pub(super) start: Nanos,
     pub(super) end: Option<Nanos>,
+    /// When raftq began to heal it. A fault such as a transfer of leadership needs no healing.
+    healed: Option<Nanos>,
     noticed: Option<Nanos>,
     elected: Option<(Nanos, usize)>,
     back: Option<Nanos>,
@@ -94,6 +100,19 @@ impl Tracker {
         use ProcessAction::{Resume, Start};
         let named = |name: &str| ProcessAction::each().find(|it| it.name() == name);
         let revives = |name: &str| matches!(named(name), Some(Start | Resume));
+        // A node may answer before its worker reports that the action is done.
+        if let Some(Fact::Ordered { action, undo } | Fact::Done { action, undo, failed: false }) =
+            fact
+        {
+            for &i in self.active.values() {
+                let fault = &mut self.faults[i];
+                let is_down =
+                    fault.is_of_process && fault.pending.iter().any(|it| nodes.contains(it));
+                if (*undo && fault.name == *rule) || (is_down && revives(action)) {
+                    fault.healed.get_or_insert(*t);
+                }
+            }
+        }
         match fact {
             Some(Fact::Ordered { action, undo: false })
                 if !nodes.is_empty() && !revives(action) =>
@@ -119,6 +138,7 @@ impl Tracker {
             Some(Fact::Ended { .. }) => {
                 let of_rule = self.active.get(rule).filter(|i| self.faults[**i].is_rule);
                 if let Some(&i) = of_rule {
+                    self.faults[i].healed = Some(*t);
                     self.end(*t, i);
                 }
             }
@@ -141,6 +161,7 @@ impl Tracker {
     /// All faults that are left have ended.
     pub(super) fn heal(&mut self, t: Nanos) {
         for (_, i) in self.active.drain() {
+            self.faults[i].healed.get_or_insert(t);
             self.faults[i].end = Some(t);
         }
     }
@@ -205,6 +226,11 @@ impl Tracker {
         fault.nodes.contains(leader).then_some(leader)
     }
 
+    /// When a leader was elected after the start of the first fault.
+    pub(super) fn first_election(&self) -> Option<Nanos> {
+        self.faults.first()?.elected.map(|(at, _)| at)
+    }
+
     /// The members that are not back, if all faults have ended and that can be seen.
     pub(super) fn missing(&self) -> Vec<String> {
         let ends = self.open.iter().filter_map(|i| self.faults[*i].end);
@@ -251,6 +277,8 @@ impl Tracker {
                 noticed: fault.noticed.map_or(unseen, took),
                 elected: fault.elected.map_or(unseen, |(at, _)| took(at)),
                 first_write: writes.map_or(Measured::NotMeasured, |it| it.first(during)),
+                later_write_outage: writes
+                    .and_then(|it| it.longest(during.1, next.map(|it| it.start))),
                 answered: of_probe(|_, start| start),
                 downtime: of_probe(|outage, _| outage.from_s),
                 all_back: match (fault.end, fault.back) {
@@ -264,6 +292,27 @@ impl Tracker {
         };
         self.faults.iter().enumerate().map(row).collect()
     }
+
+    /// Marks the outages that lasted until a fault was healed, and makes the times of that fault
+    /// lower bounds: a longer fault might have given a longer outage.
+    pub(super) fn mark_unrecovered(&self, all: &mut Failovers) {
+        let Some(app) = &mut all.application else { return };
+        let least = DOWN_MIN.as_secs_f64();
+        for (fault, row) in self.faults.iter().zip(&mut all.faults) {
+            let Some(healed) = fault.healed.map(Nanos::as_secs_f64) else { continue };
+            let i = app.outages.partition_point(|it| it.to_s < healed);
+            let Some(outage) = app.outages.get(i) else { continue };
+            let is_only_slow = app.failed == 0 && outage.to_s - outage.from_s < least;
+            if is_only_slow || healed - outage.from_s <= least.min((healed - row.start_s) / 2.0) {
+                continue;
+            }
+            app.unrecovered.push(i);
+            row.answered = row.answered.as_lower_bound();
+            row.downtime = row.downtime.as_lower_bound();
+        }
+        app.unrecovered.sort_unstable();
+        app.unrecovered.dedup();
+    }
 }
 
 impl Fault {
@@ -274,6 +323,14 @@ impl Fault {
 }
 
 impl Writes {
+    /// The longest outage that begins at `from` or later, and is not due to the `next` fault.
+    fn longest(&self, from: f64, next: Option<Nanos>) -> Option<Measured> {
+        let next = next.map_or(f64::INFINITY, Nanos::as_secs_f64);
+        let later = &self.outages[self.outages.partition_point(|it| it.from_s < from)..];
+        let own = later.partition_point(|it| it.to_s.min(it.from_s + GRACE.as_secs_f64()) <= next);
+        worst(&later[..own], (from, next)).map(|it| until_end(it, it.from_s))
+    }
+
     fn first(&self, span: (f64, f64)) -> Measured {
         if let Some(outage) = worst(&self.outages, span) {
             return until_end(outage, span.0);

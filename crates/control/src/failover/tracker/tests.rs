@@ -3,6 +3,7 @@
 use super::*;
 use Measured::{MoreThan, NotMeasured, Took};
 use raftq_harness::system::NodeStatus;
+use raftq_results::failover::Application;
 
 fn s(seconds: u64) -> Nanos {
     Nanos::from_secs(seconds)
@@ -57,6 +58,7 @@ fn reports_without_terms_show_a_failover() {
         noticed: Took(2.0),
         elected: Took(4.0),
         first_write: NotMeasured,
+        later_write_outage: None,
         answered: Took(7.0),
         downtime: Took(5.0),
         all_back: Took(3.0),
@@ -105,6 +107,9 @@ fn the_first_write_is_that_of_the_failover_and_not_that_after_healing() {
     let outage = |from_s, to_s| Outage { from_s, to_s, ended: true };
     let writes = Writes { succeeded: vec![], outages: vec![outage(2.0, 3.0), outage(7.0, 11.0)] };
     assert_eq!(tracker.rows(s(12), Some(&writes), None)[0].first_write, Took(1.0));
+    assert_eq!(tracker.rows(s(12), Some(&writes), None)[0].later_write_outage, Some(Took(4.0)));
+    tracker.begin(Nanos::from_millis(7_100), "next", Vec::new(), true);
+    assert_eq!(tracker.rows(s(12), Some(&writes), None)[0].later_write_outage, None);
 }
 
 #[test]
@@ -142,4 +147,48 @@ fn without_reports_a_member_is_back_with_a_message_in_the_leaders_term() {
     sent(&mut tracker, 4, [2, 3, 3]);
     sent(&mut tracker, 5, [3, 3, 3]);
     assert_eq!(tracker.rows(s(9), None, None)[0].all_back, Took(2.0));
+}
+
+/// The downtime of the first fault, if the application had this outage with `failed` requests.
+fn downtime(tracker: &Tracker, (from_s, to_s): (f64, f64), failed: u64) -> Measured {
+    let outages = vec![Outage { from_s, to_s, ended: true }];
+    let faults = tracker.rows(s(99), None, Some(&outages));
+    let application = Some(Application { failed, outages, ..Application::default() });
+    let mut all = Failovers { faults, left_out: 0, application };
+    tracker.mark_unrecovered(&mut all);
+    let is_marked = all.application.is_some_and(|it| it.unrecovered == [0]);
+    assert_eq!(is_marked, matches!(all.faults[0].downtime, MoreThan(_)));
+    all.faults[0].downtime
+}
+
+#[test]
+fn a_downtime_that_lasts_until_healing_is_a_lower_bound() {
+    for (end, outage, failed, expected) in [
+        (10, (0.0, 13.0), 9, MoreThan(13.0)),
+        (10, (8.0, 10.5), 0, MoreThan(2.5)),
+        (10, (0.0, 9.5), 9, Took(9.5)),
+        (10, (9.75, 10.25), 1, Took(0.5)),
+        (10, (11.0, 13.0), 9, Took(2.0)),
+        (1, (0.375, 1.125), 5, MoreThan(0.75)),
+        (1, (0.375, 1.125), 0, Took(0.75)),
+    ] {
+        let mut tracker = tracker();
+        tracker.begin(s(0), "cut", vec!["a".into()], true);
+        see(&mut tracker, end, "cut", ENDED);
+        assert_eq!(downtime(&tracker, outage, failed), expected, "{outage:?}");
+    }
+}
+
+#[test]
+fn the_healing_of_a_node_begins_with_its_order_and_some_faults_have_none() {
+    let act = |tracker: &mut Tracker, t, action: &str, undo| {
+        see(tracker, t, "it", Fact::Ordered { action: action.into(), undo });
+        see(tracker, t + 2, "it", Fact::Done { action: action.into(), undo, failed: false });
+    };
+    let (mut paused, mut replaced) = (tracker(), tracker());
+    act(&mut paused, 0, "pause", false);
+    act(&mut paused, 5, "pause", true);
+    assert_eq!(downtime(&paused, (0.0, 6.0), 1), MoreThan(6.0));
+    act(&mut replaced, 0, "replace", false);
+    assert_eq!(downtime(&replaced, (0.0, 6.0), 1), Took(6.0));
 }

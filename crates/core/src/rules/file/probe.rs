@@ -75,7 +75,7 @@ forms!(Probe, "Probe", |generator| {
                 "properties": {
                     "url": {
                         "type": "string",
-                        "description": "A GET request, which succeeds with a status below 400.",
+                        "description": "A GET request, which succeeds with a status of 2xx.",
                     },
                     "command": {
                         "type": "string",

@@ -5,7 +5,7 @@ use crate::time::Nanos;
 /// What is called.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProbeTarget {
-    /// A GET request, which succeeds with a status below 400.
+    /// A GET request, which succeeds with a status of 2xx.
     Url(String),
     /// A line for `sh -c`, which succeeds with exit code 0.
     Command(String),
