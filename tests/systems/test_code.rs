@@ -227,6 +227,7 @@ fn the_python_client_controls_rules_and_processes_and_a_killed_test_leaves_no_cu
     install_python_client("./clients/python");
     let output = must("more", "raftq exec -- pytest test_client.py");
     assert!(output.contains("no invariant was checked"), "{output}");
+    assert!(output.contains("raftq exec: not checked: "), "{output}");
 }
 
 #[test]

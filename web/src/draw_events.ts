@@ -13,6 +13,7 @@ export const SIGNS: Record<Kind, [Glyph, Colour]> = {
   panic: ["cross", "violated"],
   fault: ["square", "fault"],
   outage: ["bar", "violated"],
+  downtime: ["bar", "violated"],
   election: ["triangle", "candidate"],
   leader: ["star", "leader"],
   term: ["bar", "soft"],

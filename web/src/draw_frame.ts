@@ -1,4 +1,4 @@
-// The timeline's frame: the axis, phases, the rows of faults, and periods without a write.
+// The timeline's frame: the axis, phases, and the rows of faults.
 
 import { hatch } from "./theme";
 import { hatchOfRule } from "./hatching";
@@ -141,43 +141,5 @@ export function tints(pen: Pen): void {
       }
       c.globalAlpha = 1;
     }
-  }
-}
-
-/** Where the next period without a write begins, in pixels. */
-function outagesAfter(pen: Pen, place: number): number {
-  const next = pen.m.story.unavailable[place + 1];
-  return next ? pen.x(next.from) : pen.l.left + pen.plotWidth;
-}
-
-export function outages(pen: Pen): void {
-  const { c, l, p } = pen;
-  if (!l.outages) return;
-  const { top, height } = l.outages;
-  let drawn = -1;
-  pen.font(11);
-  c.textBaseline = "middle";
-  for (const item of pen.items) {
-    if (item.kind !== "outage") continue;
-    const at = pen.stretch(item.from, item.to);
-    if (!at || at[1] <= drawn + 0.5) continue;
-    drawn = at[1];
-    const w = at[1] - at[0];
-    c.globalAlpha = 0.18;
-    pen.fill(p.violated, at[0], top + 2, w, height - 5);
-    c.globalAlpha = 1;
-    pen.fill(hatch(c, p.violated, "-", 5), at[0], top + 2, w, height - 5);
-    pen.box(p.violated, at[0], top + 2, w, height - 5);
-    const text = duration(item.to - item.from);
-    const need = pen.measure(text);
-    const place = outagesAfter(pen, item.place);
-    if (need + 8 <= w) {
-      const x = (at[0] + at[1] - need) / 2;
-      pen.fill(p.paper, x - 3, top + 3, need + 6, height - 7);
-      pen.text(p.ink, text, x, top + height / 2, need + 1);
-    } else if (at[1] + need + 12 < place) {
-      pen.text(p.ink, text, at[1] + 5, top + height / 2, need + 1);
-    }
-    pen.hit(at[0], top + 2, at[1], top + height - 3, item);
   }
 }

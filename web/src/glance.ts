@@ -1,7 +1,7 @@
 // The overview: what was done to the cluster, who led when, and how it affected clients.
 
 import { h } from "./dom";
-import { nodeName } from "./items";
+import { downFor, nodeName } from "./items";
 import type { Model } from "./model";
 import { clock, count, duration, plural } from "./time";
 
@@ -121,6 +121,22 @@ function led(m: Model, go: Goto): HTMLElement {
   );
 }
 
+/** The longest outages of the user's application. */
+function probed(m: Model, go: Goto): HTMLLIElement[] {
+  const { downtimes } = m.story;
+  if (!downtimes) return [];
+  if (!downtimes.length) return [h("li", {}, "The application always answered.")];
+  const longest = [...downtimes].sort((a, b) => b.to - b.from - (a.to - a.from));
+  const rows = longest.slice(0, 4).map((outage) => {
+    const length = h("strong", {}, downFor(outage));
+    const from = time(go, outage.from, outage.to);
+    return h("li", {}, "The application was down for ", length, ", from ", from);
+  });
+  const more = longest.length - rows.length;
+  if (more) rows.push(h("li", {}, `${plural(more, "shorter outage")} of the application`));
+  return rows;
+}
+
 function felt(m: Model, go: Goto): HTMLElement {
   const { loads, unavailable, recovery } = m.story;
   const rows = loads.map((load) => {
@@ -135,6 +151,7 @@ function felt(m: Model, go: Goto): HTMLElement {
       often ? ` Most often: ${often.why} (${count(often.times)}×).` : "",
     );
   });
+  rows.unshift(...probed(m, go));
   const longest = [...unavailable].sort((a, b) => b.to - b.from - (a.to - a.from));
   for (const outage of longest.slice(0, 4)) {
     rows.push(

@@ -3,6 +3,7 @@
 
 import { clock, count, duration } from "./time";
 import { DELAYED, isTold, type Model } from "./model";
+import type { Story } from "./story";
 
 export type Kind =
   | "fault"
@@ -16,6 +17,7 @@ export type Kind =
   | "term"
   | "leader"
   | "outage"
+  | "downtime"
   | "violation";
 
 export interface Item {
@@ -36,6 +38,7 @@ export const RANK: Record<Kind, number> = {
   panic: 1,
   fault: 2,
   outage: 3,
+  downtime: 3,
   died: 4,
   election: 5,
   done: 6,
@@ -50,6 +53,7 @@ export const WORDS: Record<Kind, string> = {
   alarm: "invariant",
   fault: "fault",
   outage: "no writes",
+  downtime: "downtime",
   died: "died",
   panic: "panic",
   election: "election",
@@ -68,6 +72,7 @@ export function items(m: Model): Item[] {
     ...panics(m),
     ...alarms(m),
     ...outages(m),
+    ...downtimes(m),
     ...violations(m),
   ];
   return all.sort((a, b) => a.from - b.from || RANK[a.kind] - RANK[b.kind]);
@@ -178,6 +183,26 @@ function outages(m: Model): Item[] {
     nodes: [],
     title: `no node took a write for ${duration(outage.to - outage.from)}`,
     lines: outage.ended ? [] : ["until the end"],
+  }));
+}
+
+/** The length of an outage of the application, with `>` if it is a lower bound. */
+export function downFor(outage: NonNullable<Story["downtimes"]>[number]): string {
+  return (outage.unrecovered || !outage.ended ? ">" : "") + duration(outage.to - outage.from);
+}
+
+function downtimes(m: Model): Item[] {
+  return (m.story.downtimes ?? []).map((outage, place) => ({
+    kind: "downtime",
+    place,
+    from: outage.from,
+    to: outage.to,
+    nodes: [],
+    title: `the application was down for ${downFor(outage)}`,
+    lines: [
+      outage.unrecovered ? "did not recover during the fault" : "",
+      outage.ended ? "" : "until the end",
+    ].filter(Boolean),
   }));
 }
 

@@ -18,6 +18,7 @@ export interface Layout {
   /** The row of each band within `faults`, and the height of a row. */
   faultRow: number[];
   faultHeight: number;
+  application: Lane | null;
   outages: Lane | null;
   elections: Lane | null;
   events: Lane | null;
@@ -36,7 +37,7 @@ const FAULT_ROWS_MAX = 8;
 const GAP = 10;
 
 export function layout(story: Story, width: number, firstClient = 0): Layout {
-  const left = width < 560 ? 76 : 112;
+  const left = margin(story, width);
   let top = 0;
   const lane = (height: number, gap = 0): Lane => {
     const at = { top, height };
@@ -52,6 +53,7 @@ export function layout(story: Story, width: number, firstClient = 0): Layout {
   const shown = Math.min(needed, FAULT_ROWS_MAX);
   const faultHeight = 20;
   const faults = maybe(shown > 0, shown * faultHeight, 4);
+  const application = maybe(story.downtimes !== undefined, 28);
   const outages = maybe(story.unavailable.length > 0, 18);
   const elections = maybe(story.elections.length > 0, 20);
   const events = maybe(story.moments.length + story.alarms.length > 0, 20);
@@ -74,6 +76,7 @@ export function layout(story: Story, width: number, firstClient = 0): Layout {
     axis,
     phases,
     faults,
+    application,
     outages,
     elections,
     events,
@@ -89,6 +92,14 @@ export function layout(story: Story, width: number, firstClient = 0): Layout {
 }
 
 const LETTER = 6.8;
+const BOLD_LETTER = 8.5;
+
+/** The width of the names left of the lanes. */
+function margin(story: Story, width: number): number {
+  const longest = Math.max(0, ...story.nodes.map((node) => node.name.length));
+  const wanted = Math.min(longest * BOLD_LETTER + 12, width / 5);
+  return Math.round(Math.max(width < 560 ? 76 : 112, wanted));
+}
 
 /** The rows of bands. If there are few rules, and none overlaps itself, each has its own row.
  *  Otherwise there are as few rows as possible, with room for names if that does not need many

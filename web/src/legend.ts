@@ -33,14 +33,11 @@ export function legend(m: Model): HTMLElement {
       path("M2 14 14 2M8 14 20 2M14 14l10-10", "fault"),
     ),
   ];
-  if (story.unavailable.length)
-    out.push(
-      entry(
-        "no node took a write",
-        path("M.5 3.5h25v9H.5z", "violated"),
-        path("M1 6.5h24M1 9.5h24", "violated"),
-      ),
-    );
+  const outage = (text: string) =>
+    entry(text, path("M.5 3.5h25v9H.5z", "violated"), path("M1 6.5h24M1 9.5h24", "violated"));
+  if (story.downtimes) out.push(entry("application up", path("M0 6h26v4H0z", "ok filled")));
+  if (story.downtimes?.length) out.push(outage("application down"));
+  if (story.unavailable.length) out.push(outage("no node took a write"));
   if (story.elections.length)
     out.push(entry("election", path("M13 2l6 11H7z", "candidate filled")));
   if (story.moments.some((moment) => moment.kind === "died"))

@@ -128,7 +128,7 @@ export class Minimap {
     });
     c.globalAlpha = 1;
     c.fillStyle = p.violated;
-    for (const outage of story.unavailable) {
+    for (const outage of [...story.unavailable, ...(story.downtimes ?? [])]) {
       c.fillRect(x(outage.from), HEIGHT - 4, Math.max(1, x(outage.to) - x(outage.from)), 4);
     }
     for (const at of [

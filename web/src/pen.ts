@@ -97,16 +97,24 @@ export class Pen {
     return this.measure(short);
   }
 
+  get nameWidth(): number {
+    return this.l.left - 10;
+  }
+
+  nameFont(strong: boolean): void {
+    this.font(strong ? 13 : 11.5, strong ? 650 : 400);
+  }
+
   /** Writes the name of a lane in the margin. */
   name(lane: Lane, text: string, strong = false): void {
-    this.font(strong ? 13 : 11.5, strong ? 650 : 400);
+    this.nameFont(strong);
     this.c.textBaseline = "middle";
     this.text(
       strong ? this.p.ink : this.p.soft,
       text,
       2,
       lane.top + lane.height / 2,
-      this.l.left - 10,
+      this.nameWidth,
     );
   }
 

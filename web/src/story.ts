@@ -49,6 +49,8 @@ export interface Story {
   // Other points in time.
   moments: { at: number; kind: "alarm" | "died" | "done" | "switched" | "told" | "term" | "leader"; node: number; text: string }[];
   unavailable: { from: number; to: number; ended: boolean }[]; // periods in which no node accepted a write
+  // The outages of the user's application, if there was a probe. unrecovered: it lasted until a fault was healed.
+  downtimes?: { from: number; to: number; ended: boolean; unrecovered: boolean }[];
   recovery: { healed: number; after: number; limit: number } | null;  // us; after -1: never
   loads: { workload: string; history: string; clients: number; ok: number; failed: number; unknown: number;
            p50: number; p99: number; errors: { why: string; times: number }[] }[];

@@ -1,6 +1,8 @@
 // The timeline: one canvas, which is redrawn for each view, and its reactions to input.
 
-import { axis, faults, outages, phases, times, tints } from "./draw_frame";
+import { axis, faults, phases, times, tints } from "./draw_frame";
+import { application, outages } from "./draw_outages";
+import { labels } from "./names";
 import { arrows, density, inView } from "./draw_messages";
 import { calls } from "./draw_calls";
 import { elections, events } from "./draw_events";
@@ -125,6 +127,7 @@ export class Timeline {
       calls(pen);
       arrows(pen);
       faults(pen);
+      application(pen);
       outages(pen);
       elections(pen);
       events(pen);
@@ -193,11 +196,14 @@ function names(pen: Pen): void {
   const { l, m } = pen;
   if (l.phases) pen.name(l.phases, "Phases");
   if (l.faults) pen.name({ top: l.faults.top, height: l.faultHeight }, "Faults");
+  if (l.application) pen.name(l.application, "Application");
   if (l.outages) pen.name(l.outages, "No writes");
   if (l.elections) pen.name(l.elections, "Elections");
   if (l.events) pen.name(l.events, "Events");
   if (l.messages) pen.name(l.messages, "Messages");
   if (l.packets) pen.name(l.packets, "Packets");
-  l.nodes.forEach((lane, i) => pen.name(lane, m.story.nodes[i].name, true));
+  const whole = m.story.nodes.map((node) => node.name);
+  pen.nameFont(true);
+  labels(whole, pen.nameWidth, pen.measure).forEach((text, i) => pen.name(l.nodes[i], text, true));
   l.clients.forEach((lane, i) => pen.name(lane, m.clients[l.firstClient + i].name));
 }

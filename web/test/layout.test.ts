@@ -12,13 +12,14 @@ function story(
     run: { length: 60e6 },
     phases: [{ name: "faults", from: 0, to: 60e6 }],
     unavailable: [{}],
+    downtimes: [],
     elections: [{}],
     moments: [{}],
     alarms: [],
     messages: { at: [1] },
     packets: null,
     bands,
-    nodes: Array.from({ length: nodes }, () => ({})),
+    nodes: Array.from({ length: nodes }, (_, i) => ({ name: `n${i}` })),
     lanes: Array.from({ length: lanes }, () => ({})),
   } as unknown as Story;
 }
@@ -30,6 +31,7 @@ test("no two lanes share a pixel, and all are on the canvas", () => {
       l.axis,
       l.phases,
       l.faults,
+      l.application,
       l.outages,
       l.elections,
       l.events,
@@ -88,4 +90,15 @@ test("a text is shortened to fit, or omitted if there is too little room", () =>
   const short = fitted("a rule with a long name", 80, measure);
   assert.ok(short.endsWith("…") && measure(short) <= 80, short);
   assert.equal(fitted("a rule with a long name", 12, measure), "");
+});
+
+test("only a run with a probe has a lane for the application, also without an outage", () => {
+  assert.ok(layout(story(3, 0, []), 1000).application);
+  assert.equal(layout({ ...story(3, 0, []), downtimes: undefined }, 1000).application, null);
+});
+
+test("long names widen the margin, up to a fifth of the timeline", () => {
+  const named = story(3, 0, []);
+  named.nodes[0].name = "n".repeat(99);
+  assert.equal(layout(named, 1000).left, 200);
 });

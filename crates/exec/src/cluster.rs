@@ -32,6 +32,8 @@ use std::path::{Path, PathBuf};
 /// What an attached raftq prints before its URL.
 const READY: &str = "the API is at ";
 
+const UNCHECKED: &str = "no invariant was checked: that needs messages in a `protocol`";
+
 /// It ends with its test, whatever its rules are.
 const LASTS: &str = "--for=1000h";
 
@@ -239,9 +241,8 @@ impl Cluster {
                     }
                 }
                 let is_checked = findings.iter().any(|it| it.verdict == CheckVerdict::Holds);
-                let unchecked = "no invariant was checked: that needs messages in a `protocol`";
                 let unchecked =
-                    (verdict == RunVerdict::Holds && !is_checked).then(|| unchecked.into());
+                    (verdict == RunVerdict::Holds && !is_checked).then(|| UNCHECKED.into());
                 (verdict, why.into_iter().chain(unchecked).collect())
             }
         };
@@ -318,6 +319,7 @@ impl Judged {
     pub(super) fn text(&self) -> String {
         let word = match self.verdict {
             RunVerdict::Holds if self.tests.has_failed() => "a test failed",
+            RunVerdict::Holds if self.why.iter().any(|why| why == UNCHECKED) => "not checked",
             verdict => verdict.word(),
         };
         let mut text = format!("raftq exec: {word}: {}\n", self.name);

@@ -15,7 +15,7 @@ use super::story::{
 use super::summary::{self, AnySummary, Contradiction};
 use super::trace::{self, Places, Trace};
 use super::wire::Wire;
-use super::{bands, lanes, time_points, violations};
+use super::{bands, downtime, lanes, time_points, violations};
 use raftq_core::wire::Kind;
 use raftq_results::commands;
 use raftq_results::directory::{EVENTS, TRACE};
@@ -281,6 +281,7 @@ impl<'a> Builder<'a> {
         let messages_left = self.wire.as_ref().map(|wire| ("messages", wire.left_out));
         let packets_left = self.trace.as_ref().map(|trace| ("packets", trace.left_out));
         let sampled = messages_left.into_iter().chain(packets_left).filter(|(_, left)| *left > 0);
+        let application = network.and_then(|it| it.failovers.application.as_ref());
         let mut story = Story {
             version: VERSION,
             sampled: sampled.map(|(what, _)| what).collect(),
@@ -288,6 +289,7 @@ impl<'a> Builder<'a> {
             verdict: self.verdict(),
             faults: self.faults(length),
             unavailable: self.summary.as_ref().map(AnySummary::unavailable).unwrap_or_default(),
+            downtimes: application.map(|it| downtime::outages(it, self.clocks)),
             recovery: self.summary.as_ref().and_then(AnySummary::recovery),
             messages: trace::columns(messages, self.clocks, self.trace.as_ref()),
             kinds: Kind::ALL.iter().map(|kind| kind.word().to_owned()).collect(),
@@ -382,8 +384,8 @@ impl<'a> Builder<'a> {
         let (word, exit_code) = summary.verdict();
         let why = summary.network().why.clone().unwrap_or_default();
         let (findings, cause) = (summary.findings(), String::new());
-        let failovers = raftq_results::failover_text::text(&summary.network().failovers);
-        let down_too_long_s = summary.network().failovers.limit_passed_s();
+        let failovers = summary.network().failovers.clone();
+        let down_too_long_s = failovers.limit_passed_s();
         VerdictInfo { word, exit_code, findings, why, warnings, cause, failovers, down_too_long_s }
     }
 
@@ -473,7 +475,8 @@ impl<'a> Builder<'a> {
     }
 
     fn lanes(&self, phases: &[Phase], length: Micros) -> Vec<NodeLane> {
-        let starting = phases.iter().find(|phase| phase.name == "starting");
+        let ran_already = self.run.recipe().is_ok_and(|recipe| recipe.running.is_some());
+        let starting = phases.iter().find(|phase| phase.name == "starting" && !ran_already);
         lanes::of(&lanes::Sources {
             events: &self.events.all,
             nodes: &self.nodes,

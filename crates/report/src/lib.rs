@@ -12,6 +12,7 @@
 //! logs.rs        the lines of nodes' logs, with their times
 //! violations.rs  violations in order of time;  lead.rs  the first one, for terminal and page
 //! bands.rs       rules and faults;  lanes.rs  states of nodes;  time_points.rs  points in time
+//! downtime.rs    the outages of the user's application
 //! downsample.rs  keeps a limited number of items of a stream
 //! page.rs        the page: the verdict as plain HTML, everything else drawn from the story
 //! html.rs        templates, which show all values from a run as text
@@ -30,6 +31,7 @@ mod clocks;
 pub mod compare;
 mod directory;
 mod downsample;
+mod downtime;
 mod events;
 mod history;
 mod html;

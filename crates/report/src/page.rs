@@ -7,6 +7,7 @@
 //! that script and that style, by their hashes. So names and values from the run cannot act as
 //! code.
 
+use super::downtime::Headline;
 use super::html;
 use super::lead::Lead;
 use super::story::{FileInfo, FindingInfo, RunInfo, Story, VerdictInfo};
@@ -17,6 +18,7 @@ use flate2::{Compression, GzBuilder};
 use minijinja::context;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_harness::workloads::Description;
+use raftq_results::failover_text::FailoverTable;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::io::Write as _;
@@ -28,11 +30,15 @@ const STYLE: &str = include_str!("../assets/report.css");
 /// Characters that are not escaped in a link to a file next to the page.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
 
+/// What the page says instead of `holds` if no check was made.
+const UNCHECKED: &str = "not checked";
+
 /// Renders the whole page. The same story gives the same bytes.
 #[must_use]
 pub fn page(story: &Story) -> String {
     let Story { run, verdict, files, .. } = story;
-    let (class, sign, said) = shown(&verdict.word);
+    let in_title = if is_unchecked(verdict) { UNCHECKED } else { &verdict.word };
+    let (class, sign, said) = shown(in_title);
     let (word, lead) = (&verdict.word, Lead::of(story));
     let why =
         lead.first.map_or_else(|| reason(verdict), |it| format!("{}: {}", lead.title, it.said));
@@ -43,11 +49,12 @@ pub fn page(story: &Story) -> String {
             lead,
             counts => counts(verdict),
             facts => facts(story),
-            verdict => context! { word, class, sign, said, why },
+            verdict => context! { word, in_title, class, sign, said, why },
             findings => verdict.findings.iter().map(FindingView::of).collect::<Vec<_>>(),
             warnings => verdict.warnings,
             cause => verdict.cause,
-            failovers => verdict.failovers.trim(),
+            failovers => FailoverTable::of(&verdict.failovers),
+            downtime => Headline::of(verdict),
             directory => run.directory,
             files => files.iter().map(FileView::of).collect::<Vec<_>>(),
             repeat => run.repeat,
@@ -71,6 +78,10 @@ pub fn plain(template: &str, view: &minijinja::Value) -> String {
 fn title(run: &RunInfo) -> &str {
     let directory = run.directory.rsplit('/').next().filter(|_| run.scenario == "scenario");
     directory.unwrap_or(&run.scenario)
+}
+
+fn is_unchecked(verdict: &VerdictInfo) -> bool {
+    verdict.word == "holds" && verdict.findings.iter().all(|it| it.verdict == "not made")
 }
 
 /// How many checks have each verdict.
@@ -148,6 +159,7 @@ impl<'a> FileView<'a> {
 fn shown(word: &str) -> (&'static str, &'static str, &'static str) {
     match word {
         "holds" => ("holds", "✓", "It held"),
+        UNCHECKED => ("soft", "–", "Not checked"),
         "violated" => ("violated", "✗", "Violated"),
         "undecided" => ("undecided", "?", "Undecided"),
         "a rule never matched" => ("never", "!", "A rule never matched"),
@@ -159,6 +171,9 @@ fn shown(word: &str) -> (&'static str, &'static str, &'static str) {
 fn reason(verdict: &VerdictInfo) -> String {
     let VerdictInfo { word, findings, why, .. } = verdict;
     let made = findings.iter().filter(|finding| finding.verdict != "not made").count();
+    if is_unchecked(verdict) {
+        return "No check was made, so this report only shows what happened.".into();
+    }
     if word == "holds" {
         let checks = if made == 1 { "check" } else { "checks" };
         return format!(
@@ -181,6 +196,12 @@ fn advice(check: &str, verdict: &str) -> &'static str {
     }
     match (check, verdict) {
         (_, "holds") => "Nothing.",
+        ("invariants", "not made") => {
+            "This check needs Raft messages that raftq can read: a `protocol`, and keys for TLS."
+        }
+        ("downtime", "violated") => {
+            "Compare the application's outages with the elections on the timeline."
+        }
         (_, "not made") => "Use a workload that this check can judge.",
         ("durable" | "stale reads", "violated") => Description::USUAL.advice,
         ("replicas", "violated") => {
@@ -280,5 +301,23 @@ mod tests {
             ..VerdictInfo::default()
         };
         assert_eq!(reason(&verdict), "linearizable: a read fits nowhere.");
+    }
+
+    #[test]
+    fn without_a_check_nothing_holds() {
+        for (verdict, holds) in [(None, false), (Some("not made"), false), (Some("holds"), true)] {
+            let mut story = Story::default();
+            story.verdict.word = "holds".into();
+            story.verdict.findings.extend(verdict.map(|verdict| FindingInfo {
+                check: "invariants".into(),
+                verdict: verdict.into(),
+                detail: String::new(),
+            }));
+            let page = page(&story);
+            for words in ["It held", "holds – raftq", "verdict holds"] {
+                assert_eq!(page.contains(words), holds, "{verdict:?}: {words}");
+            }
+            assert!(!page.contains("Use a workload") && !page.contains("Checks ()"));
+        }
     }
 }

@@ -5,6 +5,7 @@
 //! their first column: a browser has to read a run of 100,000 calls and a million packets in a
 //! second or two. `web/src/story.ts` describes the same format for the page.
 
+use raftq_results::failover::Failovers;
 use serde::Serialize;
 
 /// The version of this format.
@@ -38,6 +39,9 @@ pub struct Story {
     pub moments: Vec<MomentInfo>,
     /// Periods in which no node accepted a write.
     pub unavailable: Vec<Outage>,
+    /// The outages of the user's application, if there was a probe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub downtimes: Option<Vec<Downtime>>,
     /// How long the cluster took to recover after healing.
     pub recovery: Option<RecoveryInfo>,
     /// The clients, by workload.
@@ -127,9 +131,9 @@ pub struct VerdictInfo {
     /// The steps that led to a violation, as text; empty if there are none.
     #[serde(skip)]
     pub cause: String,
-    /// The table of failovers, as text; empty if nothing was measured.
+    /// The times of each fault, and what the probe has seen.
     #[serde(skip)]
-    pub failovers: String,
+    pub failovers: Failovers,
     /// When the application's downtime passed its limit, in seconds on the rules' clock.
     #[serde(skip)]
     pub down_too_long_s: Option<f64>,
@@ -295,6 +299,19 @@ pub struct Outage {
     pub to: Micros,
     /// Whether a write succeeded after it.
     pub ended: bool,
+}
+
+/// A period in which the user's application did not answer.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Downtime {
+    /// Its begin.
+    pub from: Micros,
+    /// Its end.
+    pub to: Micros,
+    /// Whether a request succeeded after it.
+    pub ended: bool,
+    /// Whether it lasted until a fault was healed.
+    pub unrecovered: bool,
 }
 
 /// How long the cluster took to recover after healing.

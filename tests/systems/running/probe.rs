@@ -79,12 +79,32 @@ fn the_downtime_behind_a_proxy_is_that_of_its_log_and_violates_a_limit() {
     // The proxy sees each request later than raftq sends it, and its response earlier.
     assert!(logged > 0.3 && (-0.1..2.0).contains(&(reported - logged)), "{logged}\n{said}");
     assert!(took(&row["noticed"]) <= took(&row["elected"]), "{said}");
-    assert!(took(&row["answered"]) > 0.3 && took(&row["all_back"]) > 0.0, "{said}");
+    // On a busy host the proxy may switch only after the cut, which gives a lower bound.
+    let is_bound = said.contains("did not recover during the fault");
+    assert_eq!(row["answered"]["is"], if is_bound { "more_than" } else { "took" }, "{said}");
+    assert!(
+        row["answered"]["seconds"].as_f64() > Some(0.3) && took(&row["all_back"]) > 0.0,
+        "{said}"
+    );
     assert!(row["new_leader"].as_str().is_some_and(|new| new != leader), "{row}");
     assert_eq!(row["first_write"], json!({ "is": "not_measured" }));
     let junit = fs::read_to_string(user.path("out/junit.xml")).expect("a suite");
     let case = junit.split("<testcase name=\"downtime\"").nth(1).expect(&junit);
     assert!(case.split("</testcase>").next().is_some_and(|it| it.contains("<failure")), "{junit}");
+}
+
+#[test]
+fn an_application_that_never_fails_over_passes_no_limit() {
+    let user = User::new(&[]);
+    let cut = "cut n1 --adapter etcd --attach URL --probe URL/health";
+    let (code, said) = end(user.start(&format!("{cut} --max-downtime 11s --out out")));
+    assert!(code == Some(1) && said.contains("for the application to answer"), "{said}");
+    assert!(said.contains("did not recover during the fault"), "{said}");
+    let row = &user.failovers(&said)["faults"][0];
+    assert!((10.1..60.0).contains(&took(&row["lasted"])), "{said}");
+    assert_eq!(row["downtime"]["is"], "more_than", "{said}");
+    let page = fs::read_to_string(user.path("out/report.html")).expect("a report");
+    assert!(page.contains("Application down for &gt;"), "{said}");
 }
 
 #[test]
@@ -139,6 +159,9 @@ fn a_command_of_a_file_needs_the_permission_and_runs_as_the_caller() {
     let all = user.failovers(&said);
     assert!(took(&all["faults"][0]["first_write"]) > 0.0, "{said}");
     assert_eq!(all["application"]["failed"], 0, "{said}");
+    let story = raftq_report::read_story(&user.path("out")).expect("a run");
+    let mut states = story.nodes.iter().flat_map(|node| &node.states);
+    assert!(states.all(|it| it.state != "starting"), "the nodes were running already");
     // A recorded limit needs its probe.
     fs::write(user.path("out/scenario.yaml"), harmless(&light(), "300ms").to_string()).expect("it");
     let (code, replayed) = end(user.start("replay out --attach URL"));

@@ -2,6 +2,7 @@
 //! client out of the build of `make test`.
 
 mod browser;
+mod downtime;
 mod first_violation;
 mod report_page;
 mod reports;
