@@ -151,6 +151,23 @@ fn a_cluster_is_watched_and_its_rules_are_switched_by_key() {
     let (etcd, leads) = etcd_wire::etcd();
     watched(&etcd, leads);
     by_itself(&etcd, leads);
+    cut_off(&etcd);
+}
+
+/// A node that is cut off is marked, and the rule has its end.
+fn cut_off(etcd: &Etcd) {
+    let rules = "rules: [{ name: apart, between: [n1, rest], do: drop, for: 1h }]\n";
+    let cluster = etcd.speaking("etcd");
+    let mut raftq =
+        Raftq::start_with(&cluster, etcd.cluster.namespaces(), None, rules, &["--json"]);
+    raftq.await_line("attached to ");
+    let mut view = View::start(&raftq.file("run"), &[OsStr::new("--until-end")]);
+    view.await_words("n1 x cut off");
+    let apart = rule(&switching::socket(&raftq), "apart");
+    assert!(apart["until_s"].as_f64() >= Some(3_600.0), "{apart}");
+    raftq.process().signal(Signal::SIGINT).expect("SIGINT");
+    view.must_end(0);
+    raftq.end();
 }
 
 /// Watches a raftq that is already attached.
@@ -186,7 +203,8 @@ fn watched(etcd: &Etcd, leads: usize) {
         (state == "active" && switched == "on" && acted > 0).then_some(())
     });
     view.until("dropped packets in the matrix", |rows| {
-        cell(rows, &follower, &other)?[2].starts_with("drop ").then_some(())
+        let [_, round_trip, acted] = cell(rows, &follower, &other)?;
+        (acted.starts_with("drop ") && round_trip.is_empty()).then_some(())
     });
     let counted = rule(&socket, "cut");
     assert_eq!(counted["state"], "active", "{counted}");

@@ -76,6 +76,9 @@ pub struct NodeSeen {
     pub messages: u64,
     /// The faults that are active on its process.
     pub faults: Vec<FaultSeen>,
+    /// Whether active rules cut all its links to and from the other members.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_off: bool,
 }
 
 /// A fault that is active on a process.
@@ -137,7 +140,7 @@ pub struct LinkSeen {
     pub trimmed: u64,
     /// Segments held for a time.
     pub delayed: u64,
-    /// Round trips measured by the sender's kernel, if there are any.
+    /// Round trips measured by the sender's kernel, if there are any and the link is not cut.
     pub round_trip: Option<RoundTripSeen>,
 }
 
@@ -201,7 +204,7 @@ pub struct RuleSeen {
     pub state: String,
     /// `on`, `off` or `auto`.
     pub switched: String,
-    /// When it ends, if it was switched on for a limited time, s.
+    /// When it ends, if it is active or was switched on for a limited time, s.
     pub until_s: Option<f64>,
     /// Times it became active.
     #[serde(default)]

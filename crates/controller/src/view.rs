@@ -148,7 +148,7 @@ impl Record {
         }
     }
 
-    /// When its fault ends, or the time for which it was switched on.
+    /// When its fault or its activation ends, or the time for which it was switched on.
     #[must_use]
     pub fn until(&self) -> Option<Nanos> {
         let last = if self.spec.rule.is_none() {
@@ -156,6 +156,7 @@ impl Record {
         } else {
             let mut all = self.closed.iter().chain(&self.open);
             all.rfind(|it| self.switch == Switch::On && !it.is_on_nodes())
+                .or_else(|| self.in_engine().filter(|_| !self.spec.is_triggered()))
         };
         last.filter(|it| it.is_finite()).map(|it| it.plan.end_from(it.since.unwrap_or(it.began)))
     }

@@ -513,7 +513,7 @@ components:
         kind: { const: packets }
         state: { $ref: "#/components/schemas/State" }
         switched: { enum: ["on", "off", "auto"] }
-        until_s: { type: [number, "null"], description: When it ends if it was switched on for a limited time }
+        until_s: { type: [number, "null"], description: When it ends if it is active or was switched on for a limited time }
         activations: { type: integer, minimum: 0 }
         matched: { type: integer, minimum: 0, description: Segments that matched }
         acted: { type: integer, minimum: 0, description: Segments that the rule acted on }
@@ -614,6 +614,9 @@ components:
               role: { enum: [leader, candidate, follower, unknown] }
               term: { type: [integer, "null"], description: The term of its last message }
               messages: { type: integer, minimum: 0, description: Messages that it sent }
+              is_cut_off:
+                type: boolean
+                description: Active rules cut all its links to and from the other members; left out if false
               faults:
                 type: array
                 description: The faults of its process that are active now
@@ -655,6 +658,7 @@ components:
               trimmed: { type: integer, minimum: 0, description: Segments that were reduced to their acknowledgement }
               delayed: { type: integer, minimum: 0 }
               round_trip:
+                description: Null also while the link is cut
                 oneOf:
                   - type: "null"
                   - $ref: "#/components/schemas/RoundTrip"

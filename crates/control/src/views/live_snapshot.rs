@@ -1,6 +1,7 @@
 //! The document for live views, with everything at once (`api/snapshot.rs`).
 
 use super::View;
+use super::cuts::Cuts;
 use crate::api::JSON;
 use crate::api::round_trips::{Measurement, RoundTrips};
 use raftq_api::snapshot::{
@@ -29,6 +30,8 @@ pub(crate) fn snapshot(view: View<'_>, trips: &mut RoundTrips, from: usize) -> R
     let leader = view.rules.leader(view.cx);
     let warnings = &view.cx.attached.warnings;
     let shown = warnings.len().saturating_sub(WARNINGS_MAX);
+    let active = view.records().filter(|(_, record)| record.is_active());
+    let cuts = Cuts::new(table, active.filter_map(|(i, _)| table.rules.get(i?)));
     let snapshot = Snapshot {
         run: view.cx.attached.run_id().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -38,9 +41,9 @@ pub(crate) fn snapshot(view: View<'_>, trips: &mut RoundTrips, from: usize) -> R
         protocol: table.protocol.map(|protocol| protocol.name.to_owned()),
         leader: view.leader().map(|(node, term)| LeaderSeen { node: node.into(), term }),
         term: tally.and_then(Tally::term),
-        nodes: nodes(view, tally, leader.map(|leader| leader.node)),
+        nodes: nodes(view, tally, leader.map(|leader| leader.node), &cuts),
         messages: messages(tally),
-        links: links(view, &looked),
+        links: links(view, &looked, &cuts),
         no_round_trips: looked.error,
         totals: totals(view),
         rules: some_rules(view, from),
@@ -54,7 +57,12 @@ pub(crate) fn snapshot(view: View<'_>, trips: &mut RoundTrips, from: usize) -> R
     }
 }
 
-fn nodes(view: View<'_>, tally: Option<&Tally>, leader: Option<NodeId>) -> Vec<NodeSeen> {
+fn nodes(
+    view: View<'_>,
+    tally: Option<&Tally>,
+    leader: Option<NodeId>,
+    cuts: &Cuts<'_>,
+) -> Vec<NodeSeen> {
     let mut nodes: Vec<NodeSeen> = Vec::new();
     for (i, node) in view.cx.attached.table.nodes.iter().enumerate() {
         let id = NodeId::at(i);
@@ -70,8 +78,8 @@ fn nodes(view: View<'_>, tally: Option<&Tally>, leader: Option<NodeId>) -> Vec<N
             Role::Follower => RoleSeen::Follower,
             Role::Unknown | Role::Leaderless | Role::Down => RoleSeen::Unknown,
         };
-        let faults = Vec::new();
-        nodes.push(NodeSeen { name: node.name.clone(), role, term, messages, faults });
+        let (faults, is_cut_off) = (Vec::new(), cuts.isolates(id));
+        nodes.push(NodeSeen { name: node.name.clone(), role, term, messages, faults, is_cut_off });
     }
     for (record, node) in view.rules.controller.victims() {
         let (rule, action) = (record.name().into(), record.fault().action.name().into());
@@ -80,7 +88,7 @@ fn nodes(view: View<'_>, tally: Option<&Tally>, leader: Option<NodeId>) -> Vec<N
     nodes
 }
 
-fn links(view: View<'_>, looked: &Measurement) -> Vec<LinkSeen> {
+fn links(view: View<'_>, looked: &Measurement, cuts: &Cuts<'_>) -> Vec<LinkSeen> {
     let nodes = view.cx.attached.table.nodes.len();
     let mut links: Vec<LinkSeen> = Vec::new();
     for (i, counts) in view.cx.attached.counters.links.iter().enumerate() {
@@ -98,7 +106,7 @@ fn links(view: View<'_>, looked: &Measurement) -> Vec<LinkSeen> {
             dropped: counts.dropped.get(),
             trimmed: counts.trimmed.get(),
             delayed: counts.delayed.get(),
-            round_trip: trip.map(|trip| RoundTripSeen {
+            round_trip: trip.filter(|_| cuts.has_round_trips(from, to)).map(|trip| RoundTripSeen {
                 rtt_us: trip.rtt_us,
                 varies_us: trip.varies_us,
                 least_us: trip.least_us,

@@ -1,5 +1,6 @@
 //! The state of the rules and of the run, as clients of the API get it. Nothing here changes it.
 
+mod cuts;
 pub(super) mod live_snapshot;
 pub(super) mod metric_values;
 

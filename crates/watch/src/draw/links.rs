@@ -5,7 +5,7 @@
 //! scrolls.
 
 use super::Scene;
-use super::text::{cut, rate, short, trip};
+use super::text::{cut, cut_name, rate, short, trip};
 use crate::pair::{LinkRates, Pair};
 use crate::theme::Theme;
 use crate::view::{Measure, View};
@@ -73,13 +73,14 @@ pub(super) fn lines<'a>(
     let corner = if more { "\u{2026}" } else { "" };
     let mut head = vec![Span::styled(format!("{corner:<names$}"), scene.theme.faint())];
     for to in columns.clone() {
-        let name = cut(&nodes[to].name, cell - 1);
+        let name = cut_name(&nodes[to].name, cell - 1);
         head.push(Span::styled(format!("{name:>cell$}"), scene.theme.head()));
     }
     let mut lines = vec![Line::from(head)];
     for from in rows {
         for part in 0..tall {
-            let name = if part == 0 { cut(&nodes[from].name, names - 1) } else { String::new() };
+            let name =
+                if part == 0 { cut_name(&nodes[from].name, names - 1) } else { String::new() };
             let mut cells = vec![Span::styled(format!("{name:<names$}"), scene.theme.head())];
             for to in columns.clone() {
                 let (words, style) = match (pair.link(from, to), part) {

@@ -1,6 +1,6 @@
 //! The panes of nodes with their roles, and of the messages between them.
 
-use super::text::{count, cut, rate};
+use super::text::{count, cut, cut_name, rate};
 use super::{Scene, from_row};
 use crate::pair::Pair;
 use crate::theme::Theme;
@@ -12,6 +12,9 @@ use ratatui::text::{Line, Span};
 fn role(node: &NodeSeen, theme: Theme) -> (String, Style) {
     if let Some(fault) = node.faults.first() {
         return (format!("x {}", fault.action), theme.bad());
+    }
+    if node.is_cut_off {
+        return ("x cut off".into(), theme.bad());
     }
     match node.role {
         RoleSeen::Leader => ("leader".into(), theme.good()),
@@ -43,7 +46,7 @@ pub(super) fn lines<'a>(
         let name_style =
             if node.role == RoleSeen::Leader { scene.theme.strong() } else { Style::new() };
         Line::from(vec![
-            Span::styled(format!("{:<names$} ", cut(&node.name, names)), name_style),
+            Span::styled(format!("{:<names$} ", cut_name(&node.name, names)), name_style),
             Span::styled(format!("{:<10}", cut(&word, 10)), style),
             format!("{:<9}", cut(&term, 9)).into(),
             messages.into(),
@@ -58,7 +61,7 @@ pub(super) fn strip<'a>(pair: &Pair<'_>, scene: &Scene<'_>, width: u16) -> Vec<L
     let (mut line, mut used) = (Vec::new(), 0);
     for node in &pair.now.nodes {
         let (word, style) = role(node, scene.theme);
-        let name = cut(&node.name, 12);
+        let name = cut_name(&node.name, 12);
         let term = node.term.map_or(String::new(), |term| format!(" {term}"));
         let long = name.chars().count() + word.chars().count() + term.len() + 4;
         if used + long > usize::from(width) && used > 0 {

@@ -30,7 +30,7 @@ fn look(nodes: usize, t_s: f64) -> Snapshot {
         role: role(i),
         term: Some(4),
         messages: total(if i == 1 { 40.0 * (nodes - 1) as f64 } else { 20.0 }),
-        faults: Vec::new(),
+        ..NodeSeen::default()
     };
     let kinds = [("append_entries", 62.0), ("append_answer", 60.5), ("heartbeat", 0.4)];
     let kinds = kinds.map(|(kind, rate)| KindSeen { kind: kind.into(), count: total(rate) });
@@ -178,6 +178,16 @@ fn golden(name: &str, buffer: &Buffer) {
 #[test]
 fn three_nodes_have_everything_at_once() {
     golden("three-nodes", &shown(&look(3, 80.0), &View::default(), true, (100, 30)));
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_marked() {
+    let mut now = look(3, 80.0);
+    now.nodes[0].is_cut_off = true;
+    for size in [(100, 30), (60, 15)] {
+        let text = text_of(&shown(&now, &View::default(), false, size));
+        assert!(text.contains("n1 x cut off") && text.contains("n3 follower"), "{text}");
+    }
 }
 
 #[test]

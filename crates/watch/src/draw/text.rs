@@ -59,6 +59,23 @@ pub fn cut(text: &str, width: usize) -> String {
     if width == 0 { kept } else { kept + "\u{2026}" }
 }
 
+/// Shortens the name of a node to `width`. Nodes usually differ at the end of their host names, so
+/// the domain is left out first, and then the middle.
+#[must_use]
+pub fn cut_name(name: &str, width: usize) -> String {
+    if name.chars().count() <= width || width < 2 {
+        return cut(name, width);
+    }
+    let host = name.split('.').next().filter(|it| it.contains(char::is_alphabetic));
+    let mut letters: Vec<char> = host.unwrap_or(name).chars().collect();
+    if letters.len() > width {
+        let head = (width - 1) / 3;
+        letters.drain(head..head + letters.len() - width);
+        letters[head] = '\u{2026}';
+    }
+    letters.into_iter().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,5 +103,12 @@ mod tests {
             assert_eq!(trip(us), text);
         }
         assert_eq!((cut("abcdef", 6), cut("abcdef", 4)), ("abcdef".into(), "abc\u{2026}".into()));
+    }
+
+    #[test]
+    fn a_long_name_keeps_its_number() {
+        let names = ["n1", "consul-server3", "etcd-0.etcd.svc", "192.168.0.12"];
+        let expected = ["n1", "co\u{2026}ver3", "etcd-0", "19\u{2026}0.12"];
+        assert_eq!(names.map(|name| cut_name(name, 7)), expected);
     }
 }
