@@ -28,6 +28,15 @@ pub struct Quorums {
     pub commit: u32,
 }
 
+impl Quorums {
+    /// Whether each quorum that elects shares a voter with every other quorum of either kind.
+    #[must_use]
+    pub const fn intersect(self, voters: u32) -> bool {
+        let others = voters.saturating_sub(self.elect);
+        self.elect > others && self.commit > others
+    }
+}
+
 impl Membership {
     /// These nodes vote, and a quorum is a majority of them.
     #[must_use]
@@ -45,6 +54,13 @@ impl Membership {
     #[must_use]
     pub const fn size(&self) -> u32 {
         self.voters.count_ones() + self.absent
+    }
+
+    /// The sizes of its quorums, without the outgoing voters.
+    #[must_use]
+    pub fn needed(&self) -> Quorums {
+        let majority = self.size() / 2 + 1;
+        self.quorums.unwrap_or(Quorums { elect: majority, commit: majority })
     }
 
     /// Whether the votes of these nodes elect a leader.

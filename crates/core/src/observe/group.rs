@@ -4,6 +4,7 @@ use super::alarm::{Context, Invariant};
 use super::ballots::Ballots;
 use super::incarnations::{Incarnations, Place};
 use super::results::{ELECTIONS_MAX, Election, GroupSeen};
+use super::variations::{Variation, may_precede_storage};
 use super::{Seen, SharedMessage, alarm_text, members};
 use crate::packet::NodeId;
 use crate::time::Nanos;
@@ -83,11 +84,17 @@ struct Vote {
 struct Adopted {
     incarnation: u32,
     terms: Vec<(u64, Arc<Seen>)>,
+    /// The highest of them that even asynchronous storage has stored.
+    stored: Option<(u64, Arc<Seen>)>,
 }
 
 impl Adopted {
     fn highest(&self) -> &(u64, Arc<Seen>) {
         self.terms.last().expect("a process is known by a term that it adopted")
+    }
+
+    fn stored_term(&self) -> u64 {
+        self.stored.as_ref().map_or(0, |(term, _)| *term)
     }
 
     fn rise(&mut self, term: u64, seen: Arc<Seen>) {
@@ -104,6 +111,8 @@ pub(super) struct GroupState {
     pub(super) group: Group,
     /// The highest term that was adopted.
     pub(super) term: u64,
+    /// The nodes that have sent or received its messages.
+    pub(super) nodes: FxHashSet<NodeId>,
     pub(super) leaders: BTreeMap<u64, TermLeader>,
     stood: BTreeMap<u64, Vec<Candidacy>>,
     votes: FxHashMap<(Voter, u64), Vote>,
@@ -125,6 +134,7 @@ impl GroupState {
         Self {
             group,
             term: 0,
+            nodes: FxHashSet::default(),
             leaders: BTreeMap::new(),
             stood: BTreeMap::new(),
             votes: FxHashMap::default(),
@@ -186,7 +196,12 @@ impl GroupState {
         if own > 0 && exact {
             // A border that was reported late may have moved an earlier message to a later process.
             let earlier = known.iter().filter(|adopted| adopted.incarnation < own);
-            let earlier = earlier.map(Adopted::highest).filter(|(highest, seen)| {
+            let is_unstored = earlier.clone().all(|adopted| adopted.stored_term() <= term);
+            let hint = Variation::AsyncStorage.hint(is_unstored, context.quirks);
+            let is_async = context.quirks.has_async_storage;
+            let earlier = earlier
+                .filter_map(|it| if is_async { it.stored.as_ref() } else { Some(it.highest()) });
+            let earlier = earlier.filter(|(highest, seen)| {
                 *highest <= term
                     || context.lives.place(seen).incarnation.is_some_and(|other| other < own)
             });
@@ -198,7 +213,7 @@ impl GroupState {
                     context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
                         format!(
                             "{} was in term {highest} at {}, and after its restart in term {term} \
-                             at {}, although raftq did not wipe it{}",
+                             at {}, although raftq did not wipe it{}{hint}",
                             context.names.sender(now),
                             context.names.time(before.at),
                             context.names.time(now.at),
@@ -218,8 +233,15 @@ impl GroupState {
                 if let Some(former) = known.last_mut() {
                     former.terms.drain(..former.terms.len() - 1);
                 }
-                known.push(Adopted { incarnation: own, terms: vec![(term, keep.arc())] });
+                let terms = vec![(term, keep.arc())];
+                known.push(Adopted { incarnation: own, terms, stored: None });
             }
+        }
+        if !may_precede_storage(keep.seen.message.kind)
+            && let Some(adopted) = known.iter_mut().find(|adopted| adopted.incarnation == own)
+            && adopted.stored_term() < term
+        {
+            adopted.stored = Some((term, Arc::new(keep.seen.without_entries())));
         }
     }
 
@@ -328,6 +350,15 @@ impl GroupState {
         {
             return context.alarms.leave_open(Invariant::OneVote, TWO_NAMES);
         }
+        let is_lost = self.may_be_lost(voter, &vote.seen, keep.seen, context.lives);
+        let fits = is_lost || self.may_be_lost(voter, keep.seen, &vote.seen, context.lives);
+        if fits && context.quirks.has_async_storage {
+            if is_lost {
+                self.votes.insert((voter, term), Vote { candidate, seen: keep.arc() });
+            }
+            return;
+        }
+        let hint = Variation::AsyncStorage.hint(fits, context.quirks);
         let how = |seen: &Seen, candidate: Member| {
             let at = context.names.time(seen.at);
             if seen.message.kind == Kind::VoteRequest {
@@ -339,13 +370,24 @@ impl GroupState {
         let (before, now) = (&vote.seen, keep.seen);
         context.alarms.raise(Invariant::OneVote, (voter.number(), term), &[before, now], || {
             format!(
-                "{} voted twice in term {term}: {}, and {}{}",
+                "{} voted twice in term {term}: {}, and {}{}{hint}",
                 context.names.sender(now),
                 how(before, vote.candidate),
                 how(now, candidate),
                 alarm_text::group(self.group),
             )
         });
+    }
+
+    /// Whether asynchronous storage may have lost a vote in a restart before another one.
+    fn may_be_lost(&self, voter: Voter, vote: &Seen, other: &Seen, lives: &Incarnations) -> bool {
+        let [then, now] = [vote, other].map(|seen| lives.place(seen).incarnation);
+        let has_stored = |it: &Adopted| {
+            Some(it.incarnation) == then && Some(it.stored_term()) >= vote.message.term
+        };
+        may_precede_storage(vote.message.kind)
+            && then.zip(now).is_none_or(|(then, now)| then < now)
+            && !self.terms.get(&voter).is_some_and(|known| known.iter().any(has_stored))
     }
 
     /// Notes that a member sends as leader. Returns true if it is the first to do so in that term.
@@ -369,9 +411,11 @@ impl GroupState {
             context.alarms.leave_open(Invariant::ElectionSafety, TWO_NAMES);
         } else {
             let (before, now) = (&led.seen, keep.seen);
+            let has_snapshot = [before.message.kind, now.message.kind].contains(&Kind::Snapshot);
+            let hint = Variation::FollowerSnapshots.hint(has_snapshot, context.quirks);
             context.alarms.raise(Invariant::ElectionSafety, (term, 0), &[before, now], || {
                 format!(
-                    "{} and {} both led in term {term}: {} at {}, {} at {}{}",
+                    "{} and {} both led in term {term}: {} at {}, {} at {}{}{hint}",
                     context.names.member(led.member),
                     context.names.member(member),
                     alarm_text::kind(before.message.kind),

@@ -33,13 +33,13 @@
 //! had in that term: see `deposed.rs`.
 
 use super::alarm::{Context, Invariant};
+use super::contents::Contents;
 use super::deposed::Deposed;
 use super::group::{GroupState, Voter};
 use super::incarnations::Place;
 use super::store::{Fact, Store};
 use super::{Seen, SharedMessage, alarm_text};
 use crate::time::Nanos;
-use crate::wire::described::may_be_reordered;
 use crate::wire::{Kind, Member, Position, Way};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,6 +84,7 @@ pub(super) struct Logs {
     /// Whether the commit index 0 stands for an entry: entry 0 was sent with none at all.
     commits_entry_0: bool,
     pub(super) deposed: Deposed,
+    pub(super) contents: Contents,
 }
 
 /// The sender of a message, as the leader of a term.
@@ -218,24 +219,15 @@ impl Logs {
             if is_same_leader {
                 context.alarms.made(Invariant::LeaderAppendOnly);
                 // The statement is known already, unless this message adds the hash.
-                is_new &= fact.hash.is_none() && hash.is_some();
+                let is_other = context.quirks.has_witnesses && fact.hash != hash;
+                is_new &= (fact.hash.is_none() || is_other) && hash.is_some();
             } else if let Some(claim) = self.claims.get(&fact.leader_term.min(leader_term))
                 && claim.commit >= at.index
             {
                 context.alarms.made(Invariant::LeaderCompleteness);
             }
             if let (Some(known), Some(hash)) = (fact.hash, hash) {
-                context.alarms.made(Invariant::LogMatching);
-                if known != hash
-                    && context.quirks.hashes_show_order
-                    && may_be_reordered(known, hash)
-                {
-                    let why = "two entries differ only in an order that may be that of a map: \
-                               add `proto`";
-                    context.alarms.leave_open(Invariant::LogMatching, why);
-                } else if known != hash {
-                    mismatch(fact, at, keep, context);
-                }
+                self.contents.compare(at, [known, hash], &fact.seen, keep, context);
             }
         }
         if differs && self.contested.insert(at.index) && self.contested.len() > CONTESTED_MAX {
@@ -434,25 +426,6 @@ fn changed_own(
             at.index,
             context.names.time(fact.seen.at),
             at.term,
-            context.names.time(now.at),
-            alarm_text::group(now.message.group),
-        )
-    });
-}
-
-/// Raises an alarm: there are two different entries with the same index and term.
-fn mismatch(fact: &Fact, at: Position, keep: &SharedMessage<'_>, context: &mut Context<'_>) {
-    let now = keep.seen;
-    let key = (at.index, at.term);
-    context.alarms.raise(Invariant::LogMatching, key, &[&fact.seen, now], || {
-        format!(
-            "entry {} of term {} differs between two appends: one of {} at {}, and one of {} at \
-             {}{}",
-            at.index,
-            at.term,
-            context.names.sender(&fact.seen),
-            context.names.time(fact.seen.at),
-            context.names.sender(now),
             context.names.time(now.at),
             alarm_text::group(now.message.group),
         )

@@ -17,6 +17,8 @@ pub(super) struct Members {
     homes: FxHashMap<(Group, Member), NodeId>,
     /// Pairs of nodes that have sent as the same member.
     namesakes: FxHashSet<[NodeId; 2]>,
+    /// Whether a node has sent a snapshot in the name of another one.
+    pub(super) has_delegate: bool,
     /// Nodes whose process has ended, so that their member may have moved.
     ended: FxHashSet<NodeId>,
 }
@@ -43,6 +45,7 @@ impl Members {
             {
                 self.at.insert((group, node), member);
                 let before = self.homes.insert((group, member), node).filter(|it| *it != node);
+                self.has_delegate |= before.is_some() && message.kind == Kind::Snapshot;
                 self.namesakes.extend(before.map(|before| [before, node]));
             }
             let at = |node: Option<NodeId>| self.at.get(&(group, node?)).copied();

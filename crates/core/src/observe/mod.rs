@@ -10,6 +10,8 @@
 //! model/      the role, term, vote and log of each node, and the request of each response
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
+//! contents.rs the content of entries, which witnesses do not get
+//! variations.rs legal variations of Raft that a description can declare
 //! deposed.rs  leaders that still send in their old term
 //! conformance/  whether each message is justified by what its sender has received
 //! alarm.rs    violations with their evidence; alarm_text.rs has their text
@@ -27,6 +29,7 @@ mod alarm;
 mod alarm_text;
 mod ballots;
 mod conformance;
+mod contents;
 mod deposed;
 mod doubts;
 mod events;
@@ -42,6 +45,7 @@ mod results;
 mod store;
 #[cfg(test)]
 mod tests;
+mod variations;
 
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
@@ -69,9 +73,13 @@ use replaced::Replaced;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::sync::Arc;
 use store::Store;
+use variations::Variation;
 
 /// Limit of groups that are watched; messages of further groups are counted.
 const WATCHED_MAX: usize = 1_024;
+
+const DISJOINT: &str = "the `quorums` do not intersect: `elect` plus `commit`, and twice `elect`, \
+                        must exceed the number of nodes";
 
 /// Watches a cluster.
 #[derive(Debug, Default)]
@@ -166,8 +174,12 @@ impl Observer {
                 self.doubts.sort(&mut self.alarms.list, 0);
             }
             Event::Seen(ref seen) => {
-                let named = self.members.complete(seen, self.quirks);
-                self.message(named.as_ref().unwrap_or(seen));
+                if self.is_delegated(seen) {
+                    self.count(seen);
+                } else {
+                    let named = self.members.complete(seen, self.quirks);
+                    self.message(named.as_ref().unwrap_or(seen));
+                }
                 self.justify(seen);
                 self.replaced.excuse(&mut self.alarms, alarms, &self.lives);
                 self.doubts.sort_new(&mut self.alarms.list, alarms);
@@ -251,7 +263,8 @@ impl Observer {
         let mut doubts = self.doubts.causes();
         doubts.extend(self.members.namesakes().map(|both| {
             let both = both.map(|node| self.names.node(node)).join(" and ");
-            format!("{both} have sent as the same member: correct `from`, or leave it out")
+            let hint = Variation::FollowerSnapshots.hint(self.members.has_delegate, self.quirks);
+            format!("{both} have sent as the same member: correct `from`, or leave it out{hint}")
         }));
         Watched {
             groups: self.groups.iter().map(|(state, _)| state.seen()).collect(),
@@ -272,6 +285,12 @@ impl Observer {
     }
 
     fn state(&self, invariant: Invariant, doubtful: &[(Alarm, &'static str)]) -> InvariantState {
+        if matches!(invariant, Invariant::MajorityElects | Invariant::MajorityCommits)
+            && self.has_disjoint_quorums()
+            && self.alarms.count(invariant) == 0
+        {
+            return InvariantState::Open(DISJOINT);
+        }
         if self.quirks.unchecked.covers(invariant) {
             return InvariantState::NotMade("the description leaves it out, or its fields");
         }
@@ -297,6 +316,28 @@ impl Observer {
         self.doubts.state(invariant, self.replaced.state(invariant, state))
     }
 
+    /// Whether the declared quorums are too small for the nodes of a group.
+    fn has_disjoint_quorums(&self) -> bool {
+        let mut sizes = self.groups.iter().map(|(state, _)| to_u32(state.nodes.len()));
+        self.quirks.quorums.is_some_and(|quorums| sizes.any(|size| !quorums.intersect(size)))
+    }
+
+    /// Whether a follower may be sending this snapshot for its leader, perhaps in its name.
+    fn is_delegated(&self, Seen { message, from, .. }: &Seen) -> bool {
+        let leader = || {
+            let (state, _) = &self.groups[*self.index.get(&message.group)? as usize];
+            state.leaders.get(&message.term?)?.seen.from
+        };
+        self.quirks.has_follower_snapshots && message.kind == Kind::Snapshot && leader() != *from
+    }
+
+    fn count(&mut self, seen: &Seen) {
+        self.doubts.read(&seen.message);
+        self.messages += 1;
+        self.senders.insert(seen.from);
+        self.lives.receive(seen.from);
+    }
+
     fn message(&mut self, seen: &Seen) {
         // etcd names the sender of appends only at the start of a connection.
         if seen.message.from.is_none()
@@ -307,11 +348,8 @@ impl Observer {
             named.message.from = Some(member);
             return self.message(&named);
         }
-        self.doubts.read(&seen.message);
-        self.messages += 1;
-        self.senders.insert(seen.from);
+        self.count(seen);
         let message = &seen.message;
-        self.lives.receive(seen.from);
         let place = self.lives.place(seen);
         if place.life.is_none() && self.lives.is_beyond(seen) {
             self.unjudged += 1;
@@ -321,6 +359,7 @@ impl Observer {
         self.names.learn(message.from, seen.from);
         let Some(id) = self.group(message.group) else { return };
         let (state, logs) = &mut self.groups[id as usize];
+        state.nodes.extend(seen.from.into_iter().chain(seen.to));
         if self.quirks.is_described {
             state.ballots.see(seen, term);
         }
@@ -339,6 +378,9 @@ impl Observer {
         let exact =
             !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendResponse);
         state.hold_terms(voter, place, term, exact, &mut keep, context);
+        if matches!(message.kind, Kind::VoteRequest | Kind::Append) {
+            logs.contents.add_replica(seen.from, context);
+        }
         let before = logs.deposed.follow(term, &mut keep, context);
         match (message.kind, message.from) {
             (Kind::VoteRequest, Some(candidate)) => {

@@ -2,6 +2,7 @@
 
 use super::decoder::{Connection, Decoder};
 use super::invariants::Invariants;
+use crate::membership::Quorums;
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -85,6 +86,18 @@ pub struct Quirks {
     /// Its messages show which entries change the members.
     #[serde(skip_serializing_if = "is_zero")]
     pub shows_member_changes: bool,
+    /// Some voters get entries without their content, and never stand for election.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_witnesses: bool,
+    /// A follower may send a snapshot for its leader.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_follower_snapshots: bool,
+    /// A node may ask for votes, and respond to heartbeats, before it has stored its term.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_async_storage: bool,
+    /// The sizes of quorums, if they are not majorities.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quorums: Option<Quorums>,
     /// The invariants that are not checked.
     #[serde(skip_serializing_if = "is_zero")]
     pub unchecked: Invariants,
@@ -115,6 +128,10 @@ impl Quirks {
         has_datagrams: false,
         has_program: false,
         shows_member_changes: false,
+        has_witnesses: false,
+        has_follower_snapshots: false,
+        has_async_storage: false,
+        quorums: None,
         unchecked: Invariants::NONE,
     };
 

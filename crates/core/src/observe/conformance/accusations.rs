@@ -133,6 +133,7 @@ impl Accusations {
         {
             charge.evidence.push(Arc::clone(seen));
             charge.said += &alarm_text::group(seen.message.group);
+            charge.said += charge.hint;
             self.waiting.push(Accusation { check, charge, is_confirmed: false });
         }
     }

@@ -78,6 +78,8 @@ pub(super) struct Leader {
     pub(super) node: NodeId,
     /// The end of its log at its election.
     pub(super) elected_with: Option<Position>,
+    /// The votes that it had then.
+    pub(super) votes: Nodes,
     /// The lowest index at which it has shown an entry of its own term.
     pub(super) own_from: Option<u64>,
     /// The highest index that it has sent, and the highest that it has declared committed.
@@ -102,6 +104,8 @@ pub(super) struct Progress {
     /// Whether it may have got entries in a snapshot, or in another message that does not list
     /// them.
     pub(super) has_unlisted: bool,
+    /// The last node other than the leader that has sent it a snapshot.
+    pub(super) delegate: Option<NodeId>,
     /// Whether it has acknowledged anything.
     pub(super) has_accepted: bool,
     /// The highest index that the leader may take as acknowledged, and the response.
@@ -170,6 +174,11 @@ impl Cluster {
     /// All leaders with their terms, the latest last.
     pub(super) fn leaders(&self) -> impl DoubleEndedIterator<Item = (u64, &Leader)> {
         self.terms.iter().filter_map(|(number, term)| Some((*number, term.leader.as_ref()?)))
+    }
+
+    /// The node other than the leader that has last sent a snapshot to a node in a term.
+    pub(super) fn delegate(&self, term: u64, node: NodeId) -> Option<NodeId> {
+        self.leader(term)?.followers.get(&node)?.delegate
     }
 
     /// The last term in which a node has led.

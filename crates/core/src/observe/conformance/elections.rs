@@ -81,9 +81,11 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     let request = candidate.map(|it| &it.request);
     let request = request.filter(|it| judge.context.lives.is_same_process(it, &sent.seen));
     let elected_with = request.and_then(|request| request.message.previous);
+    let votes = candidate.map_or(own, |it| it.votes);
     cluster.term(term).leader = Some(Leader {
         node: sent.from,
         elected_with,
+        votes,
         own_from: None,
         end: 0,
         commit: 0,

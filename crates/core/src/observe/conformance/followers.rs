@@ -68,6 +68,11 @@ fn term_answered(cluster: &Cluster, sent: &Sent, judge: &Judge<'_, '_>) -> Optio
     if let [only] = judge.requests {
         return adopted_term(&only.seen.message);
     }
+    if judge.context.quirks.has_follower_snapshots
+        && sent.term.is_some_and(|term| cluster.delegate(term, sent.from) == Some(sent.to))
+    {
+        return sent.term;
+    }
     let last = cluster.last_led(sent.to)?;
     let has_led = |term: &u64| cluster.leader(*term).is_some_and(|it| it.node == sent.to);
     let has_heard = cluster.leader(last)?.followers.get(&sent.from).is_some_and(|it| it.end > 0);

@@ -4,7 +4,7 @@ use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::{Judge, Sent, elections};
 use crate::time::Nanos;
-use crate::wire::{Entry, Kind, Position};
+use crate::wire::{Entry, Kind, Position, Quirks};
 use std::sync::Arc;
 
 /// A leader that has removed a member sends that entry within this time, or so many entries.
@@ -18,6 +18,13 @@ pub(super) fn request(
     judge: &mut Judge<'_, '_>,
 ) -> Credit {
     let (message, Some(term)) = (&sent.seen.message, sent.term) else { return Credit::None };
+    if message.kind == Kind::Snapshot && cluster.leader(term).is_none_or(|it| it.node != sent.from)
+    {
+        let credit = delegate(cluster, sent, term, end);
+        if judge.context.quirks.has_follower_snapshots {
+            return credit.unwrap_or(Credit::None);
+        }
+    }
     if cluster.leader(term).is_none() {
         elections::lead(cluster, sent, term, judge);
     }
@@ -51,12 +58,19 @@ pub(super) fn request(
     Credit::Request { term, end: if is_unknown { Some(u64::MAX) } else { end } }
 }
 
+/// Notes a snapshot of a node that does not lead. Returns its effect as one of the last leader.
+fn delegate(cluster: &mut Cluster, sent: &Sent, term: u64, end: Option<u64>) -> Option<Credit> {
+    let (term, _) = cluster.leaders().rfind(|(led, _)| *led <= term)?;
+    cluster.progress(term, sent.to)?.delegate = Some(sent.from);
+    Some(Credit::Request { term, end })
+}
+
 /// The highest index that the leaders before a term may have committed.
-fn committed_before(cluster: &Cluster, term: u64) -> u64 {
+fn committed_before(cluster: &Cluster, term: u64, quirks: Quirks) -> u64 {
     let mut bound = 0;
     for (_, leader) in cluster.leaders().rev().filter(|(earlier, _)| *earlier < term) {
         let Some((voters, start)) = leader.voters.zip(leader.elected_with) else { break };
-        let reached = leader.copied_by(voters.least_majority() - 1);
+        let reached = leader.copied_by(voters.fewest_copies(quirks) - 1);
         bound = bound.max(leader.commit);
         if reached > start.index {
             return bound.max(reached);
@@ -74,30 +88,31 @@ fn raise_commit(
     judge: &mut Judge<'_, '_>,
 ) {
     let Some(leader) = cluster.leader_mut(term) else { return };
+    let quirks = judge.context.quirks;
     let (is_new, end) = (commit > leader.commit, Position { index: leader.end, term });
     leader.commit = leader.commit.max(commit);
     let is_half = leader.voters.is_some_and(|voters| {
         let with = |count: usize| leader.copied_by(count - 1) >= commit;
-        is_new && with(voters.least_majority()) && !with(voters.majority())
+        is_new && with(voters.fewest_copies(quirks)) && !with(voters.copies_needed(quirks))
     });
     let since = is_half.then(|| *leader.half_since.get_or_insert((sent.seen.at, end.index)));
-    let may_have_removed = judge.context.quirks.shows_member_changes
+    let may_have_removed = quirks.shows_member_changes
         && since.is_some_and(|(at, index)| {
             sent.seen.at.saturating_sub(at) < REMOVAL_SHOWS.0 || end.index - index < REMOVAL_SHOWS.1
         });
     cluster.voters.commit(end, commit);
     let Some(leader) = cluster.leader(term).filter(|_| is_new && !may_have_removed) else { return };
     let Some((voters, start)) = leader.voters.zip(leader.elected_with) else { return };
-    if commit <= start.index && commit <= committed_before(cluster, term) {
+    if commit <= start.index && commit <= committed_before(cluster, term, quirks) {
         return;
     }
-    let (start, reached) = (start.index, leader.copied_by(voters.majority() - 1));
+    let (start, reached) = (start.index, leader.copied_by(voters.copies_needed(quirks) - 1));
     judge.check(cluster, Act::Commits { term, voters, commit, start, reached });
     if reached < commit || reached <= start {
         return;
     }
     let has_counted_itself =
-        leader.copied_by(voters.least_majority()) < commit && voters.count() > 1;
+        leader.copied_by(voters.fewest_copies(quirks)) < commit && voters.count() > 1;
     cluster.voters.known = cluster.voters.known.and(voters);
     if has_counted_itself && !judge.accusations.has_unknown_members {
         let (entry, seen) = (cluster.entry(term, commit), Arc::clone(&sent.seen));

@@ -5,16 +5,17 @@
 //! also those of all later ones, until the members change. While they do, a majority may be joint,
 //! or of a configuration that a node has not applied yet, and none is demanded.
 
+use crate::membership::{Membership, NodeBits};
 use crate::packet::NodeId;
-use crate::wire::Position;
+use crate::wire::{Position, Quirks};
 
 /// A set of nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Nodes(u128);
+pub(super) struct Nodes(NodeBits);
 
 impl Nodes {
     /// Limit of the nodes in a set.
-    pub(super) const MAX: usize = u128::BITS as usize;
+    pub(super) const MAX: usize = NodeBits::BITS as usize;
 
     pub(super) fn only(node: NodeId) -> Self {
         Self(1 << node.0)
@@ -32,13 +33,23 @@ impl Nodes {
         self.0.count_ones() as usize
     }
 
-    pub(super) fn majority(self) -> usize {
-        self.count() / 2 + 1
+    fn membership(self, quirks: Quirks) -> Membership {
+        Membership { quorums: quirks.quorums, ..Membership::of(self.0) }
     }
 
-    /// A majority after one of them is removed, which may count before any message shows it.
-    pub(super) fn least_majority(self) -> usize {
-        self.count().div_ceil(2).max(1)
+    /// The votes that elect a leader of these voters.
+    pub(super) fn votes_needed(self, quirks: Quirks) -> usize {
+        self.membership(quirks).needed().elect as usize
+    }
+
+    /// The copies that commit an entry, with that of the leader.
+    pub(super) fn copies_needed(self, quirks: Quirks) -> usize {
+        self.membership(quirks).needed().commit.max(1) as usize
+    }
+
+    /// The same after one of them is removed, which may count before any message shows it.
+    pub(super) fn fewest_copies(self, quirks: Quirks) -> usize {
+        Self(self.0 & self.0.wrapping_sub(1)).copies_needed(quirks)
     }
 
     pub(super) fn iter(self) -> impl Iterator<Item = NodeId> {

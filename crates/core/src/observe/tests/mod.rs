@@ -11,6 +11,7 @@
 //! n1>n2 beat 5 commit 6        a heartbeat; `snap 5 at 9/5` a snapshot, `go 5` timeout-now
 //! n2>n1 took 5 9               a response to an append, and the last index of its sender's log;
 //!                              `declined 5 9` likewise, `alive 5` to a heartbeat
+//! n2>n3 snap 5 at 9/5 as n1    a message in the name of another node
 //! n1>n2 other 3                anything else
 //! end n2   start n2   wipe n2  what happens to a node
 //! replace n2                   a restart that raftq did not make
@@ -37,6 +38,7 @@ mod sim;
 mod sim_network;
 mod sim_receive;
 mod simulated;
+mod variations;
 
 use super::{Event, Invariant, Observer, Seen, file};
 use crate::packet::NodeId;
@@ -217,6 +219,7 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
     let behind =
         |word: &str| words.iter().position(|other| *other == word).map(|place| words[place + 1]);
     message.previous = behind("last").or(behind("at")).map(|word| position(word).0);
+    message.from = behind("as").map(member).or(message.from);
     message.commit = behind("commit").map(number);
     if kind == Kind::AppendResponse {
         message.index = Some(number(words[2]));

@@ -12,7 +12,7 @@ pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     let (leader, own) = (facts.sent.from, Nodes::only(facts.sent.from));
     let candidate = facts.cluster.candidate(term, leader);
     let (granted, refused) = candidate.map_or((own, own), |it| (it.votes, it.refusals));
-    if granted.count() >= voters.majority() {
+    if granted.count() >= voters.votes_needed(facts.quirks) {
         return;
     }
     let others = granted.iter().filter(|node| *node != leader).map(|node| facts.names.node(node));
@@ -26,7 +26,7 @@ pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
         voters.count(),
     );
     found.accuse((term, 0), candidate.map(|it| &it.request), said).is_unanswered =
-        granted.and(refused).count() < voters.majority();
+        granted.and(refused).count() < voters.votes_needed(facts.quirks);
 }
 
 /// A vote goes only to a log that is as new as the voter's.

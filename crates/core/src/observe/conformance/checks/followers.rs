@@ -3,6 +3,7 @@
 use super::super::bounds::Cluster;
 use super::logs::entry_text;
 use super::{Act, Facts, Findings};
+use crate::observe::variations::{Variation, may_precede_storage};
 use crate::packet::NodeId;
 use crate::wire::Position;
 
@@ -18,6 +19,11 @@ pub(super) fn present_leader(facts: &Facts<'_>, act: Act<'_>, found: &mut Findin
         None => sent.term > Some(term.max(cluster.unwatched)) && sent.seen.message.index.is_some(),
     };
     let [then, now] = [left, &sent.seen].map(|seen| facts.lives.place(seen).life);
+    let may_be_lost =
+        may_precede_storage(left.message.kind) && !facts.lives.is_same_process(left, &sent.seen);
+    if may_be_lost && facts.quirks.has_async_storage {
+        return;
+    }
     if is_certain && then.is_some() && then == now && !facts.is_damaged() {
         let said = format!(
             "{} was in term {} at {}, and accepted at {} what {} sent as the leader of term {term}",
@@ -27,7 +33,8 @@ pub(super) fn present_leader(facts: &Facts<'_>, act: Act<'_>, found: &mut Findin
             facts.time(),
             facts.receiver(),
         );
-        found.accuse(facts.key(term), [left, request], said);
+        found.accuse(facts.key(term), [left, request], said).hint =
+            Variation::AsyncStorage.hint(may_be_lost, facts.quirks);
     }
 }
 
@@ -53,7 +60,11 @@ pub(super) fn matching(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
             facts.receiver(),
             entry_text(*base),
         );
-        found.accuse(facts.key(term), [request], said);
+        let has_snapshot = cluster
+            .leaders()
+            .any(|(led, _)| led >= base.term && cluster.delegate(led, sent.from).is_some());
+        found.accuse(facts.key(term), [request], said).hint =
+            Variation::FollowerSnapshots.hint(has_snapshot, facts.quirks);
     }
 }
 

@@ -4,6 +4,7 @@
 use super::super::bounds::{Leader, Progress};
 use super::{Act, Facts, Findings};
 use crate::observe::Seen;
+use crate::observe::variations::Variation;
 use std::sync::Arc;
 
 /// So often a leader may respond to a refusal with the same append. Fewer may have been waiting in
@@ -31,12 +32,16 @@ pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
         }
     });
     let said = format!(
-        "{}, although no majority had acknowledged it in that term; of those that were asked for \
+        "{}, although no {} had acknowledged it in that term; of those that were asked for \
          votes, {}",
         commit_text(facts, term, commit),
+        if facts.quirks.quorums.is_some() { "quorum" } else { "majority" },
         others.collect::<Vec<_>>().join(", "),
     );
-    found.accuse((term, 0), acknowledgements(leader), said);
+    // Fewer copies are safe only if each election needs one of them.
+    let is_safe = leader.copied_by(voters.count().saturating_sub(leader.votes.count())) >= commit;
+    found.accuse((term, 0), acknowledgements(leader), said).hint =
+        Variation::Quorums.hint(is_safe, facts.quirks);
 }
 
 /// That majority has an entry of the leader's own term.

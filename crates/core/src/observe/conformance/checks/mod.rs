@@ -151,6 +151,8 @@ pub(super) struct Charge {
     /// The earlier messages that show it.
     pub(super) evidence: Vec<Arc<Seen>>,
     pub(super) said: String,
+    /// How to declare a variation of Raft that would justify it.
+    pub(super) hint: &'static str,
     /// Whether it would stand if each response to a vote request were a vote.
     pub(super) is_unanswered: bool,
 }
@@ -163,7 +165,7 @@ impl Findings {
         said: String,
     ) -> &mut Charge {
         let (evidence, last) = (earlier.into_iter().cloned().collect(), self.charges.len());
-        self.charges.push(Charge { key, evidence, said, is_unanswered: false });
+        self.charges.push(Charge { key, evidence, said, hint: "", is_unanswered: false });
         &mut self.charges[last]
     }
 }

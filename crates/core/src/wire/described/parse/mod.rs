@@ -20,6 +20,7 @@ use super::Description;
 use super::frames::Framing;
 use super::path::Root;
 use super::value::Format;
+use crate::membership::{NodeBits, Quorums};
 use crate::wire::message::Kind;
 use crate::wire::{Invariant, Invariants, Quirks};
 use crate::yaml::document::{self, Node};
@@ -31,7 +32,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 13] = [
+const KEYS: [&str; 14] = [
     "decoder",
     "name",
     "framing",
@@ -41,6 +42,7 @@ const KEYS: [&str; 13] = [
     "all",
     "invariants",
     "quirks",
+    "quorums",
     "request",
     "response",
     "optional",
@@ -52,7 +54,11 @@ const MAJORITIES: &[Invariant] =
     &[Invariant::MajorityElects, Invariant::MajorityCommits, Invariant::CommitsOwnTerm];
 
 /// Legal variations of Raft that messages do not show, each with the invariants that do not apply.
-const QUIRKS: [(&str, &[Invariant]); 3] = [
+/// Those without any excuse only single messages (`observe/variations.rs`).
+const QUIRKS: [(&str, &[Invariant]); 6] = [
+    ("witnesses", &[]),
+    ("follower_snapshots", &[]),
+    ("async_storage", &[]),
     ("learners", MAJORITIES),
     ("joint_consensus", MAJORITIES),
     (
@@ -203,6 +209,23 @@ impl<'v> Parser<'v> {
             .or_else(|| self.wrong(at, format!("it needs `{key}`, such as `{key}: {example}`")))
     }
 
+    fn has_quirk(&self, word: &str) -> bool {
+        self.top.get("quirks").is_some_and(|all| all.items().iter().any(|it| it.value == word))
+    }
+
+    fn quorums(&mut self) -> Option<Quorums> {
+        let at = self.top.get("quorums")?;
+        self.keys(&at, &[&["elect", "commit"]])?;
+        let [elect, commit] = [("elect", "3"), ("commit", "2")].map(|(key, example)| {
+            let size = self.required(&at, key, example)?;
+            match self.number(&size, NodeBits::BITS.into())? {
+                0 => self.wrong(&size, "a quorum has at least 1 voter; count the leader, too"),
+                size => u32::try_from(size).ok(),
+            }
+        });
+        Some(Quorums { elect: elect?, commit: commit? })
+    }
+
     /// The invariants that the description does not choose, has no fields for, or has a quirk of.
     fn unchecked(&mut self) -> Invariants {
         let mut unchecked = Invariants::NONE;
@@ -281,6 +304,10 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
     let quirks = Quirks {
         unchecked: parser.unchecked(),
         is_described: true,
+        has_witnesses: parser.has_quirk("witnesses"),
+        has_follower_snapshots: parser.has_quirk("follower_snapshots"),
+        has_async_storage: parser.has_quirk("async_storage"),
+        quorums: parser.quorums(),
         has_other_connections: others == Some(true),
         hashes_show_order: true,
         has_last_index: parser.found.has_last_index && !parser.found.has_match_index,
