@@ -1,4 +1,4 @@
-//! Who votes in a Raft group, and which nodes form a quorum.
+//! Who votes in a Raft group, which nodes form a quorum, and what a restart leaves.
 
 use crate::packet::NodeId;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,15 @@ pub struct Quorums {
     pub elect: u32,
     /// The copies that commit an entry.
     pub commit: u32,
+}
+
+/// What the members of a group keep across a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keeps {
+    /// Their term, vote and log, as Raft requires.
+    Everything,
+    /// The group is in memory, so a restart wipes its member.
+    Nothing,
 }
 
 impl Quorums {

@@ -3,6 +3,7 @@
 use super::Seen;
 use super::alarm_text::Names;
 use super::incarnations::Incarnations;
+use super::losses::Losses;
 use crate::time::Nanos;
 pub use crate::wire::Invariant;
 use crate::wire::{Group, Invariants, Quirks};
@@ -51,6 +52,8 @@ pub(super) struct Alarms {
     made: [u64; Invariant::ALL.len()],
     /// The invariants that do not apply to the protocol.
     pub(super) unchecked: Invariants,
+    /// The restarts that excuse a group in memory.
+    pub(super) losses: Losses,
     /// For each invariant: why a test of it had no result.
     pub(super) open: [Option<&'static str>; Invariant::ALL.len()],
 }
@@ -91,7 +94,10 @@ impl Alarms {
     ) -> bool {
         let group = evidence.last().map_or(Group::ONLY, |seen| seen.message.group);
         let (kept, beyond) = &mut self.counts[invariant as usize];
-        if self.unchecked.covers(invariant) || self.known.contains(&(invariant, group, key)) {
+        if self.unchecked.covers(invariant)
+            || self.known.contains(&(invariant, group, key))
+            || self.losses.explain(invariant, evidence)
+        {
             return false;
         }
         if *kept >= ALARMS_MAX {

@@ -23,8 +23,8 @@ use std::fmt::{self, Write};
 
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
 /// and version 3 says what was delivered and read, which request a response answers, and when the
-/// members changed.
-pub const VERSION: u32 = 3;
+/// members changed. Version 4 has further quirks.
+pub const VERSION: u32 = 4;
 
 const JOINED: &str = "another record begins here; check each of them alone";
 
@@ -85,9 +85,10 @@ impl Header {
     }
 
     fn quirks(&self) -> Result<Quirks, String> {
-        let shows_member_changes = self.raftq_wire == VERSION;
+        let shows_member_changes = self.raftq_wire >= 3;
         let of_version = |it: Protocol| Quirks {
             shows_member_changes: shows_member_changes && it.quirks.shows_member_changes,
+            has_memory_groups: self.raftq_wire >= 4 && it.quirks.has_memory_groups,
             ..it.quirks
         };
         self.quirks.map_or_else(|| protocols::named(&self.protocol).map(of_version), Ok)

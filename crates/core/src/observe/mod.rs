@@ -5,6 +5,7 @@
 //! events.rs     the events that the observer receives
 //! incarnations.rs    which process sent a message, and whether it kept its data
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
+//! losses.rs   groups in memory, and what a restart excuses there
 //! members.rs  the members that a message does not name
 //! doubts.rs   what the description of a protocol leaves in doubt
 //! model/      the role, term, vote and log of each node, and the request of each response
@@ -38,6 +39,7 @@ mod group;
 mod incarnations;
 mod leaders;
 mod logs;
+mod losses;
 mod members;
 mod model;
 mod replaced;
@@ -58,6 +60,7 @@ pub use results::{
     ELECTIONS_MAX, Election, GroupSeen, InvariantState, MOMENTS_MAX, Moment, Watched, What,
 };
 
+use crate::membership::Keeps;
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Balance, Group, Kind, Quirks};
@@ -67,6 +70,7 @@ use conformance::Conformance;
 use group::GroupState;
 use incarnations::Incarnations;
 use logs::{Logs, Sender};
+use losses::Losses;
 use members::Members;
 use raftq_common::number::to_u32;
 use replaced::Replaced;
@@ -153,12 +157,13 @@ impl Observer {
     pub fn see(&mut self, event: &Event) {
         let alarms = self.alarms.list.len();
         self.replaced.see(event, &mut self.lives);
-        if let Event::Started { node, .. }
-        | Event::Ended { node, .. }
-        | Event::Replaced { node, .. }
-        | Event::Wiped { node, .. } = *event
+        if let Event::Started { node, at }
+        | Event::Ended { node, at }
+        | Event::Replaced { node, at }
+        | Event::Wiped { node, at } = *event
         {
             self.members.end(node, !matches!(event, Event::Wiped { .. }));
+            self.lose_memory(node, at);
         }
         let Self { names, lives, alarms: all, .. } = self;
         self.conformance
@@ -406,7 +411,7 @@ impl Observer {
                     if !logs.is_late(state, &self.store, sender, before, &mut keep, context) {
                         logs.receive(state, &mut self.store, leader, term, &mut keep, context);
                     }
-                } else if message.entries > 0 {
+                } else if message.entries > 0 && !context.alarms.losses.has_term(group, term) {
                     let why = "the entries of a second leader in a term were not compared";
                     context.alarms.leave_open(Invariant::LogMatching, why);
                 }
@@ -444,10 +449,20 @@ impl Observer {
         Some(id)
     }
 
+    /// Notes that a node has lost the groups that it had in memory.
+    fn lose_memory(&mut self, node: NodeId, at: Nanos) {
+        for (state, _) in &self.groups {
+            if self.quirks.keeps(&state.group) == Keeps::Nothing && state.nodes.contains(&node) {
+                self.alarms.losses.add(state.group, state.term, node, at);
+            }
+        }
+    }
+
     /// Forgets all terms, votes and logs, because no node has kept its data.
     fn forget(&mut self) {
         self.wipes += 1;
         self.store.clear();
+        self.alarms.losses = Losses::default();
         for (id, (state, logs)) in self.groups.iter_mut().enumerate() {
             state.void();
             *logs = Logs::new(to_u32(id));

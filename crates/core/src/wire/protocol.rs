@@ -2,7 +2,8 @@
 
 use super::decoder::{Connection, Decoder};
 use super::invariants::Invariants;
-use crate::membership::Quorums;
+use super::message::Group;
+use crate::membership::{Keeps, Quorums};
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -86,6 +87,9 @@ pub struct Quirks {
     /// Its messages show which entries change the members.
     #[serde(skip_serializing_if = "is_zero")]
     pub shows_member_changes: bool,
+    /// Groups with names such as `S-R3M-x` and `C-R3M-x` are in memory, as in NATS.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub has_memory_groups: bool,
     /// Some voters get entries without their content, and never stand for election.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_witnesses: bool,
@@ -128,12 +132,27 @@ impl Quirks {
         has_datagrams: false,
         has_program: false,
         shows_member_changes: false,
+        has_memory_groups: false,
         has_witnesses: false,
         has_follower_snapshots: false,
         has_async_storage: false,
         quorums: None,
         unchecked: Invariants::NONE,
     };
+
+    /// What the members of a group keep across a restart.
+    #[must_use]
+    pub fn keeps(self, group: &Group) -> Keeps {
+        if self.has_memory_groups
+            && let [b'S' | b'C', b'-', b'R', rest @ ..] = group.bytes()
+            && let digits @ 1.. = rest.iter().take_while(|it| it.is_ascii_digit()).count()
+            && rest[digits..].starts_with(b"M-")
+        {
+            Keeps::Nothing
+        } else {
+            Keeps::Everything
+        }
+    }
 
     /// Whether a granted vote may have the term that the voter had before. That is so in NATS,
     /// which records identify by the terms of its responses to appends.

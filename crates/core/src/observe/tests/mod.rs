@@ -29,6 +29,7 @@ mod conformance;
 mod deposed;
 mod leaders;
 mod logs;
+mod losses;
 mod model;
 mod parts;
 mod record;

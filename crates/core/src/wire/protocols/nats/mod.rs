@@ -49,6 +49,7 @@ pub const PROTOCOL: Protocol = Protocol {
     decoder: &|connection| Box::new(Nats::new(connection)),
     quirks: Quirks {
         named_groups: true,
+        has_memory_groups: true,
         append_response_has_entry_term: true,
         response_may_have_term_0: true,
         ..Quirks::NONE
