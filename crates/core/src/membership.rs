@@ -37,6 +37,16 @@ pub enum Keeps {
     Nothing,
 }
 
+/// When a node begins to use the configuration in an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TakesEffect {
+    /// As soon as the entry is in its log, as in the paper and in hashicorp/raft.
+    Appended,
+    /// When it applies the committed entry, as in the libraries of etcd and tikv.
+    Applied,
+}
+
 impl Quorums {
     /// Whether each quorum that elects shares a voter with every other quorum of either kind.
     #[must_use]

@@ -12,6 +12,7 @@ use super::model::{ClusterState, Pairing};
 use super::{Coverage, Event, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::wire::change::Change;
 use crate::wire::fit::Fit;
 use crate::wire::{
     Balance, Entry, Group, Kind, Member, MemberChanges, Message, Position, Protocol, Quirks, Way,
@@ -23,7 +24,7 @@ use std::fmt::{self, Write};
 
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
 /// and version 3 says what was delivered and read, which request a response answers, and when the
-/// members changed. Version 4 has further quirks.
+/// members changed. Version 4 has further quirks, and the content of those changes.
 pub const VERSION: u32 = 4;
 
 const JOINED: &str = "another record begins here; check each of them alone";
@@ -89,6 +90,7 @@ impl Header {
         let of_version = |it: Protocol| Quirks {
             shows_member_changes: shows_member_changes && it.quirks.shows_member_changes,
             has_memory_groups: self.raftq_wire >= 4 && it.quirks.has_memory_groups,
+            configurations: it.quirks.configurations.filter(|_| self.raftq_wire >= 4),
             ..it.quirks
         };
         self.quirks.map_or_else(|| protocols::named(&self.protocol).map(of_version), Ok)
@@ -324,6 +326,8 @@ struct SeenLine {
     for_read: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     member_changes: Vec<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    change: Option<Change>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     withheld: bool,
     /// Its number, and that of its request. A reader pairs them again.
@@ -358,6 +362,7 @@ impl SeenLine {
             granted: message.granted,
             for_read: message.for_read,
             member_changes: message.member_changes.indexes().collect(),
+            change: message.member_changes.last(),
             withheld: seen.is_withheld,
             id: None,
             answers: None,
@@ -380,7 +385,7 @@ impl SeenLine {
             Ok::<_, String>(Entry { at, hash: number(&hash, "hash")? })
         };
         let mut member_changes = MemberChanges::default();
-        self.member_changes.iter().for_each(|index| member_changes.push(*index));
+        self.member_changes.iter().for_each(|index| member_changes.push(*index, self.change));
         Ok(Seen {
             at: time(self.at)?,
             flow: self.flow,

@@ -3,6 +3,7 @@
 //! A message contains only what its bytes contain, or the connection before it (an etcd append that
 //! inherits its term). Unknown values are `None`, never a zero that looks like a number.
 
+use super::change::Change;
 use raftq_common::number::{to_u8, to_usize};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -260,19 +261,28 @@ pub struct Entry {
     pub hash: u64,
 }
 
-/// The indexes of the last two entries of an append that change the members.
+/// The last two entries of an append that change the members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MemberChanges([u64; 2]);
+pub struct MemberChanges {
+    indexes: [u64; 2],
+    last: Option<Change>,
+}
 
 impl MemberChanges {
-    /// Adds the index of the next such entry.
-    pub const fn push(&mut self, index: u64) {
-        self.0 = [self.0[1], index];
+    /// Adds the next such entry, with its content if that is known.
+    pub const fn push(&mut self, index: u64, change: Option<Change>) {
+        *self = Self { indexes: [self.indexes[1], index], last: change };
+    }
+
+    /// The content of the last one.
+    #[must_use]
+    pub const fn last(self) -> Option<Change> {
+        self.last
     }
 
     /// The indexes, in order.
     pub fn indexes(self) -> impl Iterator<Item = u64> {
-        self.0.into_iter().filter(|index| *index > 0)
+        self.indexes.into_iter().filter(|index| *index > 0)
     }
 }
 
@@ -329,7 +339,7 @@ impl Message {
             commit: None,
             granted: None,
             for_read: false,
-            member_changes: MemberChanges([0; 2]),
+            member_changes: MemberChanges { indexes: [0; 2], last: None },
         }
     }
 }

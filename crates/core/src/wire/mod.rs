@@ -17,12 +17,14 @@
 //! fit.rs        which paths and values of a description were found
 //! protocol.rs   a decoder with its name and its quirks; invariants.rs: sets of invariants
 //! message.rs    the common message type of all protocols
+//! change.rs     the content of an entry that changes the members
 //! ```
 //!
 //! Nothing here guesses. A decoder that loses the framing reports it, and continues only at a point
 //! where the framing is certain. Until then nothing is concluded from that direction.
 
 mod balance;
+pub mod change;
 mod coverage;
 pub mod decoder;
 pub mod described;

@@ -3,7 +3,7 @@
 use super::decoder::{Connection, Decoder};
 use super::invariants::Invariants;
 use super::message::Group;
-use crate::membership::{Keeps, Quorums};
+use crate::membership::{Keeps, Quorums, TakesEffect};
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -87,6 +87,9 @@ pub struct Quirks {
     /// Its messages show which entries change the members.
     #[serde(skip_serializing_if = "is_zero")]
     pub shows_member_changes: bool,
+    /// When such an entry takes effect, if the messages also show its content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub configurations: Option<TakesEffect>,
     /// Groups with names such as `S-R3M-x` and `C-R3M-x` are in memory, as in NATS.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_memory_groups: bool,
@@ -132,6 +135,7 @@ impl Quirks {
         has_datagrams: false,
         has_program: false,
         shows_member_changes: false,
+        configurations: None,
         has_memory_groups: false,
         has_witnesses: false,
         has_follower_snapshots: false,

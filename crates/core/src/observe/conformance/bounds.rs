@@ -4,6 +4,8 @@
 //! sent. What a node may know is an upper one, and counts when the message is delivered.
 
 use super::Sent;
+use super::history::History;
+use super::roster::{Members, Roster};
 use super::voters::{Nodes, Voters};
 use crate::observe::{NodeState, Seen};
 use crate::packet::NodeId;
@@ -30,6 +32,7 @@ pub(super) struct Cluster {
     /// Messages of the terms up to this one may be missing.
     pub(super) unwatched: u64,
     pub(super) voters: Voters,
+    pub(super) roster: Roster,
     /// Whether the indexes in responses have turned out to be no match indexes.
     pub(super) has_other_indexes: bool,
 }
@@ -67,6 +70,8 @@ pub(super) struct Candidate {
     pub(super) request: Arc<Seen>,
     /// Itself and those that it has asked. `None` while the members change.
     pub(super) asked: Option<Nodes>,
+    /// The same as members, also while they change.
+    pub(super) members: Members,
     /// The votes that were delivered to it, and its own.
     pub(super) votes: Nodes,
     /// Those that have refused it.
@@ -87,6 +92,8 @@ pub(super) struct Leader {
     pub(super) commit: u64,
     /// Nodes that certainly have a vote. `None` while the members change.
     pub(super) voters: Option<Nodes>,
+    /// The configurations in its log, if they are known.
+    pub(super) history: Option<History>,
     /// When it first committed with only half of them, and how far it had sent its log.
     pub(super) half_since: Option<(Nanos, u64)>,
     /// Its last entry that changes the members.
@@ -144,6 +151,12 @@ pub(super) enum Credit {
 }
 
 impl Leader {
+    /// Itself, and the followers that may have acknowledged an index.
+    pub(super) fn holders(&self, index: u64) -> Nodes {
+        let followers = self.followers.iter().filter(|(_, progress)| progress.copy() >= index);
+        followers.fold(Nodes::only(self.node), |all, (node, _)| all.and(Nodes::only(*node)))
+    }
+
     /// The highest index that so many followers may have acknowledged.
     pub(super) fn copied_by(&self, count: usize) -> u64 {
         let mut copies: Vec<u64> = self.followers.values().map(Progress::copy).collect();
@@ -202,8 +215,8 @@ impl Cluster {
     }
 
     /// A leader sends an entry that changes the members.
-    pub(super) fn change_members(&mut self, entry: Position) {
-        if self.voters.change(entry) {
+    pub(super) fn change_members(&mut self, entry: Position, is_joint: bool) {
+        if self.voters.change(entry, is_joint) {
             self.forget_voters();
         }
     }
@@ -267,14 +280,16 @@ impl Cluster {
     /// What is left of a promise. Each later leader that has reached the node may have removed the
     /// entries that it does not have itself, but no committed ones unless a node has lost its data.
     pub(super) fn kept(&self, node: NodeId, promise: &Promise, has_loss: bool) -> Position {
-        let commit = self.leader(promise.term).filter(|_| !has_loss).map_or(0, |it| it.commit);
+        // The log of a candidate is not that of the leader of its term.
+        let is_request = promise.seen.message.kind == Kind::VoteRequest;
+        let leader = self.leader(promise.term).filter(|_| !has_loss);
+        let commit = leader.filter(|it| !is_request || it.node == node).map_or(0, |it| it.commit);
         let committed = Position { index: commit.min(promise.entry.index), term: 0 };
         let has_reached = |leader: &Leader| {
             leader.followers.get(&node).is_some_and(|it| it.base.is_some() || it.has_unlisted)
         };
         // The leader of a candidate's own term comes after its request.
-        let first =
-            promise.term.saturating_add((promise.seen.message.kind != Kind::VoteRequest).into());
+        let first = promise.term.saturating_add((!is_request).into());
         let later = self.terms.range(first..).filter_map(|(_, term)| term.leader.as_ref());
         let start = if promise.term >= self.unwatched { promise.entry } else { EMPTY };
         later.filter(|leader| has_reached(leader)).fold(start, |kept, leader| {

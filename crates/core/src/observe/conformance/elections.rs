@@ -3,7 +3,7 @@
 use super::bounds::{Candidate, Cluster, Credit, Leader, Promise};
 use super::checks::Act;
 use super::voters::{Nodes, rank};
-use super::{Judge, Sent};
+use super::{Judge, Sent, quorums};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -18,17 +18,25 @@ pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, 
     let candidate = state.candidates.entry(sent.from).or_insert_with(|| Candidate {
         request: Arc::clone(&sent.seen),
         asked: are_known.then_some(own),
+        members: 0,
         votes: own,
         refusals: Nodes::default(),
     });
     // A node that has lost its data may stand in a term again. A vote may answer either request.
     if last.map(rank) > candidate.request.message.previous.map(rank) {
-        candidate.request = Arc::clone(&sent.seen);
+        (candidate.request, candidate.members) = (Arc::clone(&sent.seen), 0);
+    }
+    if last == candidate.request.message.previous {
+        candidate.members |= sent.members[0] | sent.members[1];
     }
     candidate.asked.iter_mut().for_each(|asked| asked.add(sent.to));
     // It may have won before its last request is seen.
-    let leader = state.leader.as_mut().filter(|leader| leader.node == sent.from);
-    leader.and_then(|it| it.voters.as_mut()).into_iter().for_each(|voters| voters.add(sent.to));
+    if let Some(leader) = state.leader.as_mut().filter(|leader| leader.node == sent.from) {
+        leader.voters.iter_mut().for_each(|voters| voters.add(sent.to));
+        if let Some((history, last)) = leader.history.as_mut().zip(leader.elected_with) {
+            history.ask(candidate.members, last.index);
+        }
+    }
     let shown = &mut cluster.nodes.entry(sent.from).or_default().shown;
     if is_first && shown.as_ref().is_none_or(|shown| shown.term < term) {
         *shown = last.map(|entry| Promise { entry, term, seen: Arc::clone(&sent.seen) });
@@ -81,17 +89,21 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     let request = candidate.map(|it| &it.request);
     let request = request.filter(|it| judge.context.lives.is_same_process(it, &sent.seen));
     let elected_with = request.and_then(|request| request.message.previous);
-    let votes = candidate.map_or(own, |it| it.votes);
+    let granted = candidate.map_or(own, |it| it.votes);
     cluster.term(term).leader = Some(Leader {
         node: sent.from,
         elected_with,
-        votes,
+        votes: granted,
         own_from: None,
         end: 0,
         commit: 0,
         voters,
+        history: None,
         half_since: None,
         change: None,
         followers: FxHashMap::default(),
     });
+    if is_watched {
+        quorums::lead(cluster, term, judge);
+    }
 }

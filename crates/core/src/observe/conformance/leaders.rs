@@ -2,13 +2,11 @@
 
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
-use super::{Judge, Sent, elections};
-use crate::time::Nanos;
+use super::voters::may_be_unsent;
+use super::{Judge, Sent, elections, quorums};
+use crate::wire::change::Form;
 use crate::wire::{Entry, Kind, Position, Quirks};
 use std::sync::Arc;
-
-/// A leader that has removed a member sends that entry within this time, or so many entries.
-const REMOVAL_SHOWS: (Nanos, u64) = (Nanos::from_secs(1), 16);
 
 /// A message of a leader, with the last index that it covers, and its entries.
 pub(super) fn request(
@@ -36,6 +34,7 @@ pub(super) fn request(
     retry(cluster, sent, term, judge);
     let Some(leader) = cluster.leader_mut(term) else { return Credit::None };
     let mut shown = message.previous.into_iter().chain(entries.iter().map(|entry| entry.at));
+    let committed = leader.commit;
     if is_latest {
         let own = shown.filter(|at| at.term == term).map(|at| at.index);
         leader.own_from = own.chain(leader.own_from).min();
@@ -48,11 +47,22 @@ pub(super) fn request(
             let listed = entries.iter().map(|entry| entry.at).find(|at| at.index == index);
             change_members(cluster, sent, listed.unwrap_or(Position { index, term }), judge);
         }
+        quorums::append(cluster, sent, (end, entries));
         if let Some(commit) = message.commit {
             raise_commit(cluster, sent, term, commit, judge);
+            if commit > committed {
+                quorums::commit(cluster, term, commit, judge);
+            }
         }
     } else if shown.any(|at| at.term > term) {
         cluster.pass_on_later_entries(term, sent.to);
+    } else if judge.context.quirks.configurations.is_some() {
+        // Its entries may still reach a later leader.
+        let is_change = |at: &Position| message.member_changes.indexes().any(|it| it == at.index);
+        for at in entries.iter().map(|entry| entry.at).filter(is_change) {
+            cluster.change_members(at, is_joint(sent));
+        }
+        quorums::append(cluster, sent, (end, entries));
     }
     let is_unknown = end.is_none() && message.entries > 0;
     Credit::Request { term, end: if is_unknown { Some(u64::MAX) } else { end } }
@@ -97,9 +107,7 @@ fn raise_commit(
     });
     let since = is_half.then(|| *leader.half_since.get_or_insert((sent.seen.at, end.index)));
     let may_have_removed = quirks.shows_member_changes
-        && since.is_some_and(|(at, index)| {
-            sent.seen.at.saturating_sub(at) < REMOVAL_SHOWS.0 || end.index - index < REMOVAL_SHOWS.1
-        });
+        && since.is_some_and(|since| may_be_unsent(since, (sent.seen.at, end.index)));
     cluster.voters.commit(end, commit);
     let Some(leader) = cluster.leader(term).filter(|_| is_new && !may_have_removed) else { return };
     let Some((voters, start)) = leader.voters.zip(leader.elected_with) else { return };
@@ -120,9 +128,14 @@ fn raise_commit(
     }
 }
 
+/// Whether the last change in a message begins a joint consensus.
+fn is_joint(sent: &Sent) -> bool {
+    sent.seen.message.member_changes.last().is_some_and(|it| it.form == Form::EnterJoint)
+}
+
 /// A leader sends an entry that changes the members.
 fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &mut Judge<'_, '_>) {
-    cluster.change_members(entry);
+    cluster.change_members(entry, is_joint(sent));
     let leader = cluster.leader_mut(entry.term).filter(|_| Some(entry.term) == sent.term);
     let Some(leader) = leader.filter(|it| it.change.as_ref().is_none_or(|it| it.0 < entry.index))
     else {

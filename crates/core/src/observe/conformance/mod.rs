@@ -4,7 +4,8 @@
 //! ```text
 //! bounds.rs       what each node has promised, and what it may know
 //! voters.rs       who is known to have a vote
-//! elections.rs, leaders.rs, followers.rs   how a message changes those two
+//! history.rs      the configurations in a log; configuration.rs: one; roster.rs: their members
+//! elections.rs, leaders.rs, followers.rs, quorums.rs   how a message changes all those
 //! checks/         the rules, in one list
 //! accusations.rs  they wait here until no message can be missing before them
 //! ```
@@ -21,9 +22,13 @@
 mod accusations;
 mod bounds;
 mod checks;
+mod configuration;
 mod elections;
 mod followers;
+mod history;
 mod leaders;
+mod quorums;
+mod roster;
 mod voters;
 
 use super::alarm::Context;
@@ -51,6 +56,8 @@ struct Sent {
     seen: Arc<Seen>,
     from: NodeId,
     to: NodeId,
+    /// Its sender and its receiver in the roster, if configurations are read.
+    members: [roster::Members; 2],
     /// The term that its sender has adopted.
     term: Option<u64>,
 }
@@ -185,7 +192,9 @@ impl Conformance {
             let begins_now = !is_settling && message.kind == Kind::VoteRequest;
             cluster.unwatched = cluster.unwatched.max(term - u64::from(begins_now));
         }
-        let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, term };
+        let named = [(message.from, from), (message.to, to)];
+        let members = named.map(|it| cluster.roster.locate(quirks.configurations.and(it.0), it.1));
+        let sent = Sent { seen: Arc::new(seen.without_entries()), from, to, members, term };
         self.accusations.note(message, quirks);
         self.accusations.has_unknown_members =
             self.is_changing.is_none() && !quirks.shows_member_changes;

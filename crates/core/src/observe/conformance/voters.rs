@@ -3,11 +3,20 @@
 //!
 //! A candidate shows its members by whom it asks. Those of a leader that has committed an entry are
 //! also those of all later ones, until the members change. While they do, a majority may be joint,
-//! or of a configuration that a node has not applied yet, and none is demanded.
+//! or of a configuration that a node has not applied yet, and only `quorums.rs` demands one.
 
 use crate::membership::{Membership, NodeBits};
 use crate::packet::NodeId;
+use crate::time::Nanos;
 use crate::wire::{Position, Quirks};
+
+/// A leader that has removed a member sends that entry within this time, or so many entries.
+const REMOVAL_SHOWS: (Nanos, u64) = (Nanos::from_secs(1), 16);
+
+/// Whether a leader may not have sent a change yet that it has used since a time and an index.
+pub(super) fn may_be_unsent(since: (Nanos, u64), now: (Nanos, u64)) -> bool {
+    now.0.saturating_sub(since.0) < REMOVAL_SHOWS.0 || now.1 - since.1 < REMOVAL_SHOWS.1
+}
 
 /// A set of nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,6 +36,10 @@ impl Nodes {
 
     pub(super) fn and(self, others: Self) -> Self {
         Self(self.0 | others.0)
+    }
+
+    pub(super) fn overlaps(self, others: Self) -> bool {
+        self.0 & others.0 != 0
     }
 
     pub(super) fn count(self) -> usize {
@@ -63,6 +76,8 @@ pub(super) struct Voters {
     pub(super) known: Nodes,
     /// The last entry that changes the members.
     change: Option<Position>,
+    /// Whether it begins a joint consensus.
+    is_joint: bool,
     /// The end of a leader's log when it first declared that entry committed. A node that has a
     /// later entry has heard of that.
     committed_by: Option<Position>,
@@ -81,17 +96,19 @@ impl Voters {
     }
 
     /// Notes an entry that changes the members. Returns whether it is a new one.
-    pub(super) fn change(&mut self, entry: Position) -> bool {
+    pub(super) fn change(&mut self, entry: Position, is_joint: bool) -> bool {
         let is_new = self.change.is_none_or(|last| rank(entry) > rank(last));
         if is_new {
-            (self.change, self.committed_by) = (Some(entry), None);
+            (self.change, self.is_joint, self.committed_by) = (Some(entry), is_joint, None);
         }
         is_new
     }
 
     /// A leader whose log has this end declares an index committed.
     pub(super) fn commit(&mut self, end: Position, commit: u64) {
-        if self.change.is_some_and(|change| change.index <= commit && change.term <= end.term) {
+        if !self.is_joint
+            && self.change.is_some_and(|change| change.index <= commit && change.term <= end.term)
+        {
             self.committed_by.get_or_insert(end);
         }
     }

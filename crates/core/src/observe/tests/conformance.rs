@@ -251,3 +251,11 @@ fn a_call_that_was_not_read_may_explain_a_message() {
     }));
     assert_eq!((observer.alarms().len(), observer.finish().warnings.len()), (0, 1));
 }
+
+#[test]
+fn the_commit_of_a_rival_does_not_protect_the_log_of_a_candidate() {
+    healthy(&after(
+        "miss 1; n2>n3 vote 4 last 9/2; n3>n2 append 4 at 3/2 + 4/4c commit 9; \
+         n2>n3 vote 5 last 4/4",
+    ));
+}

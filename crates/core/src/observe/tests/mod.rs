@@ -8,6 +8,8 @@
 //! n2>n1 granted 5              n2 grants it; `refused 5`, `prevote 5`, `pregranted 5`,
 //!                              `prerefused 5` likewise
 //! n1>n2 append 5 at 7/3 + 8/5a 9/5b commit 6     entries after 7/3, each with its data
+//! ... changes 9 single +n4     entry 9 adds a voter; `-n4` removes it, `?n4` is a learner;
+//!                              `whole`, `enter` and `leave` are the other forms
 //! n1>n2 beat 5 commit 6        a heartbeat; `snap 5 at 9/5` a snapshot, `go 5` timeout-now
 //! n2>n1 took 5 9               a response to an append, and the last index of its sender's log;
 //!                              `declined 5 9` likewise, `alive 5` to a heartbeat
@@ -25,6 +27,7 @@
 //! was not seen. A connection is opened by its first message, and again after `start`.
 
 mod bounds;
+mod configurations;
 mod conformance;
 mod deposed;
 mod leaders;
@@ -36,6 +39,7 @@ mod record;
 mod replaced;
 mod scripts;
 mod sim;
+mod sim_members;
 mod sim_network;
 mod sim_receive;
 mod simulated;
@@ -44,6 +48,7 @@ mod variations;
 use super::{Event, Invariant, Observer, Seen, file};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::{Entry, Group, Kind, Member, Message, Position, Quirks, Way};
 use std::collections::HashMap;
 
@@ -235,7 +240,26 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
         .collect();
     message.entries = entries.len() as u32;
     if let Some(index) = behind("changes") {
-        message.member_changes.push(number(index));
+        message.member_changes.push(number(index), change(words));
     }
     (message, entries)
+}
+
+fn change(words: &[&str]) -> Option<Change> {
+    let mut words = words.iter().skip_while(|word| **word != "changes").skip(2);
+    let form = match *words.next()? {
+        "whole" => Form::Whole,
+        "single" => Form::Single,
+        "enter" => Form::EnterJoint,
+        "leave" => Form::LeaveJoint,
+        _ => return None,
+    };
+    words.try_fold(Change::new(form), |change, word| {
+        let suffrage = match &word[..1] {
+            "+" => Suffrage::Voter,
+            "?" => Suffrage::Learner,
+            _ => Suffrage::Removed,
+        };
+        change.with(Tag::of(member(&word[1..]).0), suffrage)
+    })
 }

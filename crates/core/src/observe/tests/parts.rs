@@ -29,6 +29,12 @@ pub(super) enum Bug {
     IgnoreRefusals,
     /// A leader changes the members before its last change is committed.
     OverlapChanges,
+    /// The copies of learners count.
+    CountLearners,
+    /// A joint consensus needs no majority of the old voters.
+    IgnoreOutgoing,
+    /// After a change of the members, one voter less than a majority elects and commits.
+    SmallQuorumAfterChange,
 }
 
 /// How messages look to the observer. Their meaning for the receivers stays the same.
@@ -50,6 +56,8 @@ pub(super) enum Look {
     /// The protocol comes from a description, which shows no changes of members. With `Calls`,
     /// responses have no index.
     Described,
+    /// raftq makes the changes of members, and announces them.
+    Announced,
 }
 
 /// What the cluster really did, to judge alarms by.
@@ -73,7 +81,8 @@ pub(super) struct Truth {
     pub(super) broken: HashSet<(usize, Invariant)>,
 }
 
-/// The bit in the hash of an entry that changes the members. The lowest bits are the members.
+/// The bit in the hash of an entry that changes the members. The lowest three bytes are the
+/// voters, the outgoing voters and the learners.
 pub(super) const MEMBERS: u64 = 1 << 60;
 
 /// Splitmix64: small, and the same on every platform.
@@ -115,6 +124,10 @@ pub(super) struct Node {
     /// Up to this index the log is a snapshot, and cannot be sent as entries.
     pub(super) base: u64,
     pub(super) commit: u64,
+    /// How far it has applied its log, if configurations take effect only then.
+    pub(super) applied: Option<u64>,
+    /// The configuration of an empty log.
+    pub(super) founders: u64,
     pub(super) role: Role,
     pub(super) votes: HashSet<usize>,
     pub(super) next: Vec<u64>,
@@ -126,11 +139,25 @@ impl Node {
         self.log.last().map_or(Position { index: 0, term: 0 }, |entry| entry.at)
     }
 
-    /// The index of the last entry that changes the members, and these.
-    pub(super) fn members(&self) -> (u64, Vec<usize>) {
-        let change = self.log.iter().rfind(|entry| entry.hash & MEMBERS != 0);
-        let (index, bits) = change.map_or((0, u64::MAX), |entry| (entry.at.index, entry.hash));
-        (index, (0..self.next.len()).filter(|node| bits >> node & 1 == 1).collect())
+    /// The index and the hash of the last entry up to an index that changes the members.
+    pub(super) fn configuration(&self, end: u64) -> (u64, u64) {
+        let change = self.log.iter().rfind(|it| it.hash & MEMBERS != 0 && it.at.index <= end);
+        change.map_or((0, self.founders), |entry| (entry.at.index, entry.hash))
+    }
+
+    /// The voters, the outgoing voters and the learners of the configuration that it uses.
+    pub(super) fn sets(&self) -> [u64; 3] {
+        let (_, hash) = self.configuration(self.applied.unwrap_or(u64::MAX));
+        [0, 8, 16].map(|shift| hash >> shift & 0xff)
+    }
+
+    pub(super) fn has_voter(&self, node: usize) -> bool {
+        let [voters, outgoing, _] = self.sets();
+        (voters | outgoing) >> node & 1 == 1
+    }
+
+    pub(super) fn apply(&mut self) {
+        self.applied = self.applied.and(Some(self.commit));
     }
 
     pub(super) fn at(&self, index: u64) -> Position {

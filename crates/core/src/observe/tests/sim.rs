@@ -9,6 +9,7 @@
 
 use super::super::Event;
 use super::parts::{Bug, Dice, Flow, Look, MEMBERS, Node, Packet, Role, Truth};
+use crate::membership::TakesEffect;
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Entry, Invariant, Kind, Message, Position};
@@ -33,6 +34,9 @@ pub(super) struct World {
     pub(super) omitted: u64,
     pub(super) gap: u64,
     changes_members: bool,
+    /// When a change takes effect, if the observer sees its content. Only then there are learners,
+    /// joint configurations, and leaders that remove themselves.
+    pub(super) effect: Option<TakesEffect>,
     /// The longest delay of an event, which puts events out of order.
     pub(super) jitter: u64,
     /// The node that is cut off, if any.
@@ -45,6 +49,16 @@ pub(super) struct World {
 impl World {
     /// Runs this many steps.
     pub(super) fn run(seed: u64, bug: Option<Bug>, steps: u32) -> (Self, Vec<Event>) {
+        Self::run_with(seed, bug, steps, None)
+    }
+
+    /// The same, with changes of members whose content is seen.
+    pub(super) fn run_with(
+        seed: u64,
+        bug: Option<Bug>,
+        steps: u32,
+        effect: Option<TakesEffect>,
+    ) -> (Self, Vec<Event>) {
         let mut dice = Dice(seed);
         let nodes = [3, 3, 4, 5][dice.below(4) as usize];
         let node = Node {
@@ -55,6 +69,8 @@ impl World {
             log: Vec::new(),
             base: 0,
             commit: 0,
+            applied: (effect == Some(TakesEffect::Applied)).then_some(0),
+            founders: (1 << if effect.is_some() && dice.percent(50) { 3 } else { nodes }) - 1,
             role: Role::Follower,
             votes: HashSet::new(),
             next: vec![1; nodes],
@@ -62,6 +78,8 @@ impl World {
         };
         let omitted = [0, 0, 0, 3, 50, 400][dice.below(6) as usize];
         let jitter = [0, 0, 0, 0, 20, 200][dice.below(6) as usize];
+        // Wrong quorums show only to an observer that gets all messages in order.
+        let (omitted, jitter) = if effect.and(bug).is_some() { (0, 0) } else { (omitted, jitter) };
         let rare = [(Look::BareBeats, 30), (Look::CutCommit, 30), (Look::LogTerm, 20)];
         let others = [(Look::Nameless, 20), (Look::OldVoteTerm, 20)];
         let mut looks = Vec::new();
@@ -74,6 +92,11 @@ impl World {
         if !looks.contains(&Look::OldVoteTerm) {
             looks.extend([Look::Calls, Look::Described].into_iter().filter(|_| dice.percent(40)));
         }
+        if let Some(effect) = effect {
+            looks.retain(|look| matches!(look, Look::BareBeats | Look::Nameless));
+            looks.extend((effect == TakesEffect::Appended).then_some(Look::Calls));
+            looks.extend(dice.percent(50).then_some(Look::Announced));
+        }
         let mut world = Self {
             now: 1_000,
             nodes: vec![node; nodes],
@@ -84,7 +107,10 @@ impl World {
             prevote: dice.percent(50),
             omitted,
             gap: 0,
-            changes_members: dice.percent(30) || bug == Some(Bug::OverlapChanges),
+            changes_members: dice.percent(30)
+                || bug == Some(Bug::OverlapChanges)
+                || effect.is_some(),
+            effect,
             jitter,
             cut: None,
             data: 0,
@@ -122,6 +148,12 @@ impl World {
         let is_calm = self.has(Bug::IgnoreRefusals) && self.now > 2_000;
         let turn = self.dice.below(1_000);
         match if is_calm && !(20..30).contains(&turn) { 305 } else { turn } {
+            // Changes follow each other only in periods without faults.
+            0..20 | 220..226 | 250..265 | 285..290
+                if self.effect.is_some() && (self.now / 500) % 3 < 2 =>
+            {
+                self.deliver()
+            }
             0..20 => {
                 self.campaign(node);
                 if self.dice.percent(50) {
@@ -137,39 +169,20 @@ impl World {
             265..275 => self.cut = self.dice.percent(50).then_some(node),
             275..285 => self.nodes[node].base = self.nodes[node].commit,
             285..290 => self.hand_over(node),
+            310..380 if self.effect == Some(TakesEffect::Applied) => {
+                self.nodes[node].apply();
+                if self.nodes[node].role == Role::Leader {
+                    self.advance(node);
+                }
+            }
             _ => self.deliver(),
         }
     }
 
-    pub(super) fn majority(&self, node: usize) -> usize {
-        let members = self.nodes[node].members().1.len();
-        (members / 2 + usize::from(!self.has(Bug::SmallQuorum))).max(1)
-    }
-
-    /// A leader adds or removes another node.
-    fn change_members(&mut self, node: usize) {
-        let other = self.dice.below(self.nodes.len() as u64) as usize;
-        let me = &self.nodes[node];
-        let (index, members) = me.members();
-        let is_free = index <= me.commit || self.has(Bug::OverlapChanges);
-        let may = me.up && me.role == Role::Leader && me.at(me.commit).term == me.term && is_free;
-        let bits = members.iter().fold(1 << other, |bits: u64, node| bits ^ 1 << node);
-        if !may || !self.changes_members || other == node || bits.count_ones() < 2 {
-            return;
-        }
-        if index > me.commit {
-            self.truth.broken.insert((node, Invariant::OneChange));
-        }
-        if self.looks(Look::Described) {
-            let at = time(self.now);
-            self.events.push((self.now, Event::Members { at, are_changing: true }));
-        }
-        self.write(node, MEMBERS | bits);
-    }
-
     fn campaign(&mut self, node: usize) {
         let me = &mut self.nodes[node];
-        if !me.up || me.role == Role::Leader || !me.members().1.contains(&node) {
+        me.apply();
+        if !me.up || me.role == Role::Leader || !me.has_voter(node) {
             return;
         }
         me.votes = HashSet::from([node]);
@@ -183,6 +196,10 @@ impl World {
 
     pub(super) fn stand(&mut self, node: usize) {
         let me = &mut self.nodes[node];
+        me.apply();
+        if self.effect.is_some() && !me.has_voter(node) {
+            return;
+        }
         me.term += 1;
         (me.vote, me.role, me.votes) = (Some(node), Role::Candidate, HashSet::from([node]));
         self.truth.votes.entry((node, me.life, me.term)).or_default().insert(node);
@@ -196,26 +213,30 @@ impl World {
         message.term = Some(me.term + u64::from(kind == Kind::PreVoteRequest));
         message.previous = Some(me.last());
         for other in self.others(node) {
-            self.send(node, other, message);
+            if self.nodes[node].has_voter(other) {
+                self.send(node, other, message);
+            }
         }
     }
 
     fn others(&self, node: usize) -> Vec<usize> {
-        self.nodes[node].members().1.into_iter().filter(|&other| other != node).collect()
+        let all = self.nodes[node].sets().into_iter().fold(0, |all, set| all | set);
+        (0..self.nodes.len()).filter(|&other| other != node && all >> other & 1 == 1).collect()
     }
 
     /// Promotes a candidate that has enough votes.
     pub(super) fn count(&mut self, node: usize) {
-        let majority = self.majority(node);
+        let vote = |other| u64::from(self.nodes[node].votes.contains(&other));
+        let [has_won, is_right] = [self.bug, None].map(|bug| self.agreed(node, bug, vote) == 1);
         let me = &mut self.nodes[node];
-        if me.votes.len() < majority {
+        if !has_won {
             return;
         }
         if me.role == Role::PreCandidate {
             self.stand(node);
         } else if me.role == Role::Candidate {
             me.role = Role::Leader;
-            if 2 * me.votes.len() <= me.members().1.len() {
+            if !is_right {
                 self.truth.broken.insert((node, Invariant::MajorityElects));
             }
             let last = me.last().index;
@@ -239,7 +260,7 @@ impl World {
         self.write(node, self.data);
     }
 
-    fn write(&mut self, node: usize, hash: u64) {
+    pub(super) fn write(&mut self, node: usize, hash: u64) {
         let me = &mut self.nodes[node];
         let at = Position { index: me.last().index + 1, term: me.term };
         me.log.push(Entry { at, hash });
@@ -294,7 +315,7 @@ impl World {
         }
         let changes = entries.iter().filter(|entry| entry.hash & MEMBERS != 0);
         for entry in changes.filter(|_| !self.looks(Look::Described)) {
-            shown.member_changes.push(entry.at.index);
+            shown.member_changes.push(entry.at.index, self.content(node, entry));
         }
         self.put(node, to, Packet { entries, ..Packet::of(message, shown) });
     }
@@ -346,7 +367,9 @@ impl World {
         let wipes = self.has(Bug::Wipe) && self.dice.percent(40);
         let me = &mut self.nodes[node];
         let term = me.term;
-        (me.up, me.role, me.commit) = (true, Role::Follower, me.base);
+        // A node that uses only applied configurations has to store its commit index.
+        let commit = if me.applied.is_some() { me.commit } else { me.base };
+        (me.up, me.role, me.commit) = (true, Role::Follower, commit);
         match self.bug {
             Some(Bug::ForgetVote) => me.vote = None,
             Some(Bug::ForgetTerm) => (me.term, me.vote) = (me.last().term.max(1), None),

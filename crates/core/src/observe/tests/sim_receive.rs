@@ -95,16 +95,14 @@ impl World {
     }
 
     pub(super) fn advance(&mut self, node: usize) {
-        let (majority, counts_old) = (self.majority(node), self.has(Bug::CountOldTerms));
-        let me = &mut self.nodes[node];
+        let (me, counts_old) = (&self.nodes[node], self.has(Bug::CountOldTerms));
         let of = |member: usize| if member == node { me.last().index } else { me.matched[member] };
-        let mut held: Vec<u64> = me.members().1.into_iter().map(of).collect();
-        held.sort_unstable_by(|a, b| b.cmp(a));
-        let index = held[majority - 1];
+        let [index, held] = [self.bug, None].map(|bug| self.agreed(node, bug, of));
+        let me = &mut self.nodes[node];
         let at = me.at(index);
         if index > me.commit && (at.term == me.term || counts_old) {
             me.commit = index;
-            if held[held.len() / 2] < index {
+            if held < index {
                 self.truth.broken.insert((node, Invariant::MajorityCommits));
             }
             if at.term < me.term {

@@ -9,6 +9,7 @@ use super::super::{Alarm, Event, Invariant, InvariantState, Observer, file};
 use super::parts::{Bug, Look, Truth};
 use super::recorded;
 use super::sim::World;
+use crate::membership::TakesEffect;
 use crate::wire::{Kind, Quirks, protocols};
 use std::collections::HashMap;
 
@@ -30,6 +31,7 @@ fn watch(world: &World, events: &[Event]) -> Observer {
         () if world.looks.contains(&Look::Calls) => protocols::hashicorp::PROTOCOL.quirks,
         () => protocols::etcd::PROTOCOL.quirks,
     };
+    let quirks = Quirks { configurations: world.effect, ..quirks };
     let mut observer = Observer::new().with_quirks(quirks);
     for event in events {
         observer.see(event);
@@ -108,6 +110,41 @@ fn a_healthy_cluster_never_alarms() {
         let made = invariants.get(&invariant).copied().unwrap_or(0);
         let share = if invariant == Invariant::OneChange { 100 } else { 4 };
         assert!(made * share > runs(1_500), "{invariant:?} in {made} runs: {invariants:?}");
+    }
+}
+
+#[test]
+fn healthy_changes_of_members_never_alarm() {
+    for effect in [TakesEffect::Appended, TakesEffect::Applied] {
+        for seed in 0..runs(400) {
+            let (world, events) = World::run_with(seed, None, 2 * STEPS, Some(effect));
+            assert_eq!(watch(&world, &events).alarms(), &[], "{effect:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn wrong_quorums_are_caught_by_the_content_of_changes() {
+    use Invariant::{MajorityCommits, MajorityElects};
+    use TakesEffect::{Appended, Applied};
+    for (bug, effect, invariant) in [
+        (Bug::CountLearners, Appended, MajorityCommits),
+        (Bug::CountLearners, Applied, MajorityCommits),
+        (Bug::IgnoreOutgoing, Applied, MajorityCommits),
+        (Bug::SmallQuorumAfterChange, Appended, MajorityElects),
+        (Bug::SmallQuorumAfterChange, Applied, MajorityElects),
+    ] {
+        let is_caught = |seed| {
+            let (mut world, events) = World::run_with(seed, Some(bug), 2 * STEPS, Some(effect));
+            let with = watch(&world, &events);
+            let Some(first) = with.alarms().iter().min_by_key(|it| it.at) else { return false };
+            world.effect = None;
+            let is_new = watch(&world, &events).alarms().iter().all(|it| it.at > first.at);
+            assert!(!is_new || is_true(first, &world.truth), "{bug:?}, {seed}: {first:?}");
+            is_new && first.invariant == invariant
+        };
+        let caught = (0..runs(400)).filter(|seed| is_caught(*seed)).take(3).count();
+        assert_eq!(caught, 3, "{bug:?}, {effect:?}");
     }
 }
 

@@ -20,7 +20,7 @@ const ELECTED: &str = "members; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n2
 
 fn observe(script: &str, declared: &str) -> Observer {
     let protocol = described::from_yaml(&format!("{DESCRIPTION}{declared}")).expect("it is valid");
-    let quirks = Quirks { hashes_show_order: false, ..protocol.quirks };
+    let quirks = Quirks { hashes_show_order: false, has_last_index: true, ..protocol.quirks };
     watch_with(&format!("{script}; read").replace("; ", "\n"), quirks)
 }
 

@@ -10,6 +10,7 @@
 //! direction has sent a frame, only frames follow.
 
 use super::raftpb;
+use crate::membership::TakesEffect;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks};
@@ -18,7 +19,11 @@ use crate::wire::protocol::{Protocol, Quirks};
 pub const PROTOCOL: Protocol = Protocol {
     name: "embedded",
     decoder: &|connection| Box::new(Embedded::new(connection)),
-    quirks: Quirks { shows_member_changes: true, ..Quirks::NONE },
+    quirks: Quirks {
+        shows_member_changes: true,
+        configurations: Some(TakesEffect::Applied),
+        ..Quirks::NONE
+    },
     usual_ports: None,
     description: None,
 };

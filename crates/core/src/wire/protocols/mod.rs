@@ -24,6 +24,7 @@
 //! Add a fuzz target: a function in `fuzz/src/wire.rs`, a file in `fuzz/targets/`, and
 //! an entry in `fuzz/Cargo.toml`.
 
+mod conf_change;
 pub mod embedded;
 pub mod etcd;
 pub mod hashicorp;

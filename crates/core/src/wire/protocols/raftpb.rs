@@ -9,6 +9,7 @@
 //!
 //! tikv omits zeros, etcd writes them: zero and absent mean the same.
 
+use super::conf_change;
 use super::protobuf::{Broken, Fields, Value, varint};
 use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -149,7 +150,7 @@ pub(crate) fn read_entry(
         }
     }
     if kind != 0 {
-        member_changes.push(index);
+        member_changes.push(index, conf_change::read(kind, data));
     }
     let mut hash = xxh3_64_with_seed(data, kind);
     if !context.is_empty() {

@@ -11,11 +11,11 @@ use std::sync::Arc;
 /// its queues since before the first refusal.
 const REPEATS_MAX: u32 = 300;
 
-fn acknowledgements(leader: &Leader) -> impl Iterator<Item = &Arc<Seen>> {
+pub(super) fn acknowledgements(leader: &Leader) -> impl Iterator<Item = &Arc<Seen>> {
     leader.followers.values().filter_map(|it| Some(&it.acknowledged.as_ref()?.1))
 }
 
-fn commit_text(facts: &Facts<'_>, term: u64, commit: u64) -> String {
+pub(super) fn commit_text(facts: &Facts<'_>, term: u64, commit: u64) -> String {
     let (leader, at) = (facts.sender(), facts.time());
     format!("{leader}, leader of term {term}, declared index {commit} committed at {at}")
 }

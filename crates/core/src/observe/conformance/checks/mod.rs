@@ -7,10 +7,12 @@ mod elections;
 mod followers;
 mod leaders;
 mod logs;
+mod quorums;
 
 use super::Sent;
 use super::bounds::{Cluster, Promise};
 use super::voters::Nodes;
+use crate::membership::Membership;
 use crate::observe::alarm::Key;
 use crate::observe::alarm_text::Names;
 use crate::observe::incarnations::Incarnations;
@@ -22,11 +24,13 @@ use rustc_hash::FxHashSet;
 use std::sync::Arc;
 
 /// All checks.
-pub(super) static ALL: [Check; 10] = [
+pub(super) static ALL: [Check; 12] = [
     Check::new(Invariant::MajorityElects, Reads::Votes, elections::majority).of_members(),
     Check::new(Invariant::VotesUpToDate, Reads::Both, elections::up_to_date),
     Check::new(Invariant::MajorityCommits, Reads::Appends, leaders::majority).of_members(),
     Check::new(Invariant::CommitsOwnTerm, Reads::Appends, leaders::own_term).of_members(),
+    Check::new(Invariant::MajorityElects, Reads::Votes, quorums::elects),
+    Check::new(Invariant::MajorityCommits, Reads::Appends, quorums::commits),
     Check::new(Invariant::OneChange, Reads::Appends, leaders::one_change),
     Check::new(Invariant::LeaderReacts, Reads::Appends, leaders::reacts),
     Check::new(Invariant::AcceptsLeader, Reads::Appends, followers::present_leader),
@@ -85,6 +89,10 @@ pub(super) enum Act<'a> {
     /// It commits more than earlier leaders can have. Its log ended at `start` when it was elected,
     /// and a majority has acknowledged up to `reached`.
     Commits { term: u64, voters: Nodes, commit: u64, start: u64, reached: u64 },
+    /// It leads, with a log whose configurations are known.
+    CountsVotes { term: u64, tally: Tally },
+    /// It commits an entry of its term in such a log.
+    CountsCopies { term: u64, commit: u64, tally: Tally },
     /// It changes the members again, and has committed up to `commit`.
     ChangesMembers { entry: Position, before: &'a (u64, Arc<Seen>), commit: u64 },
     /// It responds to a refusal with an append, so many `times` in a row with one like `first`.
@@ -99,6 +107,17 @@ pub(super) enum Act<'a> {
     RefusesBehind { term: u64, index: u64 },
     /// It refuses the append behind a snapshot that it has just accepted, so many `times` in a row.
     RefusesAfterSnapshot { term: u64, snapshot: &'a Promise, times: u32 },
+}
+
+/// The votes or copies of a leader.
+#[derive(Clone, Copy)]
+pub(super) struct Tally {
+    pub(super) nodes: Nodes,
+    /// The latest configuration that it may be using, if they are a quorum in none. Its bits are
+    /// members of the roster.
+    pub(super) missed: Option<Membership>,
+    /// Whether another act of the same message counts as the test.
+    pub(super) is_counted: bool,
 }
 
 /// A message, and all that is known before it.

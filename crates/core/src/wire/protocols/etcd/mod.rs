@@ -26,6 +26,7 @@ mod tests;
 
 use self::frames::{Body, Frames, Route, are_certain, are_idle};
 use self::http::{HEAD_MAX, Length, NoHead, SeenRequest};
+use crate::membership::TakesEffect;
 use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Step, Unframed, Way};
 use crate::wire::message::Entry;
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
@@ -35,7 +36,11 @@ use std::collections::VecDeque;
 pub const PROTOCOL: Protocol = Protocol {
     name: "etcd",
     decoder: &|connection| Box::new(Etcd::new(connection)),
-    quirks: Quirks { shows_member_changes: true, ..Quirks::NONE },
+    quirks: Quirks {
+        shows_member_changes: true,
+        configurations: Some(TakesEffect::Applied),
+        ..Quirks::NONE
+    },
     usual_ports: Some(UsualPorts { clients: 2379, peers: 2380 }),
     description: None,
 };

@@ -1,6 +1,7 @@
 //! The map of a request or a response, read pair by pair, so that a large one need not be complete.
 
 use crate::packet::Endpoint;
+use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::decoder::KEPT_MAX;
 use crate::wire::message::{Entry, Member, MemberChanges, Position};
 use crate::wire::protocols::msgpack::{Stop, Values};
@@ -17,7 +18,8 @@ const LISTED_MAX: usize = 1_024;
 const DATA_MAX: u64 = (KEPT_MAX / 2) as u64;
 
 /// The types of entries that change the members: two of old versions, and a configuration.
-const MEMBER_CHANGES: [u64; 3] = [2, 3, 5];
+const MEMBER_CHANGES: [u64; 3] = [2, 3, CONFIGURATION];
+const CONFIGURATION: u64 = 5;
 
 /// How far a map was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +76,8 @@ struct Parts {
     term: Option<u64>,
     kind: Option<u64>,
     data: Option<u64>,
+    /// Its data, if that looks like a configuration. The type comes later.
+    change: Option<Change>,
     large: bool,
 }
 
@@ -183,10 +187,10 @@ impl Body {
         {
             self.listed.push(entry);
         }
-        if let Some((index, _)) =
+        if let Some((index, kind)) =
             parts.index.zip(parts.kind.filter(|it| MEMBER_CHANGES.contains(it)))
         {
-            self.member_changes.push(index);
+            self.member_changes.push(index, parts.change.filter(|_| kind == CONFIGURATION));
         }
         self.entry = None;
         Ok(())
@@ -255,12 +259,36 @@ fn entry_pair(parts: &mut Parts, values: &mut Values) -> Result<Option<u64>, Sto
             if parts.large {
                 return Err(Stop::Wrong);
             }
-            put(&mut parts.data, xxh3_64(values.take(len)?))?;
+            let data = values.take(len)?;
+            put(&mut parts.data, xxh3_64(data))?;
+            parts.change = configuration(data);
         }
         _ => values.skip()?,
     }
     parts.pairs -= 1;
     Ok(None)
+}
+
+/// Reads `{Servers: [{Address, ID, Suffrage}]}`.
+fn configuration(data: &[u8]) -> Option<Change> {
+    let mut values = Values::new(data.strip_prefix(b"\x81\xa7Servers")?);
+    (0..values.array().ok()?).try_fold(Change::new(Form::Whole), |change, _| {
+        let (mut address, mut suffrage) = (None, None);
+        for _ in 0..values.map().ok()? {
+            match values.text().ok()? {
+                b"Address" => address = member(values.bytes().ok()?),
+                b"Suffrage" => suffrage = Some(values.uint().ok()?),
+                _ => values.skip().ok()?,
+            }
+        }
+        let suffrage = match suffrage? {
+            0 => Suffrage::Voter,
+            // `Nonvoter` and `Staging`.
+            1 | 2 => Suffrage::Learner,
+            _ => Suffrage::Unknown,
+        };
+        change.with(Tag::of(address?.0), suffrage)
+    })
 }
 
 /// A member as requests name it: usually an address and a port as text. `None` if it is empty.
@@ -287,4 +315,22 @@ pub(in crate::wire::protocols) fn member_at(end: Endpoint) -> Member {
     bytes[..16].copy_from_slice(&end.addr.to_be_bytes());
     bytes[16..].copy_from_slice(&end.port.to_be_bytes());
     Member(xxh3_64(&bytes) | 1 << 63)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_names_its_members_as_requests_do() {
+        let data = b"\x81\xa7Servers\x92\x83\xa7Address\xaa10.0.0.1:7\xa2ID\xa1a\xa8Suffrage\x00\
+                     \x83\xa7Address\xa3b:7\xa2ID\xa1b\xa8Suffrage\x01";
+        let tag = |text: &[u8]| Tag::of(member(text).unwrap().0);
+        let members: Vec<_> = configuration(data).unwrap().members().collect();
+        assert_eq!(
+            members,
+            [(tag(b"10.0.0.1:7"), Suffrage::Voter), (tag(b"b:7"), Suffrage::Learner)]
+        );
+        assert!((0..data.len()).all(|len| configuration(&data[..len]).is_none()));
+    }
 }

@@ -27,6 +27,7 @@ mod others;
 mod tests;
 
 use super::msgpack::{Stop, Values};
+use crate::membership::TakesEffect;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
@@ -42,6 +43,7 @@ pub const PROTOCOL: Protocol = Protocol {
         response_may_have_term_0: true,
         timeout_now_has_no_term: true,
         shows_member_changes: true,
+        configurations: Some(TakesEffect::Appended),
         ..Quirks::NONE
     },
     usual_ports: None,
