@@ -177,7 +177,7 @@ impl fmt::Display for Application {
             0 => write!(f, "the application always answered within {longest:.2} s")?,
             1 => write!(f, "the application was down for {bound}{longest:.2} s")?,
             n if self.is_lower_bound() => {
-                write!(f, "the application was down {n} times, at worst for >{longest:.2} s")?
+                write!(f, "the application was down {n} times, at worst for >{longest:.2} s")?;
             }
             n => write!(f, "the application was down {n} times, for up to {longest:.2} s")?,
         }

@@ -68,7 +68,7 @@ fn the_downtime_behind_a_proxy_is_that_of_its_log_and_violates_a_limit() {
     let user = User::new(&[]);
     let (proxy, leader) = (user.proxy(), format!("n{}", user.etcd.leader() + 1));
     let (code, said) = end(user.start(&format!(
-        "cut --for 6s --adapter etcd --attach URL --out out --max-downtime 300ms \
+        "cut --for 12s --adapter etcd --attach URL --out out --max-downtime 300ms \
          --probe http://me:secret@{PROXY}/health"
     )));
     assert!(code == Some(1) && said.contains("downtime violated: "), "{said}");
@@ -79,13 +79,7 @@ fn the_downtime_behind_a_proxy_is_that_of_its_log_and_violates_a_limit() {
     // The proxy sees each request later than raftq sends it, and its response earlier.
     assert!(logged > 0.3 && (-0.1..2.0).contains(&(reported - logged)), "{logged}\n{said}");
     assert!(took(&row["noticed"]) <= took(&row["elected"]), "{said}");
-    // On a busy host the proxy may switch only after the cut, which gives a lower bound.
-    let is_bound = said.contains("did not recover during the fault");
-    assert_eq!(row["answered"]["is"], if is_bound { "more_than" } else { "took" }, "{said}");
-    assert!(
-        row["answered"]["seconds"].as_f64() > Some(0.3) && took(&row["all_back"]) > 0.0,
-        "{said}"
-    );
+    assert!(took(&row["answered"]) > 0.3 && took(&row["all_back"]) > 0.0, "{said}");
     assert!(row["new_leader"].as_str().is_some_and(|new| new != leader), "{row}");
     assert_eq!(row["first_write"], json!({ "is": "not_measured" }));
     let junit = fs::read_to_string(user.path("out/junit.xml")).expect("a suite");

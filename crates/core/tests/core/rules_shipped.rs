@@ -64,7 +64,7 @@ fn leader_cuts_off_who_leads_in_whatever_cluster_is_found() {
     assert!(compiled.warnings.is_empty(), "{}", compiled.warnings.render(false));
     let [rule] = compiled.table.rules.as_slice() else { panic!("one rule") };
     let cut = [(1, 2), (2, 1), (2, 3), (3, 2)].map(|(a, b)| link(&compiled.table, a, b));
-    assert_eq!(rule.bind(NodeId(1), 0, &table, &mut Draws::default()).links, cut);
+    assert_eq!(rule.bind(NodeId(1), 0, &compiled.table, &mut Draws::default()).links, cut);
 }
 
 #[test]

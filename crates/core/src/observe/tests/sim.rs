@@ -152,7 +152,7 @@ impl World {
             0..20 | 220..226 | 250..265 | 285..290
                 if self.effect.is_some() && (self.now / 500) % 3 < 2 =>
             {
-                self.deliver()
+                self.deliver();
             }
             0..20 => {
                 self.campaign(node);

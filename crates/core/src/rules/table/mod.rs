@@ -300,7 +300,12 @@ impl Table {
     #[must_use]
     pub fn membership(&self) -> Membership {
         let members = (0..self.members().len()).fold(0, |all, node| all | 1 << node);
-        Membership { absent: self.absent_voters, ..Membership::of(members & !self.learners) }
+        let quorums = self.protocol.and_then(|it| it.quirks.quorums);
+        Membership {
+            absent: self.absent_voters,
+            quorums,
+            ..Membership::of(members & !self.learners)
+        }
     }
 
     /// The names of these nodes.
