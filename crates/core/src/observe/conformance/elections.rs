@@ -90,6 +90,10 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     let request = request.filter(|it| judge.context.lives.is_same_process(it, &sent.seen));
     let elected_with = request.and_then(|request| request.message.previous);
     let granted = candidate.map_or(own, |it| it.votes);
+    if !is_watched {
+        // Its first appends may be missing, too.
+        cluster.unwatched = cluster.unwatched.max(term);
+    }
     cluster.term(term).leader = Some(Leader {
         node: sent.from,
         elected_with,

@@ -124,6 +124,12 @@ fn healthy_changes_of_members_never_alarm() {
 }
 
 #[test]
+fn a_leader_that_first_shows_long_after_a_gap_may_have_sent_entries_before_it() {
+    let (world, events) = World::run_with(2_352, None, 2 * STEPS, Some(TakesEffect::Appended));
+    assert_eq!(watch(&world, &events).alarms(), &[]);
+}
+
+#[test]
 fn wrong_quorums_are_caught_by_the_content_of_changes() {
     use Invariant::{MajorityCommits, MajorityElects};
     use TakesEffect::{Appended, Applied};
