@@ -42,6 +42,8 @@ connect:
     NOMAD_CLIENT_CERT: cert
     NOMAD_CLIENT_KEY: key
     NOMAD_TLS_SERVER_NAME: server_name
+    NOMAD_NAMESPACE: namespace
+  options: { namespace: default }
   headers: { X-Nomad-Token: "{{ connect.token }}" }
   denied:
     - when: status == 403
@@ -56,22 +58,22 @@ status:
   member: node.peer
   term: body.stats.raft.term
 
-# Autopilot removes a server that was cut off, and takes it back without a vote for some time. Until
-# then the cluster is not healed: another fault would leave it without a majority.
+# Autopilot removes a server that was cut off, and takes it back without a vote for some time. Unlike
+# /v1/operator/raft/configuration, this list needs no management token. Its entries are text:
+# {Suffrage:Voter ID:... Address:10.0.0.1:4647}
 running:
-  store:
-    status:
-      get: /v1/agent/self
-      leads: body.stats.raft.state == "Leader"
-      leader: none if "Nonvoter" in body.stats.raft.latest_configuration else (body.stats.nomad.leader_addr or none)
-      member: node.peer
-      term: body.stats.raft.term
+  configuration:
+    get: /v1/agent/self
+    list: body.stats.raft.latest_configuration.strip("[{}]").split("} {") if body.stats.raft.state == "Leader" else []
+    name: member.split("Address:") | last
+    peer: member.split("Address:") | last
+    votes: member.startswith("Suffrage:Voter")
 
 # A path may not have a dot. A deposed leader may answer a read, as Nomad's documentation says.
 operations:
   read:
     promise: stale
-    get: &var '/v1/var/{{ key | replace(".", "~") }}'
+    get: &var '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}'
     answers: &value
       - { when: status == 200, value: body.Items.v }
       - { when: status == 404, value: none }
@@ -86,12 +88,12 @@ operations:
     first:
       get: *var
       answers: [{ when: status == 200 and body.Items.v == from, is: done }, { is: not done }]
-    put: '/v1/var/{{ key | replace(".", "~") }}?cas={{ first.body.ModifyIndex }}'
+    put: '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}&cas={{ first.body.ModifyIndex }}'
     body: { Items: { v: "{{ to }}" } }
     answers: *change
   create:
     promise: linearizable
-    put: '/v1/var/{{ key | replace(".", "~") }}?cas=0'
+    put: '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}&cas=0'
     body: *item
     answers: [{ when: status == 200, is: done }, { when: status == 409, is: refused }, *unsure]
   remove:
@@ -101,7 +103,7 @@ operations:
   # A listing has only names. The name of an element of a set ends with its value.
   list:
     promise: stale
-    get: '/v1/vars?prefix={{ prefix | replace(".", "~") }}'
+    get: '/v1/vars?namespace={{ connect.namespace | percent }}&prefix={{ prefix | replace(".", "~") }}'
     answers:
       - when: status == 200
         listing: body
@@ -109,4 +111,4 @@ operations:
       - *unsure
 
 extras:
-  local_read: { get: '/v1/var/{{ key | replace(".", "~") }}?stale', answers: *value }
+  local_read: { get: '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}&stale', answers: *value }

@@ -22,7 +22,7 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    /// Also tells the table who votes. Fails if its rules must not be applied to this cluster.
+    /// Also notes in the table who votes. Fails if its rules must not be applied to this cluster.
     pub(super) fn record(
         args: &AttachArgs,
         found: Option<&Arc<Found>>,

@@ -32,7 +32,7 @@ impl Running {
         self.steady.as_ref().map_or(0, |it| it.down())
     }
 
-    /// Tells a table who votes, and who may be silent.
+    /// Notes in a table who votes, and who may be silent.
     pub(crate) fn describe(&self, table: &mut Table) {
         self.steady.iter().for_each(|it| it.describe(table));
         table.optional_nodes |= self.down();

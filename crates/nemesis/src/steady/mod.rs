@@ -32,7 +32,7 @@ const ELECTION: Duration = Duration::from_secs(10);
 /// The longest pause between two retransmissions of TCP (Linux, `TCP_RTO_MAX`).
 const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
-/// How long raftq waits at the end without saying so, and after it was told to stop waiting.
+/// How long raftq waits at the end without saying so, and after a signal.
 const BRIEFLY: Duration = Duration::from_secs(2);
 
 const STEP: Duration = Duration::from_millis(20);
@@ -120,7 +120,7 @@ impl SteadyState {
         self.recorded.nodes_where(|it| it.problem.is_some())
     }
 
-    /// Tells a table who votes.
+    /// Notes in a table who votes.
     pub fn describe(&self, table: &mut Table) {
         let membership = self.recorded.membership();
         if membership.voters != 0 {
