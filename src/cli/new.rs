@@ -13,6 +13,7 @@ use raftq_harness::adapter::Adapter;
 use raftq_nemesis::discovered::restarts::{ChosenBy, harm};
 use raftq_nemesis::discovered::target::Target;
 use raftq_nemesis::foreign::Foreign;
+use raftq_results::commands::quoted;
 use raftq_results::outcome::ENVIRONMENT;
 use raftq_results::ownership;
 use std::fs::File;
@@ -126,7 +127,7 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
         }
         FileKind::Rules { file, attach, adapter: Some(adapter), .. } => {
             match for_cluster(adapter, &Target { urls: attach.clone(), ..Target::default() }) {
-                Ok(text) => (file, text),
+                Ok(text) => (file, with_options(&text, adapter, attach)),
                 Err(error) => return super::failed(&error),
             }
         }
@@ -222,6 +223,13 @@ fn for_deployment(adapter: Option<&str>, target: &Target) -> Result<String, Erro
         Some(adapter) => for_cluster(adapter, target),
         None => Ok(with_cluster(&super::connect::as_section(&target.cluster(None)?), false)),
     }
+}
+
+/// Adds the options by which the nodes are asked to the command in the file's first lines.
+fn with_options(rules: &str, adapter: &str, urls: &[String]) -> String {
+    let options = urls.iter().flat_map(|url| ["--attach", url]);
+    let words: Vec<_> = ["--adapter", adapter].into_iter().chain(options).map(quoted).collect();
+    rules.replace("--rules THIS_FILE", &format!("--rules THIS_FILE {}", shown(&words.join(" "))))
 }
 
 /// The rules, for a cluster that was found. If it `is_asked` later, `leader` needs no protocol.

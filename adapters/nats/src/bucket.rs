@@ -41,6 +41,9 @@ const CONSUMERS_MAX: i32 = 100_000;
 /// The size of the bucket in an account that requires one: twice what a run writes by default.
 const BYTES_MAX: i64 = 32_000_000;
 
+/// If the account has no room for that, the size is halved down to this.
+const BYTES_MIN: i64 = 1_000_000;
+
 /// An upper limit for all answers; calls have their own shorter limits.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
@@ -160,6 +163,10 @@ impl Bucket {
                 config.max_consumers = -1;
             } else if says("to have max bytes set") && config.max_bytes <= 0 {
                 config.max_bytes = BYTES_MAX;
+            } else if (says("max stream bytes") || says("insufficient storage"))
+                && config.max_bytes > BYTES_MIN
+            {
+                config.max_bytes /= 2;
             } else {
                 return Outcome::unknown(chain(&error));
             }

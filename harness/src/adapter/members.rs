@@ -115,7 +115,13 @@ impl Adapter {
             return Err(not_understood("did not name any members"));
         }
         let mut members: BTreeMap<String, Member> = BTreeMap::new();
-        for member in list {
+        // A member that was added and has never started is no node yet. It still counts as a voter.
+        let has_name = |member: &Value| {
+            ask(&fields.name, &context! { node, member })
+                .map_or(true, |it| text_of(&it).is_some_and(|it| !it.is_empty()))
+        };
+        let is_any_named = list.iter().any(has_name);
+        for member in list.into_iter().filter(|it| !is_any_named || has_name(it)) {
             let context = context! { node, member };
             let text = |text: &Expression| {
                 let text = text_of(&ask(text, &context)?);
@@ -268,7 +274,7 @@ mod tests {
     fn members_come_with_both_addresses_in_the_order_of_names() {
         let url = answering(
             r#"{"members":[{"name":"b","peerURLs":["http://10.0.0.2:2380"],
-            "clientURLs":["http://10.0.0.2:2379/"]},{"name":"a",
+            "clientURLs":["http://10.0.0.2:2379/"]},{"peerURLs":["http://10.0.0.9:1"]},{"name":"a",
             "peerURLs":["http://127.0.0.1:2380"],"clientURLs":["http://127.0.0.1:2379"]}]}"#,
         );
         let members = etcd().members(&url, LIMIT).expect("members");

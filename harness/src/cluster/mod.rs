@@ -531,8 +531,9 @@ impl Cluster {
     }
 
     fn followed_by_all(&self) -> Option<usize> {
-        let running: Vec<usize> =
-            (0..self.size()).filter(|&i| self.state(i) == NodeState::Running).collect();
+        let is_left_out = |i: usize| !self.places()[i].is_ours() && !self.is_member(i);
+        let runs = |&i: &usize| self.state(i) == NodeState::Running && !is_left_out(i);
+        let running: Vec<usize> = (0..self.size()).filter(runs).collect();
         // A status from before the node's last start does not count.
         let fresh = |&i: &usize| self.roles.view(i).at >= self.node(i).started();
         running.iter().all(fresh).then(|| self.roles.agreed(&running)).flatten()

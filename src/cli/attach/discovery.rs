@@ -75,12 +75,12 @@ fn ask_if_possible(args: &AttachArgs, known: &Discovered) -> Option<Arc<Found>> 
     if !table.requires_steady_state {
         return None;
     }
-    let of_program = table.nodes.iter().find_map(survey::adapter_of_node).map(|it| (it, vec![]));
-    let is_etcd = table.protocol.is_some_and(|it| it.name == "etcd");
-    let of_host =
-        || Some(("etcd", vec![format!("http://{}", survey::etcd().filter(|_| is_etcd)?)]));
-    let (name, urls) = of_program.or_else(of_host)?;
-    let found = Found::ask(&Adapter::load(name).ok()?, &urls, Some(&table), &known.names).ok()?;
+    let etcd = table.protocol.map(|it| it.name).filter(|name| *name == "etcd");
+    let adapter =
+        Adapter::load(table.nodes.iter().find_map(survey::adapter_of_node).or(etcd)?).ok()?;
+    let ask = |urls: &[String]| Found::ask(&adapter, urls, Some(&table), &known.names).ok();
+    // Nodes that share an address have other ports than the usual one, which only their list shows.
+    let found = ask(&[]).or_else(|| ask(&[format!("http://{}", etcd.and(survey::etcd())?)]))?;
     (found.is_listed() && found.await_status().is_ok()).then(|| Arc::new(found))
 }
 

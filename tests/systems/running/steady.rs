@@ -22,6 +22,9 @@ fn a_degraded_cluster_is_cut_only_by_the_users_own_rule_or_flag() {
     let (_, said) = end(user.start(RULES));
     let warned = said.find("warning: the cluster is degraded").expect(&said);
     assert!(said.find("\"own\" active") > Some(warned), "{said}");
+    user.write("scenario.yaml", &harmless(&light(), "300ms"));
+    let (code, said) = end(user.start("run scenario.yaml --attach URL"));
+    assert!(code == Some(0) && said.contains("n3 does not respond"), "{said}");
 }
 
 #[test]

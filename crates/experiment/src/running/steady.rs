@@ -12,6 +12,7 @@ use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::Request;
+use raftq_nemesis::steady::admit_unasked;
 use raftq_results::gap::Gap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +42,10 @@ impl Running {
     /// Refuses rules that may take the majority from a degraded cluster, if they must not.
     pub(crate) fn admit(&self, mut table: Table) -> Result<(), Error> {
         self.describe(&mut table);
-        self.steady.iter().try_for_each(|it| it.admit(&table, self.wanted.allows))
+        match &self.steady {
+            Some(steady) => steady.admit(&table, self.wanted.allows),
+            None => admit_unasked(&table, self.wanted.allows),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Who votes in a running cluster, who works, and which faults it can still afford. Pure.
 
+use raftq_common::time::Nanos;
 use raftq_core::membership::{Membership, NodeBits};
 use raftq_core::packet::{LinkId, NodeId};
 use raftq_core::rules::Table;
@@ -8,6 +9,9 @@ use raftq_core::rules::table::{Action, ProcessAction};
 
 /// How many draws of random nodes are tried for each rule.
 const DRAWS: u64 = 32;
+
+/// A longer delay may exceed an election timeout or a lease.
+const DELAY_MAX: Nanos = Nanos::from_millis(100);
 
 /// One node at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +67,7 @@ impl Health {
     pub(super) fn losses_since(&self, before: &Self, optional: NodeBits) -> Vec<String> {
         let loss = |(i, (now, then)): (usize, (&NodeHealth, &NodeHealth))| {
             let problem = now.problem.as_deref().filter(|_| then.problem.is_none());
-            let what = problem.or((then.votes && !now.votes).then_some("is no longer a voter"));
+            let what = (then.votes && !now.votes).then_some("is no longer a voter").or(problem);
             Some(format!("{} {}", now.name, what.filter(|_| optional >> i & 1 == 0)?))
         };
         let mut all: Vec<_> =
@@ -71,6 +75,11 @@ impl Health {
         if self.voters() < before.voters() {
             let removed = before.absent.iter().filter(|name| !self.absent.contains(name));
             all.extend(removed.map(|name| format!("{name} is no longer a voter")));
+        } else if self.absent.len() > before.absent.len() && optional != NodeBits::MAX {
+            let added = self.absent.iter().filter(|name| !before.absent.contains(name));
+            all.extend(
+                added.map(|name| format!("{name} is a voter that raftq is not attached to")),
+            );
         }
         all
     }
@@ -96,7 +105,7 @@ impl Health {
         };
         (0..DRAWS).find_map(|draw| {
             let draws = &mut Draws::default();
-            let mut cuts = table.rules.iter().filter(|it| !it.actions.iter().all(Action::delivers));
+            let mut cuts = table.rules.iter().filter(|it| it.actions.iter().any(may_cut));
             let rule = cuts.find(|it| !has_quorum(&it.bind(leader, draw, table, draws).links));
             let fault = table.faults.iter().find(|it| {
                 let nodes = it.bind(leader, draw, table, draws).into_iter();
@@ -109,6 +118,10 @@ impl Health {
             rule.map(|it| &*it.name).or(fault.map(|it| &*it.name))
         })
     }
+}
+
+fn may_cut(action: &Action) -> bool {
+    !action.delivers() || matches!(action, Action::Delay(it) if it.longest() > DELAY_MAX)
 }
 
 #[cfg(test)]
@@ -145,6 +158,7 @@ mod tests {
             ("vvd", "{ between: [n3, rest], do: drop }", false),
             ("vvd", "{ from: n1, to: n2, do: drop }", true),
             ("vvd", "{ do: { delay: 5ms } }", false),
+            ("vvd", "{ do: { delay: 1s } }", true),
             ("vvd", "{ node: random, do: pause }", true),
             ("vvdl", "{ node: n4, do: kill }", false),
             ("vvvvd", "{ node: random 2, do: kill }", true),
@@ -176,6 +190,7 @@ mod tests {
             ("vvva", "vvv", 0, "a is no longer a voter"),
             ("vvv", "vdv", 0b10, ""),
             ("vvd", "vvd", 0, ""),
+            ("vvv", "vvva", 0, "a is a voter that raftq is not attached to"),
             ("vdl", "vvv", 0, ""),
         ] {
             assert_eq!(health(now).losses_since(&health(before), optional).concat(), lost);

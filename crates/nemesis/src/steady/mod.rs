@@ -23,10 +23,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use voters::{VoterWatch, Voters};
 
-/// How long a problem has to last before the first fault to count.
+/// How long a closed port or a missing node has to last before the first fault to count.
 const LASTING: Duration = Duration::from_secs(3);
 
-/// How long raftq waits for a leader then, and at the end after Ctrl-C.
+/// The same for other problems, and how long raftq waits at the end after Ctrl-C.
 const ELECTION: Duration = Duration::from_secs(10);
 
 /// The longest pause between two retransmissions of TCP (Linux, `TCP_RTO_MAX`).
@@ -39,7 +39,8 @@ const STEP: Duration = Duration::from_millis(20);
 
 /// What raftq says if rules need the steady state, and the nodes cannot be asked.
 pub const UNKNOWN: &str = "raftq cannot ask the nodes for their status, so it does not know \
-                           whether all members are up, before the faults and after them";
+                           whether all members are up, before the faults and after them; --adapter \
+                           NAME --attach URL says how to ask them";
 
 /// The state of a running cluster before the first fault.
 #[derive(Debug)]
@@ -72,7 +73,11 @@ impl SteadyState {
             let is_whole = health.nodes_where(|it| it.problem.is_some()) == 0
                 && health.absent.is_empty()
                 && (state.watch.is_none() || health.is_listed);
-            let limit = if health.leader.is_some() { LASTING } else { ELECTION };
+            let may_be_slow = |it: &NodeHealth| {
+                it.votes && it.problem.as_ref().is_some_and(|why| !why.contains("refused"))
+            };
+            let is_clear = health.leader.is_some() && health.nodes_where(may_be_slow) == 0;
+            let limit = if is_clear { LASTING } else { ELECTION };
             state.recorded = health;
             if is_whole || since(began) > limit {
                 break;
@@ -114,10 +119,11 @@ impl SteadyState {
         }
     }
 
-    /// The nodes that did not work before the first fault.
+    /// The nodes that did not work before the first fault, if the others were a quorum.
     #[must_use]
     pub fn down(&self) -> NodeBits {
-        self.recorded.nodes_where(|it| it.problem.is_some())
+        let has_quorum = self.recorded.membership().is_quorum(NodeBits::MAX);
+        self.recorded.nodes_where(|it| has_quorum && it.problem.is_some())
     }
 
     /// Notes in a table who votes.
@@ -153,12 +159,7 @@ impl SteadyState {
 
     /// Refuses to do `what` to a degraded cluster.
     pub fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
-        self.recorded.degradation().filter(|_| !allows.allows_degraded()).map_or(Ok(()), |why| {
-            Err(Error::with_hint(
-                shown(&format!("{what} may take the majority from this cluster: {why}")),
-                "repair the cluster first, or pass --allow-degraded to accept an outage",
-            ))
-        })
+        refuse(what, self.recorded.degradation(), allows)
     }
 
     /// Whether a node was a voter, and is none now.
@@ -215,4 +216,19 @@ impl SteadyState {
             pause(STEP);
         }
     }
+}
+
+/// As [`SteadyState::admit`], for nodes that cannot be asked. Only their number is known.
+pub fn admit_unasked(table: &Table, allows: FaultFlags) -> Result<(), Error> {
+    let is_pair = table.requires_steady_state && table.membership().size() == 2;
+    refuse("a fault", is_pair.then(|| "only 2 of its nodes were found".into()), allows)
+}
+
+fn refuse(what: &str, degradation: Option<String>, allows: FaultFlags) -> Result<(), Error> {
+    degradation.filter(|_| !allows.allows_degraded()).map_or(Ok(()), |why| {
+        Err(Error::with_hint(
+            shown(&format!("{what} may take the majority from this cluster: {why}")),
+            "repair the cluster first, or pass --allow-degraded to accept an outage",
+        ))
+    })
 }
