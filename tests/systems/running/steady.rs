@@ -24,7 +24,8 @@ fn a_degraded_cluster_is_cut_only_by_the_users_own_rule_or_flag() {
     assert!(said.find("\"own\" active") > Some(warned), "{said}");
     user.write("scenario.yaml", &harmless(&light(), "300ms"));
     let (code, said) = end(user.start("run scenario.yaml --attach URL"));
-    assert!(code == Some(0) && said.contains("n3 does not respond"), "{said}");
+    assert!(said.contains("n3 does not respond") && said.contains("\"slow\" active"), "{said}");
+    assert!(code == Some(2) && said.contains("no message of n3 could be read"), "{said}");
 }
 
 #[test]
