@@ -153,6 +153,10 @@ fn run(script: &Script) -> (History, String) {
     history.exit_code = status.code().and_then(|it| it.try_into().ok()).expect("an exit code");
     history.gaps = serde_json::from_value(flow::items(&result["gaps"]).into()).expect("gaps");
     history.end = (result["seconds"].as_f64().expect("a time") * 1e3) as Ms;
+    // These times come from two clocks, so a quick end may seem to be before its signal.
+    let signal = history.inputs.iter().find(|it| it.input == Input::Interrupt).map(|it| it.at);
+    let just_after = history.end..=history.end + error + 2;
+    history.end = signal.filter(|at| just_after.contains(at)).unwrap_or(history.end);
     let ended = now();
     let has_logged = |it: &Process| logs::lines(&it.stdout(), start).any(|it| it.0 > ended + 200);
     let have_logged = || nodes.iter().all(has_logged).then_some(());
