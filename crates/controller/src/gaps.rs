@@ -88,6 +88,8 @@ impl Controller {
             "a load removed it"
         } else if matches!(record.switch, Switch::Off { .. }) {
             "it was switched off"
+        } else if record.agenda.waits_for_members {
+            "the members did not come back"
         } else if record.agenda.waits_for_leader {
             "no leader was known"
         } else if record.window().by_switch() {
