@@ -23,6 +23,8 @@ const MATCHED_MIN: u8 = 5;
 
 const MEMBERS: &str = "violated, unless members were removed, which a description does not show; \
                        see the warning, and use `raftq run`";
+const UNSEEN: &str = "violated, unless a member agreed whose messages raftq does not see; see the \
+                      warning, and add that member to the cluster";
 const VOTES: &str = "violated, unless `granted` of `vote_answer` is wrong; see the warning";
 const APPENDS: &str = "violated, unless `granted` of `append_answer` is wrong; see the warning";
 
@@ -101,6 +103,7 @@ impl Accusations {
     /// Why an accusation proves nothing so far.
     fn doubt(&self, Accusation { check, charge, .. }: &Accusation) -> Option<&'static str> {
         Some(match check.reads {
+            _ if charge.needs_unseen => UNSEEN,
             _ if check.needs_members && self.has_unknown_members => MEMBERS,
             Reads::Votes | Reads::Both if !self.has_votes && !charge.is_unanswered => VOTES,
             Reads::Appends | Reads::Both if self.has_refusals && !self.has_acknowledgements => {

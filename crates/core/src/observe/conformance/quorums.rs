@@ -77,10 +77,13 @@ pub(super) fn commit(
     let count = |index| tally(cluster, leader, history, index, leader.holders(index));
     let (tally, last) = (count(commit)?, history.last());
     // It may be using a further change that it has not sent, once the last one is committed.
+    let is_committed = |it: Tally| it.missed.is_none() || it.needs_unseen;
+    let seen = cluster.roster.behind(tally.nodes)?;
+    let seen = if tally.needs_unseen { seen & !cluster.roster.unseen() } else { seen };
     if tally.missed.is_some()
         && history.effect == TakesEffect::Appended
-        && last.configuration.is_one_short(cluster.roster.behind(tally.nodes)?)
-        && (last.index <= start || count(last.index)?.missed.is_none())
+        && last.configuration.is_one_short(seen)
+        && (last.index <= start || is_committed(count(last.index)?))
     {
         let history = cluster.leader_mut(term)?.history.as_mut()?;
         let now = (judge.sent.seen.at, history.read);
@@ -107,8 +110,8 @@ fn tally(
         return None;
     }
     let members = cluster.roster.behind(nodes)?;
-    let mut possible = history.in_use(index).map(|it| it.best_for(members));
-    let latest = possible.clone().last()?;
-    let missed = (!possible.any(|it| it.is_quorum(members))).then_some(latest);
-    Some(Tally { nodes, missed, is_counted })
+    let latest = history.in_use(index).last()?.best_for(members);
+    let is_quorum = |those| history.in_use(index).any(|it| it.best_for(those).is_quorum(those));
+    let missed = (!is_quorum(members & !cluster.roster.unseen())).then_some(latest);
+    Some(Tally { nodes, missed, needs_unseen: is_quorum(members), is_counted })
 }

@@ -2,7 +2,7 @@
 //!
 //! A node that is removed and added again is often another member, so configurations are sets of
 //! members. A member that no message has named may run where raftq does not see it, or under
-//! another name, or its addition may have been rejected. It counts as if it agreed to everything.
+//! another name, or its addition may have been rejected. A quorum that needs it is undecided.
 
 use super::voters::Nodes;
 use crate::membership::NodeBits;

@@ -2,6 +2,7 @@
 
 use super::watch_with;
 use crate::membership::TakesEffect::{self, Appended, Applied};
+use crate::observe::{Invariant, InvariantState, Observer};
 use crate::wire::Quirks;
 
 /// n1 leads three voters in term 2, and raftq changes the members. Each round appends one entry
@@ -22,11 +23,15 @@ fn script(rounds: &[(&str, &[u8])]) -> String {
     lines.join("; ")
 }
 
-/// The alarms about majorities, each from the nodes that were counted.
-fn alarms(effect: TakesEffect, script: &str) -> Vec<String> {
+fn watch(effect: TakesEffect, script: &str) -> Observer {
     let quirks =
         Quirks { shows_member_changes: true, configurations: Some(effect), ..Quirks::NONE };
-    let observer = watch_with(&format!("{script}; read").replace("; ", "\n"), quirks);
+    watch_with(&format!("{script}; read").replace("; ", "\n"), quirks)
+}
+
+/// The alarms about majorities, each from the nodes that were counted.
+fn alarms(effect: TakesEffect, script: &str) -> Vec<String> {
+    let observer = watch(effect, script);
     let all = observer.alarms().iter().filter(|it| it.invariant.word().starts_with("majority"));
     all.filter_map(|it| it.said.rsplit(" only ").next().map(String::from)).collect()
 }
@@ -54,10 +59,12 @@ fn a_new_voter_counts_once_the_leader_has_applied_it() {
 }
 
 #[test]
-fn members_that_were_never_seen_may_have_agreed() {
+fn a_majority_that_needs_members_that_were_never_seen_is_undecided() {
     let rounds =
         [("whole +n1 +n2 +n3 +n4", &[2][..]), ("whole +n1 +n2 +n3 +n4 +n5", &[]), ("", &[])];
     assert_eq!(alarms(Appended, &script(&rounds)), NONE);
+    let state = watch(Appended, &script(&rounds)).finish().state_of(Invariant::MajorityCommits);
+    assert!(matches!(state, Some(InvariantState::Open(why)) if why.contains("does not see")));
 }
 
 #[test]

@@ -116,6 +116,8 @@ pub(super) struct Tally {
     /// The latest configuration that it may be using, if they are a quorum in none. Its bits are
     /// members of the roster.
     pub(super) missed: Option<Membership>,
+    /// Whether they would be a quorum with the members that only entries have named.
+    pub(super) needs_unseen: bool,
     /// Whether another act of the same message counts as the test.
     pub(super) is_counted: bool,
 }
@@ -164,7 +166,7 @@ pub(super) struct Findings {
 }
 
 /// Why a message is not justified.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Charge {
     pub(super) key: Key,
     /// The earlier messages that show it.
@@ -174,6 +176,8 @@ pub(super) struct Charge {
     pub(super) hint: &'static str,
     /// Whether it would stand if each response to a vote request were a vote.
     pub(super) is_unanswered: bool,
+    /// Whether members that raftq has not seen may justify it.
+    pub(super) needs_unseen: bool,
 }
 
 impl Findings {
@@ -184,7 +188,7 @@ impl Findings {
         said: String,
     ) -> &mut Charge {
         let (evidence, last) = (earlier.into_iter().cloned().collect(), self.charges.len());
-        self.charges.push(Charge { key, evidence, said, hint: "", is_unanswered: false });
+        self.charges.push(Charge { key, evidence, said, ..Charge::default() });
         &mut self.charges[last]
     }
 }

@@ -10,18 +10,17 @@ pub(super) fn elects(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     let (leader, at) = (facts.sender(), facts.time());
     let said = format!("{leader} led in term {term} at {at} with the votes of {votes}");
     let candidate = facts.cluster.candidate(term, facts.sent.from);
-    found.accuse((term, 0), candidate.map(|it| &it.request), said);
+    let key = (term, tally.needs_unseen.into());
+    found.accuse(key, candidate.map(|it| &it.request), said).needs_unseen = tally.needs_unseen;
 }
 
 pub(super) fn commits(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     let Act::CountsCopies { term, commit, tally } = act else { return };
     let Some(copies) = shortfall(facts, tally, found) else { return };
     let said = format!("{} with the copies of {copies}", commit_text(facts, term, commit));
-    found.accuse(
-        (term, 0),
-        facts.cluster.leader(term).into_iter().flat_map(acknowledgements),
-        said,
-    );
+    let earlier = facts.cluster.leader(term).into_iter().flat_map(acknowledgements);
+    let key = (term, tally.needs_unseen.into());
+    found.accuse(key, earlier, said).needs_unseen = tally.needs_unseen;
 }
 
 /// Counts a test. If it fails, returns the nodes and the voters as text.
