@@ -9,6 +9,7 @@ use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
 use raftq_common::time::Nanos;
 use raftq_core::rules::At;
+use raftq_core::rules::FILE_KEYS;
 use raftq_core::rules::values::scalar;
 use raftq_core::yaml::diagnostic::{Diagnostic, quote};
 use raftq_core::yaml::document::{Node, Value};
@@ -17,30 +18,22 @@ use raftq_core::yaml::validate::{InvalidValue, did_you_mean, is_word};
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{self, Settings, Unit, Workload};
+use std::sync::LazyLock;
 
-const KEYS: &[&str] = &[
+/// The keys that a scenario has besides those of a rule file.
+const OWN_KEYS: &[&str] = &[
     "about",
-    "cluster",
-    "seed",
     "load",
     "warm_up",
     "lasts",
     "settle",
-    "groups",
-    "nodes",
-    "phases",
-    "rules",
-    "steps",
-    "rounds",
-    "optional_steps",
-    "require_steady_state",
     "checks",
     "recovers_within",
     "available_within",
     "progress",
     "elections",
-    "probe",
 ];
+static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| [OWN_KEYS, FILE_KEYS].concat());
 const CLUSTER_KEYS: &[&str] = &[
     "adapter",
     "variant",
@@ -84,16 +77,19 @@ const PROGRESS: Nanos = Nanos::from_secs(3);
 const NO_ELECTION: ElectionLimits =
     ElectionLimits { at_most: Some(0), term_growth: None, from: CountedFrom::Time(Nanos::ZERO) };
 
+/// The keys that are all in the scenario, or all in its rule file.
+pub(super) fn fault_keys() -> impl Iterator<Item = &'static str> {
+    FILE_KEYS.iter().copied().filter(|key| !["cluster", "seed", "probe"].contains(key))
+}
+
 /// Reads a whole scenario. Wrong values are reported and not used.
 pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioFile> {
-    let object = reader.object(root, "a scenario", KEYS)?;
+    let object = reader.object(root, "a scenario", &KEYS)?;
     reader.require(&object, "cluster", "a scenario", "write `cluster: { adapter: embedded }`");
     let cluster = reader.field(&object, "cluster", cluster);
     let loads = reader.field(&object, "load", loads).unwrap_or_default();
     let rules = rules_at(reader, &object);
-    for key in
-        ["groups", "nodes", "phases", "steps", "rounds", "optional_steps", "require_steady_state"]
-    {
+    for key in fault_keys().filter(|key| *key != "rules") {
         let beside = matches!(rules, RulesAt::File(_));
         if let Some(at) = object.key(key).filter(|_| beside) {
             let message = format!("`{key}` cannot be combined with rules in another file");

@@ -14,16 +14,7 @@ impl Scenario {
     pub fn tree(&self) -> Value {
         let mut tree = read(&self.source);
         if let Some(mut file) = self.rule_file.as_ref().map(read) {
-            for key in [
-                "groups",
-                "nodes",
-                "phases",
-                "rules",
-                "steps",
-                "rounds",
-                "optional_steps",
-                "require_steady_state",
-            ] {
+            for key in crate::parse::fault_keys() {
                 tree[key] = file[key].take();
             }
             if tree["probe"].is_null() {

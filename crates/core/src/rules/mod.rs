@@ -33,6 +33,7 @@ pub use actions::host_faults;
 pub use compile::clients::Clients;
 pub use compile::groups::SetArg;
 pub use file::earlier_hunts::is_from_earlier_hunt;
+pub use file::parse::FILE_KEYS;
 pub use file::probe::probe as read_probe;
 pub use file::protocol::protocol as read_protocol;
 pub use file::schema::schema;

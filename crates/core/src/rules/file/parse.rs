@@ -17,7 +17,8 @@ use crate::yaml::validate::is_word;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-pub(crate) const FILE_KEYS: &[&str] = &[
+/// The keys of a rule file.
+pub const FILE_KEYS: &[&str] = &[
     "cluster",
     "groups",
     "nodes",
