@@ -39,6 +39,8 @@ connect:
     NOMAD_TOKEN: token
     NOMAD_ADDR: tls
     NOMAD_CACERT: cacert
+    NOMAD_CAPATH: capath
+    NOMAD_SKIP_VERIFY: skip_verify
     NOMAD_CLIENT_CERT: cert
     NOMAD_CLIENT_KEY: key
     NOMAD_TLS_SERVER_NAME: server_name

@@ -102,6 +102,11 @@ pub(super) fn apply(mut matches: &ArgMatches) -> Result<(), Error> {
         .context(|| format!("setting {VARIABLE}"))
 }
 
+/// Whether the user has given any of the options.
+pub(super) fn has_settings() -> bool {
+    std::env::var_os(VARIABLE).is_some_and(|it| !it.is_empty())
+}
+
 /// The names of the container or the pod with this address.
 fn names_at(address: IpAddr) -> Vec<String> {
     let all = Container::all().into_iter();

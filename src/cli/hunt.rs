@@ -125,7 +125,11 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         keeps_timeouts: args.default_timeouts,
         choice: MoveSelection { only: args.moves, is_random: args.random },
     };
-    end(hunt.run(&mut Status::new(args.effort.quiet)))
+    let result = hunt.run(&mut Status::new(args.effort.quiet));
+    let refused = hunt.running.as_ref().filter(|_| result.is_err());
+    let code = end(result);
+    super::no_adapter::advise(refused.and_then(|(wanted, _)| wanted.target.deployment.as_ref()));
+    code
 }
 
 pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -> ExitCode {

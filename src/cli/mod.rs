@@ -15,6 +15,7 @@ mod hunt;
 mod lint;
 mod listen;
 mod new;
+mod no_adapter;
 mod node;
 mod probe;
 mod repeat;

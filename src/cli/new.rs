@@ -23,11 +23,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const RULES: &str = include_str!("new/rules.yaml");
-const VICTIM: &str = "
+const NO_LEADER: &str = "
 # raftq cannot read the messages of these nodes. For `leader`, it has to ask them: --adapter NAME.
-groups:
-  victim: random
-
 rules:
 ";
 const UNLESS_TLS: &str =
@@ -182,6 +179,11 @@ fn for_this_host(seen: Option<Seen>) -> String {
         Some((format!("the etcd at {}", urls[0]), "etcd", Target { urls, ..Target::default() }))
     };
     let Some((what, adapter, target)) = seen.or_else(own) else {
+        if let Some((port, nodes)) = survey::peers_in_project(".") {
+            let nodes = nodes.join(", ");
+            status::put(&format!("raftq: found {}, connected at port {port}\n", shown(&nodes)));
+            return with_cluster(&format!("cluster: {{ compose: ., port: {port} }}\n"), false);
+        }
         status::put(
             "raftq: warning: found no cluster on this host; replace the example addresses in the \
              file, or use --adapter NAME --attach URL, or --compose . --port N\n",
@@ -241,10 +243,10 @@ fn with_cluster(cluster: &str, is_asked: bool) -> String {
         return text;
     }
     // raftq cannot read its messages, and does not know which node leads.
-    text.replace("[leader, rest]", "[victim, rest]")
+    text.replace("[leader, rest]", "[random, rest]")
         .replace("the leader off", "a node off")
         .replace("a follower, node: random 1 of followers", "a node, node: random")
-        .replace("\nrules:\n", VICTIM)
+        .replace("\nrules:\n", NO_LEADER)
 }
 
 /// The scenario for a cluster that runs on this host, or else for `embedded`.
@@ -252,6 +254,12 @@ fn scenario_for_this_host(seen: Option<&Seen>) -> String {
     let seen = seen.map(|seen| (seen.adapter, seen.options(), seen.located()));
     let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?), Vec::new()));
     let Some((adapter, options, nodes)) = seen.or_else(own) else {
+        if survey::is_in_project() {
+            status::put(
+                "raftq: warning: the scenario is not for this Compose project, in which no cluster \
+                 fits a shipped adapter; `raftq new adapter` writes one to start from\n",
+            );
+        }
         return with_adapter("embedded");
     };
     let is_slow = match Adapter::load(adapter).and_then(|it| it.for_running_cluster()) {

@@ -269,7 +269,8 @@ pub(super) fn prepare(job: &Job) -> Result<(Experiment, String, Option<Reserved>
             Scenario::adapter_in(&source, &job.scenario, &replace).map_err(|it| refuse(&it))?;
         let adapter =
             Adapter::load(&own_path(&name)).map_err(|e| ended(&e.to_string(), BAD_INPUT))?;
-        running = find(job, &adapter)?;
+        let deployment = job.running.as_ref().and_then(|it| it.target.deployment.as_ref());
+        running = find(job, &adapter).inspect_err(|_| super::no_adapter::advise(deployment))?;
         replace.names = running.iter().flat_map(|it| it.found.node_names()).collect();
         replace.nodes = u32::try_from(replace.names.len()).ok();
     }

@@ -9,14 +9,18 @@
 //! logs.rs           what a container, a pod or a systemd service has logged
 //! survey.rs         the clusters that seem to run on this host
 //! peer_ports.rs     their peer ports, by their connections
+//! listening.rs      which processes listen, and which members seem to be down
+//! disks.rs          their free space
 //! pinned.rs         the project, context and members that raftq works on
 //! member_states.rs  how the members are when raftq ends
 //! ```
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
+pub mod disks;
 pub mod forward;
 pub mod kubernetes;
+pub mod listening;
 pub mod logs;
 pub mod member_states;
 pub mod names;

@@ -182,14 +182,12 @@ impl Names {
     }
 }
 
-/// Whether another process than the node listens at a port of its container, such as a sidecar.
+/// Whether the process of a node listens at a port. `None` if this host does not show that.
 #[must_use]
-pub fn is_of_other_process(node: &Node, port: u16) -> bool {
-    let one = node.container().and_then(|name| container::by_name(name).ok()?);
-    one.zip(node.endpoints.first()).is_some_and(|(one, peer)| {
-        let own = one.processes_at(peer.port);
-        !own.is_empty() && one.processes_at(port).is_disjoint(&own)
-    })
+pub fn owns_port(node: &Node, port: u16) -> Option<bool> {
+    let peers = node.endpoints.iter().map(|at| at.socket_addr());
+    let pairs = peers.flat_map(|peer| topology::ips(node).map(move |ip| (peer, (ip, port).into())));
+    pairs.filter_map(|(peer, other)| crate::listening::is_same_process(peer, other)).max()
 }
 
 /// The port for clients of a node's process, if that is not the `usual` one: its only port
@@ -202,7 +200,7 @@ pub fn likely_client_port(node: &Node, usual: u16) -> Option<u16> {
     let is_only = ports.len() == 1;
     let nearest = ports.into_iter().min_by_key(|port| port.abs_diff(usual))?;
     let is_likely = is_only || nearest.abs_diff(usual) <= NEAR;
-    (is_likely && (nearest == usual || !is_of_other_process(node, nearest))).then_some(nearest)
+    (is_likely && (nearest == usual || owns_port(node, nearest) != Some(false))).then_some(nearest)
 }
 
 /// A hint, after the one that an ordinary user needs first.

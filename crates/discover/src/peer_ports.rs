@@ -33,6 +33,20 @@ pub(super) fn find(all: &[Sockets], usual: u16) -> Vec<Option<u16>> {
     without_strangers(all, ports.collect())
 }
 
+/// The port at which most pairs of containers are connected that both listen there.
+pub(super) fn shared(all: &[Sockets]) -> Option<u16> {
+    let mut pairs = BTreeMap::<u16, BTreeSet<(usize, usize)>>::new();
+    for (i, one) in all.iter().enumerate() {
+        for (port, from) in one.accepted.iter().filter(|it| one.listening.contains(&it.0)) {
+            let is_peer = |it: &Sockets| it.addresses.contains(from) && it.listening.contains(port);
+            if let Some(peer) = all.iter().position(is_peer).filter(|peer| *peer != i) {
+                pairs.entry(*port).or_default().insert((i, peer));
+            }
+        }
+    }
+    pairs.into_iter().max_by_key(|(_, pairs)| pairs.len()).map(|(port, _)| port)
+}
+
 /// If most containers are connected at their peer ports, the others are servers of their own, such
 /// as the Vault that unseals a cluster.
 fn without_strangers(all: &[Sockets], ports: Vec<Option<u16>>) -> Vec<Option<u16>> {
@@ -87,6 +101,7 @@ mod tests {
         ];
         assert_eq!(find(&all, 6222), [Some(4245), Some(4245), None]);
         assert_eq!(find(&all[1..], 6222), [None, None]);
+        assert_eq!((shared(&all), shared(&all[1..])), (Some(4245), None));
     }
 
     #[test]

@@ -77,6 +77,22 @@ pub fn etcd() -> Option<std::net::SocketAddr> {
     raftq_kernel::net::listeners::at_port(2379).filter(|_| !is_in_project())
 }
 
+fn sockets(one: &Container) -> Sockets {
+    let accepted = one.accepted().into_iter().map(|(own, other)| (own.port(), other.ip()));
+    Sockets { addresses: one.addresses(), listening: one.ports(), accepted: accepted.collect() }
+}
+
+/// The peer port and the nodes of a cluster of any system in a Compose project: the largest group
+/// of containers that listen at one port, and are connected to each other there.
+#[must_use]
+pub fn peers_in_project(name: &str) -> Option<(u16, Vec<String>)> {
+    let all = names::project(name).ok()?.into_iter().filter(Container::has_own_network);
+    let (containers, sockets): (Vec<_>, Vec<_>) = all.map(|it| (it.clone(), sockets(&it))).unzip();
+    let port = peer_ports::shared(&sockets)?;
+    let nodes = containers.into_iter().filter(|it| it.owns_port(port)).collect::<Vec<_>>();
+    Some((port, names::named_apart(&nodes).into_iter().map(|it| it.name).collect()))
+}
+
 fn among(containers: Vec<Container>) -> Vec<Seen> {
     let ports = |name| Adapter::load(name).map(|it| it.ports()).unwrap_or_default();
     let usual = adapter::shipped().map(|name| (name, LazyCell::new(move || ports(name))));
@@ -89,11 +105,8 @@ fn among(containers: Vec<Container>) -> Vec<Seen> {
         let taken: BTreeSet<u16> = taken.collect();
         for adapter in adapters {
             let Some(&peer) = usual[adapter].get("peer") else { continue };
-            let mut listening = one.ports();
-            listening.retain(|port| *port == peer || !taken.contains(port));
-            let accepted = one.accepted().into_iter().map(|(own, other)| (own.port(), other.ip()));
-            let sockets =
-                Sockets { addresses: one.addresses(), listening, accepted: accepted.collect() };
+            let mut sockets = sockets(&one);
+            sockets.listening.retain(|port| *port == peer || !taken.contains(port));
             let (key, member) = ((adapter, peer, deployment(&one)), (one.clone(), sockets));
             match groups.iter_mut().find(|it| it.0 == key) {
                 Some((_, members)) => members.push(member),

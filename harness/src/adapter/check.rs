@@ -286,7 +286,7 @@ impl<'t> Checker<'t> {
                 && ask.driver.is_none()
                 && !matches!(
                     path[..],
-                    [.., "status" | "members" | "configuration" | "room"] | ["connect", ..]
+                    [.., "status" | "members" | "configuration" | "free_space"] | ["connect", ..]
                 )
             {
                 self.wrong(tree.locate(&path), "", &format!("{name} needs `answers`"));

@@ -393,8 +393,9 @@ impl AdapterFile {
         all.extend(self.prepare.iter().map(|prepare| (path(&["prepare"]), &prepare.ask)));
         let steps = self.steps.iter().zip(1_usize..);
         all.extend(steps.map(|(step, n)| (path(&["steps", &n.to_string()]), &step.request.ask)));
-        let RunningFields { status, store, stays_down, loses_data, configuration, room, .. } =
-            &self.running;
+        let RunningFields {
+            status, store, stays_down, loses_data, configuration, free_space, ..
+        } = &self.running;
         let [comes_back, keeps_data] =
             [stays_down, loses_data].map(|it| Some(&it.as_ref()?.unless.as_ref()?.ask));
         let single = [
@@ -404,7 +405,7 @@ impl AdapterFile {
             (path(&["running", "stays_down", "unless"]), comes_back),
             (path(&["running", "loses_data", "unless"]), keeps_data),
             (path(&["running", "configuration"]), configuration.as_ref().map(|it| &it.ask)),
-            (path(&["running", "room"]), room.as_ref().map(|it| &it.ask)),
+            (path(&["running", "free_space"]), free_space.as_ref().map(|it| &it.ask)),
         ];
         all.extend(single.into_iter().filter_map(|(path, ask)| Some((path, ask?))));
         for (step, n) in store.setup.iter().zip(1_usize..) {

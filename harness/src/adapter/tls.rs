@@ -34,7 +34,13 @@ pub(super) struct TlsFields {
 
 impl TlsFields {
     /// The same with the files that a user has given for a running cluster.
-    pub(super) fn with(&self, ca: Option<&str>, cert: Option<&str>, key: Option<&str>) -> Self {
+    pub(super) fn with(
+        &self,
+        ca: Option<&str>,
+        cert: Option<&str>,
+        key: Option<&str>,
+        skips_verify: bool,
+    ) -> Self {
         let mut all = self.clone();
         if let Some(ca) = ca {
             (all.ca, all.insecure) = (Some(ca.into()), false);
@@ -42,6 +48,7 @@ impl TlsFields {
         if cert.or(key).is_some() {
             (all.cert, all.key) = (cert.map(Into::into), key.map(Into::into));
         }
+        all.insecure |= skips_verify;
         all
     }
 
@@ -114,9 +121,16 @@ fn pem(path: &Path) -> Result<Vec<u8>> {
     Ok(crate::text::decode(bytes.clone()).map_or(bytes, String::into_bytes))
 }
 
+/// The certificates in a file, or in all files of a directory.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let name = || path.display().to_string();
-    let found = pem(path)?;
+    let found = match std::fs::read_dir(path) {
+        Err(_) => pem(path)?,
+        Ok(entries) => {
+            let files = entries.flatten().map(|it| it.path()).filter(|it| it.is_file());
+            files.map(|it| pem(&it)).collect::<Result<Vec<_>>>()?.join(&b'\n')
+        }
+    };
     let found = CertificateDer::pem_slice_iter(&found).collect::<Result<Vec<_>, _>>();
     let found = found.context(name)?;
     if found.is_empty() {

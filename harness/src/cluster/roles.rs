@@ -55,6 +55,8 @@ pub struct View {
     pub at: Duration,
     /// The reason why there is no status.
     pub why: String,
+    /// Whether the query could not be sent, as when the port is closed.
+    pub is_unreachable: bool,
     /// The node's member id in the last status that contained one, which may be old.
     pub member: Option<String>,
 }
@@ -292,6 +294,7 @@ fn ask(mut query: Query, view: &Mutex<View>, stop: &AtomicBool, slowed: &AtomicU
     while !stop.load(Ordering::Relaxed) {
         let (mut at, mut interval) = (now(), EVERY);
         let answer = query.status(&mut at, &mut interval);
+        let is_unreachable = matches!(answer, Err(Failure::NotDone(_)));
         let (status, why) = match answer {
             Ok(status) => (Some(status), String::new()),
             Err(Failure::NotDone(why) | Failure::Unknown(why)) => (None, why),
@@ -299,7 +302,7 @@ fn ask(mut query: Query, view: &Mutex<View>, stop: &AtomicBool, slowed: &AtomicU
         let mut view = view.lock().unwrap_or_else(PoisonError::into_inner);
         let reported = status.as_ref().and_then(|status| status.member.clone());
         let member = reported.or_else(|| view.member.take());
-        *view = View { status, at, why, member };
+        *view = View { status, at, why, is_unreachable, member };
         drop(view);
         pause(interval.max(Duration::from_nanos(slowed.load(Ordering::Relaxed))));
     }

@@ -2,9 +2,9 @@
 
 use super::discovery::{self, Discovered};
 use super::{AttachArgs, Target, run};
-use crate::cli::bad_input;
 use crate::cli::fleet::FleetArgs;
 use crate::cli::probe::ProbeArgs;
+use crate::cli::{bad_input, no_adapter};
 use raftq_common::time::Nanos;
 use raftq_control::failover::{Cut, WAIT_MAX};
 use raftq_control::status;
@@ -55,11 +55,12 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
                 target.attach.push(format!("http://{at}"));
             }
             ([], None) if survey::is_in_project() => {
-                return bad_input(
+                let code = bad_input(
                     "raftq: the Compose project of this directory runs no cluster that a shipped \
-                     adapter fits; start it, or name a service and its peer port: raftq cut \
-                     SERVICE --compose . --port N\n",
+                     adapter fits; start it, or name a service, --compose and --port\n",
                 );
+                no_adapter::advise(Some(&no_adapter::this_project()));
+                return code;
             }
             ([], None) => {
                 return bad_input(

@@ -3,7 +3,7 @@
 //! who leads.
 
 use super::AttachArgs;
-use crate::cli::{bad_input, connect, failed};
+use crate::cli::{bad_input, connect, failed, no_adapter};
 use raftq_common::Error;
 use raftq_control::status;
 use raftq_core::rules::{Inputs, Report, Source, Table};
@@ -33,7 +33,11 @@ pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
     let nodes = args.target.seen.as_ref().map(Seen::nodes).unwrap_or_default();
     let target = Target { nodes, ..args.target.deployment.target(&args.target.attach, is_remote) };
     let discovered = match &args.target.adapter {
-        _ if target.is_named() => by_name(args, &target, only_files).map_err(|e| failed(&e))?,
+        _ if target.is_named() => by_name(args, &target, only_files).map_err(|error| {
+            let (code, seen) = (failed(&error), args.target.seen.as_ref());
+            no_adapter::advise(target.deployment.as_ref().or_else(|| seen?.deployment.as_ref()));
+            code
+        })?,
         Some(name) if is_one_url_per_node(args, name) => {
             by_name(args, &target, only_files).map_err(|e| failed(&e))?
         }
@@ -43,6 +47,9 @@ pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
             None => Discovered { found: ask_if_possible(args, &only_files), ..only_files },
         },
     };
+    if discovered.found.is_none() && connect::has_settings() {
+        status::put("raftq: warning: the credentials are not used, since no node is asked\n");
+    }
     discovered.found.iter().for_each(|found| announce(args, found));
     Ok(discovered)
 }
@@ -69,10 +76,10 @@ fn adapter_for_leader(args: &AttachArgs, known: &Discovered) -> Option<&'static 
 }
 
 /// Asks the nodes of a file by the shipped adapter for their program, if its rules require the
-/// steady state. They work without that, after a warning.
+/// steady state or the user has given credentials. They work without that, after a warning.
 fn ask_if_possible(args: &AttachArgs, known: &Discovered) -> Option<Arc<Found>> {
     let table = preview(args, known)?.compile().ok()?.table;
-    if !table.requires_steady_state {
+    if !table.requires_steady_state && !connect::has_settings() {
         return None;
     }
     let etcd = table.protocol.map(|it| it.name).filter(|name| *name == "etcd");

@@ -8,7 +8,7 @@ use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
 use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use raftq_nemesis::discovered::Found;
-use raftq_nemesis::steady::{SteadyState, UNKNOWN, admit_unasked};
+use raftq_nemesis::steady::{SteadyState, Unasked};
 use raftq_results::outcome::Outcome;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,10 +29,11 @@ impl Baseline {
         table: &mut Table,
     ) -> Result<Self, Error> {
         // The tests of `raftq exec` start and end their nodes as they like.
-        let found = found.filter(|_| !args.local_clients);
+        if args.local_clients {
+            return Ok(Self::default());
+        }
         let Some(state) = found.map(SteadyState::record).transpose()?.flatten() else {
-            admit_unasked(table, args.target.allows)?;
-            let warnings = Vec::from_iter(table.requires_steady_state.then(|| UNKNOWN.to_owned()));
+            let warnings = Unasked::admit(table, args.target.allows)?;
             return Ok(Self { warnings, ..Self::default() });
         };
         state.describe(table);

@@ -20,12 +20,12 @@ pub const SERIES_MAX: u64 = 256_000_000;
 /// What a write counts besides its key and value, for the prefix and the store's own fields.
 const OVERHEAD: u64 = 64;
 
-/// raftq writes at most one part in so many of the room that is left. A store needs more than the
+/// raftq writes at most one part in so many of the free space. A store needs more than the
 /// bytes of a write, the removal of keys takes space too, and the user goes on writing.
-const ROOM_SHARE: u64 = 5;
+const FREE_SHARE: u64 = 5;
 
-/// With less room, in bytes, raftq writes nothing.
-const ROOM_MIN: u64 = 1_000_000;
+/// With less space, in bytes, raftq writes nothing.
+const FREE_MIN: u64 = 1_000_000;
 
 /// How etcd, NATS and the kernel report a lack of space.
 const FULL: [&str; 5] = [
@@ -45,7 +45,7 @@ pub struct WriteBudget {
 #[derive(Debug, Default)]
 struct Counts {
     max: u64,
-    /// Whether the room in the cluster has lowered the limit.
+    /// Whether the space in the cluster has lowered the limit.
     is_lowered: bool,
     /// The bytes of the runs that have ended, and of the largest of them.
     earlier: u64,
@@ -68,19 +68,19 @@ impl WriteBudget {
         Self { counts: Mutex::new(Counts { max, ..Counts::default() }) }
     }
 
-    /// Lowers the limit for a cluster that can store `room` more bytes, or refuses that cluster.
-    pub(super) fn fit(&self, room: u64) -> Result<(), Error> {
-        if room < ROOM_MIN {
+    /// Lowers the limit for a cluster that can store `free_space` more bytes, or refuses that cluster.
+    pub(super) fn fit(&self, free_space: u64) -> Result<(), Error> {
+        if free_space < FREE_MIN {
             return Err(Error::with_hint(
                 format!(
-                    "the cluster has room for only {} kB, so raftq writes nothing",
-                    room / 1_000
+                    "the cluster has space for only {} kB, so raftq writes nothing",
+                    free_space / 1_000
                 ),
                 "free some space, or raise its quota; `raftq cut` needs none",
             ));
         }
         let mut counts = self.counts();
-        let fitting = (counts.earlier + room / ROOM_SHARE) / 1_000 * 1_000;
+        let fitting = (counts.earlier + free_space / FREE_SHARE) / 1_000 * 1_000;
         counts.is_lowered |= fitting < counts.max;
         counts.max = counts.max.min(fitting);
         Ok(())
@@ -89,7 +89,7 @@ impl WriteBudget {
     /// The limit, and how to raise it.
     fn explained(&self) -> String {
         let how = if self.counts().is_lowered {
-            "the cluster has little room left"
+            "the cluster has little free space"
         } else {
             "--write-max sets another"
         };

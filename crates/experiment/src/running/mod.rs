@@ -77,11 +77,12 @@ impl Running {
         let steady = SteadyState::record(&running.found)?;
         let mut warnings: Vec<String> =
             steady.as_ref().map_or(vec![UNKNOWN.into()], |it| it.warnings().collect());
-        match running.found.room() {
-            Ok(room) => room.into_iter().try_for_each(|room| wanted.budget.fit(room))?,
-            Err(why) => {
-                warnings.push(format!("raftq cannot read how much room is left: {}", shown(&why)));
-            }
+        let quota = running.found.free_space().unwrap_or_else(|why| {
+            warnings.push(format!("raftq cannot read the free space: {}", shown(&why)));
+            None
+        });
+        if let Some(least) = quota.into_iter().chain(running.found.free_disk_space()).min() {
+            wanted.budget.fit(least)?;
         }
         Ok(Self { steady, warnings, ..running })
     }

@@ -12,7 +12,7 @@ use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::Request;
-use raftq_nemesis::steady::admit_unasked;
+use raftq_nemesis::steady::Unasked;
 use raftq_results::gap::Gap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,16 @@ impl Running {
         self.describe(&mut table);
         match &self.steady {
             Some(steady) => steady.admit(&table, self.wanted.allows),
-            None => admit_unasked(&table, self.wanted.allows),
+            None => Unasked::admit(&table, self.wanted.allows).map(drop),
+        }
+    }
+
+    /// Refuses to do `what` to a degraded cluster.
+    pub fn refuse_degraded(&self, what: &str) -> Result<(), Error> {
+        let (nodes, allows) = (self.found.nodes().unwrap_or_default(), self.wanted.allows);
+        match &self.steady {
+            Some(steady) => steady.refuse_degraded(what, allows),
+            None => Unasked::look(nodes, 0).refuse_degraded(what, allows),
         }
     }
 }

@@ -1,13 +1,15 @@
 //! Finds the ports at which programs of this host listen, and their connections, without
 //! connecting to any.
 
-use super::netns::NetNs;
+use super::links;
+use super::netns::{self, NetNs};
 use super::sock_diag::{Diag, StateFlags};
 use raftq_common::number::to_u8;
 use raftq_core::packet::{Endpoint, Proto};
 use std::collections::BTreeSet;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::{fs, io};
 
 /// An address at which a program listens on this TCP port, if there is one.
 #[must_use]
@@ -20,6 +22,30 @@ pub fn at_port(port: u16) -> Option<SocketAddr> {
     let at: SocketAddr = found?;
     let any = at.ip().is_unspecified();
     Some(SocketAddr::new(if any { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { at.ip() }, port))
+}
+
+/// The processes that listen at an address. `None` if no namespace of this host has that address,
+/// or if the processes are not visible.
+#[must_use]
+pub fn processes_at(at: SocketAddr) -> Option<BTreeSet<u32>> {
+    let has_address = |ns: &NetNs| links::reachable(ns).contains(&at.ip());
+    let own = NetNs::current().ok().filter(|ns| at.ip().is_loopback() || has_address(ns));
+    let others = || NetNs::all_of_processes().into_iter().chain(NetNs::all_named());
+    let ns = own.or_else(|| others().find(has_address))?;
+    let inodes = Sockets::open(&ns).ok()?.listening_at(&[Endpoint::new(at)]).ok()?;
+    let is_inside = |pid: &u32| netns::id_at(&netns::path_of_pid(*pid)) == Some(ns.id());
+    let pids = holders(&inodes, raftq_common::process::all().filter(is_inside));
+    (pids.is_empty() == inodes.is_empty()).then_some(pids)
+}
+
+/// Those of the processes that have one of these sockets open.
+pub(super) fn holders(inodes: &BTreeSet<u32>, pids: impl Iterator<Item = u32>) -> BTreeSet<u32> {
+    let names: Vec<PathBuf> = inodes.iter().map(|it| format!("socket:[{it}]").into()).collect();
+    let holds = |pid: &u32| {
+        let mut fds = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        fds.any(|fd| fs::read_link(fd.path()).is_ok_and(|to| names.contains(&to)))
+    };
+    pids.filter(holds).collect()
 }
 
 /// The clients that have closed their connections to this address, and left unread bytes.

@@ -2,6 +2,7 @@
 
 use super::{ANSWER_MAX, Found};
 use raftq_common::Error;
+use raftq_core::membership::NodeBits;
 use raftq_harness::adapter::{Adapter, Inspector, ListedMember};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
@@ -17,6 +18,11 @@ impl Found {
         self.places[node].is_some()
     }
 
+    /// The nodes at whose peer address nothing listens, as far as this host shows that.
+    pub(crate) fn closed(&self) -> NodeBits {
+        raftq_discover::listening::closed(self.members.iter().map(|it| vec![it.peer]))
+    }
+
     /// A connection to each URL that is asked, with its node if only one names that URL.
     pub(crate) fn inspectors(&self) -> Result<Vec<(Option<usize>, Inspector)>, Error> {
         let connect = |(url, named_by): (usize, &Vec<usize>)| {
@@ -27,11 +33,18 @@ impl Found {
     }
 
     /// The bytes that the fullest node can still store. It fails if no node reports them.
-    pub fn room(&self) -> Result<Option<u64>, String> {
+    pub fn free_space(&self) -> Result<Option<u64>, String> {
         let inspectors = self.inspectors().map_err(|e| e.message)?;
-        let all: Vec<_> = inspectors.into_iter().map(|(_, mut it)| it.room(ANSWER_MAX)).collect();
+        let all: Vec<_> =
+            inspectors.into_iter().map(|(_, mut it)| it.free_space(ANSWER_MAX)).collect();
         let least = all.iter().flatten().copied().min().map(Ok);
         least.or_else(|| all.into_iter().next()).unwrap_or(Ok(None))
+    }
+
+    /// The same by the disks of the nodes that run on this host.
+    #[must_use]
+    pub fn free_disk_space(&self) -> Option<u64> {
+        raftq_discover::disks::free_space(self.members.iter().map(|it| it.peer))
     }
 
     /// The node that has the id or the address of a member.

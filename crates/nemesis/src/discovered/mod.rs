@@ -98,6 +98,10 @@ impl Found {
             }
             Err(error) => return Err(error),
         };
+        let known: Vec<Node> = reported.iter().map(listed::node).chain(nodes.to_vec()).collect();
+        if target::adopt_port(adapter, &known) {
+            return Self::ask(adapter, urls, table, names);
+        }
         let has_all = |table: &&Table| {
             reported.iter().all(|member| listed::node_of(member, &table.nodes).is_some())
         };
@@ -134,6 +138,9 @@ impl Found {
             // A host name that is known only where the node runs cannot be used here.
             let by_url = || place_at(&member.url, &member.name, Some(member.peer)).ok();
             let mut place = own.map(|at| member.place_at(at)).or_else(by_url);
+            if let Some(place) = place.as_ref().filter(|_| own.is_none()) {
+                target::check_unnamed(adapter, urls, &listed::node(member), place)?;
+            }
             if let Some((node, place)) = node.zip(place.as_mut()).filter(|_| names.forwards()) {
                 forward_other_ports(adapter, names, node, place)?;
             }

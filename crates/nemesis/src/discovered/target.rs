@@ -6,9 +6,9 @@ use raftq_common::exit_codes::BAD_INPUT;
 use raftq_core::rules::locator::Deployment;
 use raftq_core::rules::table::Node;
 use raftq_core::rules::{Inputs, Source, Table};
-use raftq_discover::names::{Names, count_in_project, is_of_other_process, likely_client_port};
+use raftq_discover::names::{Names, count_in_project, likely_client_port, owns_port};
 use raftq_discover::survey::{self, Seen};
-use raftq_harness::adapter::{Adapter, place_at, shipped};
+use raftq_harness::adapter::{Adapter, NodePlace, place_at, shipped};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::net::SocketAddr;
@@ -107,6 +107,7 @@ impl Target {
             return Found::ask(adapter, &self.urls, None, names);
         }
         let table = target.table(adapter, names)?;
+        adopt_port(adapter, &table.nodes);
         let mut urls = self.urls.clone();
         // The members show whether the peers use TLS, and whether one of them was not found.
         if urls.is_empty() && adapter.check_members(&[]).is_ok() {
@@ -157,13 +158,37 @@ impl Target {
     }
 }
 
+/// Takes the port in a variable such as `CONSUL_HTTP_ADDR` for that of all nodes, if their own
+/// processes listen there. Otherwise it is a published port, or that of a proxy.
+pub(super) fn adopt_port(adapter: &Adapter, nodes: &[Node]) -> bool {
+    adapter.adopt_port_if(|port| {
+        nodes.iter().filter_map(|node| owns_port(node, port)).min() == Some(true)
+    })
+}
+
 /// Refuses to send credentials to another program than the node, unless the user named the port.
 pub(super) fn check_owner(adapter: &Adapter, node: &Node, at: SocketAddr) -> Result<(), Error> {
-    if adapter.guesses_port_for_secrets() && is_of_other_process(node, at.port()) {
+    if adapter.guesses_port_for_secrets() && owns_port(node, at.port()) == Some(false) {
         return Err(Error::input_with_hint(
             format!("another program than {} listens at {at}, and gets no credentials", node.name),
             format!("if it is the node's proxy, pass --client-port {}", at.port()),
         ));
     }
     Ok(())
+}
+
+/// The same for a node outside of containers. A port in one of the user's `urls` counts as named.
+pub(super) fn check_unnamed(
+    adapter: &Adapter,
+    urls: &[String],
+    node: &Node,
+    place: &NodePlace,
+) -> Result<(), Error> {
+    let port = place.ports["client"];
+    let has_port =
+        |url: &String| place_at(url, url, None).is_ok_and(|it| it.ports["client"] == port);
+    if urls.iter().any(has_port) {
+        return Ok(());
+    }
+    check_owner(adapter, node, (place.address, port).into())
 }

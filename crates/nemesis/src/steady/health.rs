@@ -91,7 +91,8 @@ impl Health {
             return Some(&step.name);
         }
         let membership = Membership { quorums: table.membership().quorums, ..self.membership() };
-        let leader = NodeId::at(self.leader.unwrap_or_default());
+        let working = || self.nodes.iter().position(|it| it.votes && it.problem.is_none());
+        let leader = NodeId::at(self.leader.or_else(working).unwrap_or_default());
         let has_quorum = |cut: &[LinkId]| {
             let mut unreached = vec![0; table.nodes.len()];
             for (from, to) in cut.iter().map(|link| link.ends(table.nodes.len())) {

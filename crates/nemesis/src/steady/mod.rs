@@ -17,9 +17,11 @@ use raftq_common::clock::{Deadline, now, pause, since};
 use raftq_common::text::shown;
 use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
+use raftq_core::rules::table::Node;
+use raftq_discover::listening;
 use raftq_harness::adapter::LeaderSource;
 use raftq_results::gap::{Gap, Missing};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use voters::{VoterWatch, Voters};
 
@@ -34,6 +36,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
 /// How long raftq waits at the end without saying so, and after a signal.
 const BRIEFLY: Duration = Duration::from_secs(2);
+
+const CLOSED: &str = "does not listen for its peers";
 
 const STEP: Duration = Duration::from_millis(20);
 
@@ -50,6 +54,8 @@ pub struct SteadyState {
     watch: Option<VoterWatch>,
     /// Why that list cannot be read, although the adapter has one.
     list_error: Option<String>,
+    /// The nodes that cannot be asked, and whose peer port was closed when raftq last looked.
+    closed: Mutex<NodeBits>,
     recorded: Health,
 }
 
@@ -62,21 +68,25 @@ impl SteadyState {
         }
         let watch = adapter.lists_members().then(|| VoterWatch::start(found)).transpose()?;
         let (found, began) = (Arc::clone(found), now());
-        let mut state = Self { found, watch, list_error: None, recorded: Health::default() };
+        let (closed, recorded) = Default::default();
+        let mut state = Self { found, watch, list_error: None, closed, recorded };
         loop {
+            state.look_at_ports();
             let mut health = state.health(Duration::ZERO);
-            // On a busy host, single requests fail.
-            for (now, before) in health.nodes.iter_mut().zip(&state.recorded.nodes) {
-                now.problem.take_if(|_| before.problem.is_none());
+            let is_gone = |node| state.found.view(node).is_unreachable;
+            // On a busy host, single requests time out.
+            for (node, before) in state.recorded.nodes.iter().enumerate() {
+                health.nodes[node].problem.take_if(|_| before.problem.is_none() && !is_gone(node));
             }
             health.leader = health.leader.or(state.recorded.leader);
             let is_whole = health.nodes_where(|it| it.problem.is_some()) == 0
                 && health.absent.is_empty()
                 && (state.watch.is_none() || health.is_listed);
-            let may_be_slow = |it: &NodeHealth| {
-                it.votes && it.problem.as_ref().is_some_and(|why| !why.contains("refused"))
+            let may_be_slow = |(node, it): (usize, &NodeHealth)| {
+                it.votes && it.problem.is_some() && !is_gone(node)
             };
-            let is_clear = health.leader.is_some() && health.nodes_where(may_be_slow) == 0;
+            let is_clear =
+                health.leader.is_some() && !health.nodes.iter().enumerate().any(may_be_slow);
             let limit = if is_clear { LASTING } else { ELECTION };
             state.recorded = health;
             if is_whole || since(began) > limit {
@@ -87,7 +97,21 @@ impl SteadyState {
         // A request that is denied would fill the cluster's audit log.
         let unread = state.watch.take_if(|_| !state.recorded.is_listed);
         state.list_error = unread.map(|it| it.latest().error.unwrap_or("no response".into()));
+        if !state.recorded.is_listed {
+            state.recorded.absent = listening::idle_siblings(state.found.nodes().unwrap_or(&[]));
+        }
         Ok(Some(Arc::new(state)))
+    }
+
+    fn closed(&self) -> MutexGuard<'_, NodeBits> {
+        self.closed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// This reads all of `/proc`, so it is done only at the start and at the end.
+    fn look_at_ports(&self) {
+        if !(0..self.found.node_names().len()).all(|node| self.found.is_asked(node)) {
+            *self.closed() = self.found.closed();
+        }
     }
 
     fn voters(&self) -> Option<Voters> {
@@ -100,7 +124,9 @@ impl SteadyState {
         let node = |(i, name): (usize, String)| {
             let view = self.found.view(i);
             let problem = match view.status.filter(|_| view.at >= since) {
-                _ if !self.found.is_asked(i) => None,
+                _ if !self.found.is_asked(i) => {
+                    (*self.closed() >> i & 1 == 1).then(|| CLOSED.into())
+                }
                 None if view.why.is_empty() => Some("does not respond".into()),
                 None => Some(format!("does not respond ({})", view.why)),
                 Some(it) if it.leads => (leader != Some(i)).then(|| "is one of two leaders".into()),
@@ -114,7 +140,7 @@ impl SteadyState {
         Health {
             nodes,
             is_listed: list.is_some(),
-            absent: list.map(|it| it.absent).unwrap_or_default(),
+            absent: list.map_or_else(|| self.recorded.absent.clone(), |it| it.absent),
             leader,
         }
     }
@@ -137,10 +163,7 @@ impl SteadyState {
 
     /// What the user has to know before the first fault.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let degraded = self
-            .recorded
-            .degradation()
-            .map(|why| format!("the cluster is degraded, so a fault may take its majority: {why}"));
+        let degraded = warning(&self.recorded);
         let unlisted = self.list_error.as_ref().map(|why| {
             format!(
                 "raftq cannot read the list of members, and takes the nodes for the voters: {why}"
@@ -152,9 +175,7 @@ impl SteadyState {
     /// Refuses rules that require the steady state, and may take the majority from a degraded
     /// cluster.
     pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
-        let is_needed = table.requires_steady_state && self.recorded.degradation().is_some();
-        let rule = is_needed.then(|| self.recorded.first_without_quorum(table)).flatten();
-        rule.map_or(Ok(()), |rule| self.refuse_degraded(&format!("`{rule}`"), allows))
+        admit(&self.recorded, table, allows)
     }
 
     /// Refuses to do `what` to a degraded cluster.
@@ -199,6 +220,7 @@ impl SteadyState {
     ) -> Option<Gap> {
         let (began, mut deadline, mut say) = (now(), Deadline::after(limit), Some(say));
         loop {
+            self.look_at_ports();
             let losses = self.losses(began, optional)?;
             if gives_up() {
                 deadline = deadline.min(Deadline::after(BRIEFLY));
@@ -218,10 +240,57 @@ impl SteadyState {
     }
 }
 
-/// As [`SteadyState::admit`], for nodes that cannot be asked. Only their number is known.
-pub fn admit_unasked(table: &Table, allows: FaultFlags) -> Result<(), Error> {
-    let is_pair = table.requires_steady_state && table.membership().size() == 2;
-    refuse("a fault", is_pair.then(|| "only 2 of its nodes were found".into()), allows)
+/// What this host shows of a cluster whose nodes report no status.
+#[derive(Debug)]
+pub struct Unasked(Health);
+
+impl Unasked {
+    /// Looks at the peer ports of these nodes, and at the containers beside them.
+    #[must_use]
+    pub fn look(nodes: &[Node], learners: NodeBits) -> Self {
+        let peers = |node: &Node| node.endpoints.iter().map(|at| at.socket_addr()).collect();
+        let closed = listening::closed(nodes.iter().map(peers));
+        let health = |(i, node): (usize, &Node)| NodeHealth {
+            name: node.name.clone(),
+            votes: learners >> i & 1 == 0,
+            problem: (closed >> i & 1 == 1).then(|| CLOSED.into()),
+        };
+        let absent = listening::idle_siblings(nodes);
+        let nodes = nodes.iter().enumerate().map(health).collect();
+        Self(Health { nodes, absent, ..Health::default() })
+    }
+
+    /// As [`SteadyState::admit`]. Returns the warnings for the user.
+    pub fn admit(table: &Table, allows: FaultFlags) -> Result<Vec<String>, Error> {
+        let has_containers = table.nodes.iter().any(|it| it.container().is_some());
+        if !table.requires_steady_state && !has_containers {
+            return Ok(Vec::new());
+        }
+        let Self(health) = Self::look(table.members(), table.learners);
+        admit(&health, table, allows)?;
+        // Attaching has a warning of its own for a closed port.
+        let degraded = warning(&health).filter(|_| !health.absent.is_empty());
+        Ok(degraded
+            .into_iter()
+            .chain(table.requires_steady_state.then(|| UNKNOWN.into()))
+            .collect())
+    }
+
+    /// As [`SteadyState::refuse_degraded`].
+    pub fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
+        refuse(what, self.0.degradation(), allows)
+    }
+}
+
+fn warning(health: &Health) -> Option<String> {
+    let why = health.degradation()?;
+    Some(format!("the cluster is degraded, so a fault may take its majority: {}", shown(&why)))
+}
+
+fn admit(health: &Health, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+    let why = health.degradation().filter(|_| table.requires_steady_state);
+    let rule = why.as_ref().and_then(|_| health.first_without_quorum(table));
+    rule.map_or(Ok(()), |rule| refuse(&format!("`{rule}`"), why, allows))
 }
 
 fn refuse(what: &str, degradation: Option<String>, allows: FaultFlags) -> Result<(), Error> {

@@ -11,13 +11,16 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 pub(in crate::adapter) struct ConnectFields {
     /// The environment variables of the system's own client, each with the setting that it gives,
-    /// such as `ETCDCTL_CACERT: cacert`.
+    /// such as `ETCDCTL_CACERT: cacert`. `not skip_verify` inverts a switch. `tls` also takes an
+    /// address, with its scheme and port.
     #[serde(default)]
     pub(in crate::adapter) variables: BTreeMap<String, String>,
     /// The variables by which that client chooses where its keys are, and which the adapter does
     /// not follow. While one is set, raftq writes nothing.
     #[serde(default)]
     pub(in crate::adapter) unsupported_variables: Vec<String>,
+    /// Where that client saves its login.
+    pub(in crate::adapter) saved_login: Option<SavedLoginFields>,
     /// Further settings, with their defaults. Templates have them as `connect.NAME`.
     #[serde(default)]
     pub(in crate::adapter) options: BTreeMap<String, String>,
@@ -32,6 +35,20 @@ pub(in crate::adapter) struct ConnectFields {
     /// The names in the certificates of all nodes, if the system prescribes them.
     #[serde(default)]
     pub(in crate::adapter) server_names: Vec<String>,
+}
+
+/// A file in which a client saves its login. Paths are relative to the user's home directory.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct SavedLoginFields {
+    /// The file. If there are several, `*` stands for the name of the selected one.
+    pub(in crate::adapter) file: String,
+    /// The environment variable with that name.
+    pub(in crate::adapter) name_variable: Option<String>,
+    /// The file with that name, if the variable is not set.
+    pub(in crate::adapter) name_file: Option<String>,
+    /// The keys of a JSON file, each with the setting that it gives. Default: the file is a token.
+    #[serde(default)]
+    pub(in crate::adapter) keys: BTreeMap<String, String>,
 }
 
 /// The request with which raftq logs in at a node, each time that the node asks for it.

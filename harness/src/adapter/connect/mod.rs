@@ -4,6 +4,7 @@
 //! ```text
 //! settings  what the user gives, by options, a file or variables
 //! fields    the section `connect` of an adapter
+//! saved     the login that the system's own client has saved
 //! names     the name by which a node's certificate is verified
 //! tokens    the login at each node
 //! refusal   why a node does not accept raftq, with a hint
@@ -12,6 +13,7 @@
 mod fields;
 mod names;
 mod refusal;
+mod saved;
 mod settings;
 mod tokens;
 
@@ -20,11 +22,12 @@ use super::{Adapter, Inner};
 use crate::text::shown;
 use crate::{Error, Result};
 use minijinja::{Value, context};
-use settings::{COMMON, SECRETS, given};
+use saved::SavedLogin;
+use settings::{COMMON, SECRETS, boolean, given};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use ureq::tls::TlsConfig;
@@ -37,7 +40,7 @@ pub use settings::Settings;
 pub(super) use tokens::NoToken;
 
 /// The settings that ask for TLS.
-const CERTIFICATES: [&str; 4] = ["cacert", "cert", "key", "server_name"];
+const CERTIFICATES: [&str; 5] = ["cacert", "capath", "cert", "key", "server_name"];
 
 /// The connection of an adapter and its copies. It is set up when a running node is first called.
 pub(super) type Lazy = Arc<OnceLock<Result<Arc<Connection>>>>;
@@ -48,6 +51,10 @@ pub(super) struct Connection {
     pub(super) fields: ConnectFields,
     /// The variables that have given a setting.
     variables: Vec<String>,
+    /// The port in the variable with the cluster's address.
+    pub(super) variable_port: Option<u16>,
+    /// The file with a saved login, if there is one.
+    saved_login: Option<PathBuf>,
     /// The settings over the adapter's defaults, for templates.
     values: Value,
     /// Whether the settings ask for TLS.
@@ -71,21 +78,17 @@ impl Connection {
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
         let fields = adapter.file.connect.clone();
-        let set = fields.variables.iter().filter_map(|(name, setting)| {
-            let value = variable(name).filter(|it| !it.is_empty())?;
-            let value = if setting == "tls" {
-                // Certificates on the command line are meant for this cluster.
-                means_tls(&value).filter(|it| *it || !given.has_any(&CERTIFICATES))?.to_string()
-            } else {
-                value
-            };
-            Some((name.clone(), (setting.clone(), value)))
-        });
-        let (mut variables, set): (Vec<String>, Vec<_>) = set.unzip();
-        let settings = given.clone().over(Settings::of(set, Path::new(""))?);
-        variables.retain(|name| {
-            let setting = fields.variables[name].as_str();
-            settings.has_any(&[setting]) && !given.has_any(&[setting])
+        let (mut settings, variables) = with_variables(given, &fields, &variable)?;
+        let saved = fields.saved_login.as_ref().and_then(|it| SavedLogin::find(it, &variable));
+        let saved_login = saved.as_ref().map(|it| it.path.clone()).filter(|it| it.is_file());
+        if given.get("saved_login").and_then(boolean).unwrap_or(saved.iter().any(|it| it.is_named))
+        {
+            let why = || format!("the adapter {} has no saved login", adapter.source.name);
+            settings = settings.over(saved.ok_or_else(|| Error::input(why()))?.read()?);
+        }
+        let mut addresses = fields.variables.iter().filter(|(_, setting)| *setting == "tls");
+        let variable_port = addresses.find_map(|(name, _)| {
+            variable(name)?.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
         });
         check_names(&settings, adapter)?;
         check_used(given, adapter)?;
@@ -93,18 +96,25 @@ impl Connection {
         for secret in SECRETS.iter().filter_map(|[secret, _]| settings.get(secret)) {
             adapter.secrets.add_credential(secret);
         }
-        let has_certificates = settings.has_any(&CERTIFICATES);
+        let has_certificates = settings.has_any(&CERTIFICATES) || given.is_on("skip_verify");
         let uses_tls = settings.get("tls").map_or(has_certificates, |it| it == "true");
-        let [ca, cert, key] =
-            ["cacert", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
+        let [ca, ca_directory, cert, key] =
+            ["cacert", "capath", "cert", "key"].map(|it| settings.get(it).filter(|_| uses_tls));
         let values = fields.options.iter().chain(&settings.0);
         let mut connection = Self {
             values: values.map(|(name, value)| (name.as_str(), value.as_str())).collect(),
-            tls_fields: adapter.file.tls.with(ca, cert, key),
+            tls_fields: adapter.file.tls.with(
+                ca.or(ca_directory),
+                cert,
+                key,
+                settings.is_on("skip_verify"),
+            ),
             tls: adapter.tls.clone(),
             settings,
             fields,
             variables,
+            variable_port,
+            saved_login,
             uses_tls,
             verified: Mutex::default(),
             tokens: Arc::default(),
@@ -112,7 +122,7 @@ impl Connection {
             was_answered: AtomicBool::new(false),
         };
         connection.tls = connection.tls_fields.config(&adapter.folder).map_err(|(_, why)| {
-            let origin = connection.origin(&["cacert", "cert", "key"]);
+            let origin = connection.origin(&CERTIFICATES);
             Error::input(format!("the certificates{origin}: {why}"))
         })?;
         Ok(connection)
@@ -139,6 +149,35 @@ impl fmt::Debug for Connection {
     }
 }
 
+/// The given settings over those of the variables, and the variables that have given one.
+fn with_variables(
+    given: &Settings,
+    fields: &ConnectFields,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<(Settings, Vec<String>)> {
+    let set = fields.variables.iter().filter_map(|(name, setting)| {
+        let value = variable(name).filter(|it| !it.is_empty())?;
+        let (setting, value) = match setting.strip_prefix("not ") {
+            Some(switch) => (switch, boolean(&value).map_or(value, |it| (!it).to_string())),
+            None if setting == "tls" => {
+                // Certificates on the command line are meant for this cluster.
+                let uses = means_tls(&value).filter(|it| *it || !given.has_any(&CERTIFICATES))?;
+                ("tls", uses.to_string())
+            }
+            None => (setting.as_str(), value),
+        };
+        let is_overruled = setting == "skip_verify" && given.has_any(&["cacert", "capath"]);
+        (!is_overruled).then(|| (name.clone(), (setting.to_owned(), value)))
+    });
+    let (mut variables, set): (Vec<String>, Vec<_>) = set.unzip();
+    let settings = given.clone().over(Settings::of(set, Path::new(""))?);
+    variables.retain(|name| {
+        let setting = fields.variables[name].as_str();
+        settings.has_any(&[setting]) && !given.has_any(&[setting])
+    });
+    Ok((settings, variables))
+}
+
 /// Whether a variable that is a switch or a URL asks for TLS. `None` if it leaves that open.
 fn means_tls(value: &str) -> Option<bool> {
     let value = value.to_ascii_lowercase();
@@ -149,6 +188,11 @@ fn means_tls(value: &str) -> Option<bool> {
 
 /// Credentials that no request would have must not be ignored. A driver gets all settings.
 fn check_used(given: &Settings, adapter: &Inner) -> Result<()> {
+    let http_only = ["capath", "skip_verify"].into_iter().find(|name| given.has_any(&[name]));
+    if let Some(name) = http_only.filter(|_| adapter.file.driver.is_some()) {
+        let why = format!("the adapter {} cannot use `{name}`", adapter.source.name);
+        return Err(Error::input_with_hint(why, "pass the authority's file with --cacert"));
+    }
     let is_used = |name: &str| {
         let forms = [format!(".{name}"), format!("['{name}']"), format!("[\"{name}\"]")];
         adapter.file.driver.is_some()
@@ -210,6 +254,15 @@ impl Adapter {
             && self.connection().is_ok_and(|it| it.settings.has_any(&secrets))
     }
 
+    /// Makes the port in a variable that of all nodes, if it `fits` and the user has given none.
+    pub fn adopt_port_if(&self, fits: impl FnOnce(u16) -> bool) -> bool {
+        let is_new = |port: &u16| given_port("client").is_none() && *port != self.ports()["client"];
+        let port = self.connection().ok().and_then(|it| it.variable_port).filter(is_new);
+        let Some(port) = port.filter(|port| fits(*port)) else { return false };
+        given().0.insert("client_port".into(), port.to_string());
+        true
+    }
+
     /// `https` if the clients of a running cluster use it, or else `http`.
     #[must_use]
     pub fn scheme(&self) -> &'static str {
@@ -220,8 +273,11 @@ impl Adapter {
     /// The settings that may be stored: all but passwords and tokens. `None` if it has none at all.
     #[must_use]
     pub fn public_settings(&self) -> Option<Settings> {
-        let mut all =
-            self.connection().ok().filter(|it| !it.settings.0.is_empty())?.settings.clone();
+        let mut all = self.connection().ok()?.settings.clone();
+        all.0.extend(given_port("client").map(|port| ("client_port".into(), port.to_string())));
+        if all.0.is_empty() {
+            return None;
+        }
         all.0.retain(|name, _| SECRETS.iter().all(|[secret, _]| secret != name));
         Some(all)
     }

@@ -61,15 +61,19 @@ impl Connection {
                 if hint.is_empty() { "check the credentials".into() } else { hint.clone() },
             ),
             Refusal::Login { response, hint } => {
-                let how = self.how_to_give(self.login(), &LOGIN);
+                let mut options = self.login().to_owned();
+                if let Some(path) = self.saved_login.as_ref().map(|it| it.display().to_string()) {
+                    let _ = write!(options, ", or --connect saved_login=true for {}", shown(&path));
+                }
+                let how = self.how_to_give(&options, &LOGIN);
                 let both = if hint.is_empty() { how } else { format!("{how}; {hint}") };
                 (format!("needs a login: {response}"), both)
             }
-            Refusal::Certificate(why) if has(&["cacert"]) => (
+            Refusal::Certificate(why) if has(&["cacert", "capath"]) => (
                 format!("has a certificate that raftq cannot verify: {why}"),
                 format!(
                     "check the authority{}, or pass a name of the certificate with --server-name",
-                    self.origin(&["cacert"])
+                    self.origin(&["cacert", "capath"])
                 ),
             ),
             Refusal::Certificate(why) => (

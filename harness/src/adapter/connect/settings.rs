@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The settings that every adapter has, besides `NAME_port` for each of its ports.
-pub(super) const COMMON: [&str; 10] = [
+pub(super) const COMMON: [&str; 13] = [
     "user",
     "password",
     "password_file",
@@ -37,13 +37,16 @@ pub(super) const COMMON: [&str; 10] = [
     "key",
     "server_name",
     "tls",
+    "capath",
+    "skip_verify",
+    "saved_login",
 ];
 
 /// Each secret, and the setting that names a file with it.
 pub(super) const SECRETS: [[&str; 2]; 2] = [["password", "password_file"], ["token", "token_file"]];
 
 /// The settings that are paths, besides those that end in `_file`.
-const PATHS: [&str; 3] = ["cacert", "cert", "key"];
+const PATHS: [&str; 4] = ["cacert", "capath", "cert", "key"];
 
 /// The largest file with settings.
 const FILE_MAX: u64 = 4 << 20;
@@ -57,6 +60,15 @@ pub struct Settings(pub(super) BTreeMap<String, String>);
 pub(super) fn given() -> MutexGuard<'static, Settings> {
     static GIVEN: Mutex<Settings> = Mutex::new(Settings(BTreeMap::new()));
     GIVEN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A switch, as YAML and Go write it.
+pub(super) fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "t" | "1" => Some(true),
+        "false" | "no" | "off" | "f" | "0" => Some(false),
+        _ => None,
+    }
 }
 
 impl Settings {
@@ -78,11 +90,9 @@ impl Settings {
                 "server_name" if ServerName::try_from(value.as_str()).is_err() => {
                     return Err(wrong("is not a host name"));
                 }
-                "tls" => match value.to_ascii_lowercase().as_str() {
-                    "true" | "yes" | "on" => "true".to_owned(),
-                    "false" | "no" | "off" => "false".to_owned(),
-                    _ => return Err(wrong("is neither true nor false")),
-                },
+                "tls" | "skip_verify" | "saved_login" => {
+                    boolean(&value).ok_or_else(|| wrong("is neither true nor false"))?.to_string()
+                }
                 // `vault secrets list` prints a mount with a slash at its end.
                 "mount" => value.trim_matches('/').to_owned(),
                 _ => value,
@@ -190,6 +200,10 @@ impl Settings {
 
     pub(in crate::adapter) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        self.get(name) == Some("true")
     }
 
     pub(super) fn has_any(&self, names: &[&str]) -> bool {

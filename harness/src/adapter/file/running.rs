@@ -27,7 +27,7 @@ pub(in crate::adapter) struct RunningFields {
     /// How to read who votes. Default: by `members`.
     pub(in crate::adapter) configuration: Option<ConfigurationFields>,
     /// How to read the space that a node has left.
-    pub(in crate::adapter) room: Option<RoomFields>,
+    pub(in crate::adapter) free_space: Option<FreeSpaceFields>,
 }
 
 /// The cluster's own list of members, also of those that are down: a request, an expression for the
@@ -51,7 +51,7 @@ pub(in crate::adapter) struct ConfigurationFields {
 
 /// The space that a node has left: a request, and an expression on its response.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
-pub(in crate::adapter) struct RoomFields {
+pub(in crate::adapter) struct FreeSpaceFields {
     /// The request.
     #[serde(flatten)]
     pub(in crate::adapter) ask: RequestSpec,

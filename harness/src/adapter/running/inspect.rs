@@ -69,11 +69,13 @@ impl Inspector {
     }
 
     /// The bytes that the node can still store. `None` if the adapter cannot read them.
-    pub fn room(&mut self, limit: Duration) -> Result<Option<u64>, String> {
-        let Some(fields) = self.0.adapter.inner.file.running.room.clone() else { return Ok(None) };
+    pub fn free_space(&mut self, limit: Duration) -> Result<Option<u64>, String> {
+        let Some(fields) = self.0.adapter.inner.file.running.free_space.clone() else {
+            return Ok(None);
+        };
         let response = self.ask(&fields.ask, limit)?;
         let bytes = i64::try_from(self.evaluate(&fields.bytes, &response)?);
-        let bytes = bytes.map_err(|_| "`running.room.bytes` is no whole number")?;
+        let bytes = bytes.map_err(|_| "`running.free_space.bytes` is no whole number")?;
         Ok(Some(bytes.try_into().unwrap_or(0)))
     }
 

@@ -103,3 +103,44 @@ fn the_scheme_of_an_address_decides_about_tls_unless_an_option_does() {
         );
     }
 }
+
+#[test]
+fn a_saved_login_is_used_only_on_request_and_is_named_in_a_refusal() {
+    let home = tempfile::tempdir().expect("a directory");
+    let write = |name, text| std::fs::write(home.path().join(name), text).expect("a file");
+    std::fs::create_dir_all(home.path().join(".config/nats/context")).expect("a directory");
+    write(".vault-token", "saved-token");
+    write(".config/nats/context.txt", "shop\n");
+    write(".config/nats/context/shop.json", r#"{"token": "saved-token", "user": "", "url": "x"}"#);
+    let home = ("HOME", home.path().to_str().expect("text"));
+    for adapter in ["vault", "nats"] {
+        let unasked = connection(adapter, &[], &[home]).expect(adapter);
+        assert_eq!(unasked.settings.get("token"), None);
+        let refusal = crate::adapter::connect::Refusal::of_driver("login", String::new());
+        assert!(unasked.explain("n1", &refusal).to_string().contains("--connect saved_login=true"));
+        let asked = connection(adapter, &[("saved_login", "true")], &[home]).expect(adapter);
+        assert_eq!(asked.settings.get("token"), Some("saved-token"));
+    }
+    let named = |name| connection("nats", &[], &[home, ("NATS_CONTEXT", name)]);
+    assert_eq!(named("shop").expect("it exists").settings.get("token"), Some("saved-token"));
+    assert!(named("other").expect_err("it does not").message.contains("other.json"));
+    assert!(connection("etcd", &[("saved_login", "true")], &[home]).is_err());
+}
+
+#[test]
+fn variables_can_switch_verification_off_and_name_a_port() {
+    for (adapter, variable, skips) in [
+        ("vault", ("VAULT_SKIP_VERIFY", "1"), true),
+        ("nomad", ("NOMAD_SKIP_VERIFY", "false"), false),
+        ("consul", ("CONSUL_HTTP_SSL_VERIFY", "false"), true),
+        ("consul", ("CONSUL_HTTP_SSL_VERIFY", "true"), false),
+    ] {
+        let connection = connection(adapter, &[], &[variable]).expect(adapter);
+        assert_eq!(connection.tls.disable_verification(), skips, "{variable:?}");
+    }
+    assert!(connection("nats", &[("skip_verify", "true")], &[]).is_err());
+    for (address, port) in [("a:18500", Some(18_500)), ("https://[::1]:1/", Some(1)), ("a", None)] {
+        let connection = connection("consul", &[], &[("CONSUL_HTTP_ADDR", address)]);
+        assert_eq!(connection.expect(address).variable_port, port);
+    }
+}

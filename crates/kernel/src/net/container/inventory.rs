@@ -8,14 +8,13 @@
 use super::cgroups;
 use super::proxies::{args_of, behind, name_of};
 use crate::net::links;
-use crate::net::listeners::Sockets;
+use crate::net::listeners::{Sockets, holders};
 use crate::net::netns::{self, NetNs};
 use raftq_common::input;
 use raftq_common::process::Stat;
 use raftq_core::packet::Endpoint;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -148,25 +147,8 @@ impl Container {
     #[must_use]
     pub fn owns_port(&self, port: u16) -> bool {
         let own = cgroups::members().into_iter().filter(|member| member.id == self.id);
-        !self.listening_among(own.map(|it| it.pid), port).is_empty()
-    }
-
-    /// The processes that listen at a port of its network, whichever container they are in.
-    #[must_use]
-    pub fn processes_at(&self, port: u16) -> BTreeSet<u32> {
-        let network = |pid: u32| netns::id_at(&netns::path_of_pid(pid));
-        let own = network(self.pid);
-        self.listening_among(raftq_common::process::all().filter(|pid| network(*pid) == own), port)
-    }
-
-    fn listening_among(&self, pids: impl Iterator<Item = u32>, port: u16) -> BTreeSet<u32> {
         let inodes = self.listeners(&Endpoint::all(&self.addresses(), [port]));
-        let names: Vec<PathBuf> = inodes.iter().map(|it| format!("socket:[{it}]").into()).collect();
-        let listens = |pid: &u32| {
-            let mut fds = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-            fds.any(|fd| fs::read_link(fd.path()).is_ok_and(|to| names.contains(&to)))
-        };
-        pids.filter(listens).collect()
+        !holders(&inodes, own.map(|it| it.pid)).is_empty()
     }
 
     fn listeners(&self, ends: &[Endpoint]) -> BTreeSet<u32> {
